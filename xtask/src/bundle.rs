@@ -57,7 +57,8 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
     let target = context.target();
     let program = build::program(context, options.profile, Linkage::Static)?;
     let program = fs::read(program).context("reading the program")?;
-    let work = tempfile::tempdir().context("making a folder for the bundle")?;
+    // The temporary directory is often small or in memory, and Triton's image alone has 15 GB.
+    let work = tempfile::TempDir::with_prefix_in("bundle-", &target).context("making a folder for the bundle")?;
     let name = format!("quorate-{VERSION}");
     let dir = work.path().join(&name);
     fill(context, &dir, &program, options.with_images.as_deref())?;
@@ -71,13 +72,12 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
         .arg(work.path())
         .arg(&name);
     succeed(&mut tar)?;
-    let bytes = fs::read(&output)?;
     writeln!(
         std::io::stdout(),
         "{}: {} MiB, sha256:{}",
         output.display(),
-        bytes.len() >> 20,
-        image::hex(&bytes)
+        fs::metadata(&output)?.len() >> 20,
+        sha256(&output)?
     )?;
     Ok(())
 }
@@ -105,9 +105,26 @@ fn fill(context: &Context, dir: &Path, program: &[u8], with_images: Option<&str>
     let mut sums = String::new();
     for file in files(dir)? {
         let name = file.strip_prefix(dir)?.display();
-        sums.push_str(&format!("{}  {name}\n", image::hex(&fs::read(&file)?)));
+        sums.push_str(&format!("{}  {name}\n", sha256(&file)?));
     }
     put(&dir.join("SHA256SUMS"), sums.as_bytes(), 0o644)
+}
+
+/// Hashes a file in constant memory. `sha256sum` does the work because xtask is compiled without optimisation.
+fn sha256(path: &Path) -> anyhow::Result<String> {
+    let file = fs::File::open(path).with_context(|| format!("reading `{}`", path.display()))?;
+    let output = Command::new("sha256sum")
+        .stdin(file)
+        .output()
+        .context("starting sha256sum")?;
+    match String::from_utf8_lossy(&output.stdout).split_once(' ') {
+        Some((digest, _)) if output.status.success() => Ok(digest.to_owned()),
+        _ => bail!(
+            "hashing `{}`: {}",
+            path.display(),
+            String::from_utf8_lossy(&output.stderr)
+        ),
+    }
 }
 
 /// Copies an overlay, and lists its images in `images/NAME.txt`.

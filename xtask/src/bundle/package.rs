@@ -31,6 +31,14 @@ fi
 install -d -m 755 /etc/quorate
 [ ! -d /run/systemd/system ] || systemctl daemon-reload
 ";
+/// Stops the services on removal, never on upgrade. They are disabled too: the units of `quorate init` outlive the package, and would
+/// restart without end. `quorate-node.service` belongs to `prepare-node` and does not run the program.
+const BEFORE_REMOVAL: &str = r#"#!/bin/sh
+set -e
+[ "$1" = remove ] && [ -d "${DPKG_ROOT-}/run/systemd/system" ] || exit 0
+units=$(systemctl list-unit-files --no-legend --full 'quorate-*.service' | sed '/^quorate-node\.service /d; s/ .*//')
+[ -z "$units" ] || systemctl disable --now $units
+"#;
 
 /// Writes `quorate_VERSION_ARCH.deb` into `dir`.
 pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<()> {
@@ -56,6 +64,7 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
     copy(&root.join("docs"), &tree.join("usr/share/doc/quorate"))?;
     copy(&root.join("LICENSE"), &tree.join("usr/share/doc/quorate/copyright"))?;
     put(&tree.join("DEBIAN/postinst"), AFTER_INSTALL.as_bytes(), 0o755)?;
+    put(&tree.join("DEBIAN/prerm"), BEFORE_REMOVAL.as_bytes(), 0o755)?;
     let control = format!(
         "Package: quorate\nVersion: {VERSION}\nArchitecture: {architecture}\nMaintainer: The Quorate maintainers <maintainers@quorate.invalid>\n\
          Section: database\nPriority: optional\nDepends: passwd\nRecommends: mariadb-server, mariadb-backup\n\
@@ -69,7 +78,8 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
     let mut build = Command::new("dpkg-deb");
     build
         .env("SOURCE_DATE_EPOCH", "0")
-        .args(["--root-owner-group", "--build"])
+        // The default, xz, takes over 100 MiB of memory for each core.
+        .args(["-Zgzip", "--root-owner-group", "--build"])
         .arg(&tree)
         .arg(dir.join(format!("quorate_{VERSION}_{architecture}.deb")));
     succeed(&mut build)
