@@ -1,23 +1,18 @@
 //! The set-up scripts, run with a temporary home, a restricted PATH and a release server on loopback.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on stops")]
-
+use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
-use std::{env, fs};
 
 use tempfile::TempDir;
 
-/// The only real programs that the scripts can find on PATH.
-const PROGRAMS: &str = "bash chmod cp curl cut dirname env grep gzip head ln md5sum mkdir mktemp mv rm sed sort tar \
-                        timeout tr";
+use crate::machine::Machine;
+
 const AMD64: &str = "/4.18/linux_amd64.tar.gz";
 const WEED: &str = "#!/bin/sh\necho version 4.18\n";
 
@@ -84,71 +79,11 @@ fn release(path: &str, member: &str, content: &str) -> Vec<(String, Vec<u8>)> {
     vec![(path.to_owned(), read("archive")), (format!("{path}.md5"), read("md5"))]
 }
 
-/// An amd64 machine without micromamba and `weed`, with links to the scripts.
-struct Machine {
-    home: TempDir,
-    /// Nothing can listen on port 0, so the default is an absent server.
-    mirror: SocketAddr,
-}
-
 impl Machine {
-    fn new() -> Self {
-        let machine = Self {
-            home: TempDir::new().unwrap(),
-            mirror: SocketAddr::from(([127, 0, 0, 1], 0)),
-        };
-        fs::create_dir(machine.path("bin")).unwrap();
-        let path = env::var_os("PATH").unwrap();
-        for name in PROGRAMS.split(' ') {
-            let mut candidates = env::split_paths(&path).map(|dir| dir.join(name));
-            let program = candidates.find(|file| file.is_file());
-            assert!(program.is_some(), "`{name}` is not on PATH");
-            symlink(program.unwrap(), machine.path("bin").join(name)).unwrap();
-        }
-        // Tests run in their package's directory.
-        for name in ["setup.sh", "install-weed.sh", "install-tools.sh"] {
-            let script = Path::new("../scripts").join(name).canonicalize().unwrap();
-            symlink(script, machine.path(name)).unwrap();
-        }
-        machine.mock("bin/uname", "echo x86_64");
-        machine
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
-    }
-
-    /// Written by a child process: a descriptor open for writing in this one could leak into another
-    /// test's fork and make the execution fail with ETXTBSY.
-    fn mock(&self, name: &str, body: &str) {
-        let script = r#"rm -f "$0" && printf '#!/bin/sh\n%s\n' "$1" >"$0""#;
-        let mut write = Command::new("sh");
-        write.args(["-c", script]).arg(self.path(name)).arg(body);
-        assert!(write.status().unwrap().success());
-        fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o755)).unwrap();
-    }
-
     fn serve(&mut self, files: Vec<(String, Vec<u8>)>) -> Server {
         let server = Server::start(files);
         self.mirror = server.address;
         server
-    }
-
-    /// Returns the exit code, and stdout followed by stderr.
-    fn run(&self, script: &str, args: &[&str]) -> (Option<i32>, String) {
-        let output = Command::new(self.path("bin/timeout"))
-            .arg("60")
-            .arg(self.path(script))
-            .args(args)
-            .env_clear()
-            .env("HOME", self.home.path())
-            .env("PATH", self.path("bin"))
-            .env("QUORATE_WEED_BASE_URL", format!("http://{}/", self.mirror))
-            .stdin(Stdio::null())
-            .output()
-            .unwrap();
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8_lossy(&text).into_owned())
     }
 
     fn assert_weed_installs(&self) {
@@ -248,13 +183,14 @@ fn an_archive_without_a_working_weed_installs_nothing() {
 #[test]
 fn weed_is_optional_for_the_demo_and_required_for_the_tests() {
     let machine = Machine::new();
-    let present = "cargo cc mariadb mariadb-install-db mariadb-backup redis-server redis-cli python3 node npm go java \
+    let present = "cargo cc mariadb mariadb-install-db mariadb-backup redis-cli python3 node npm go java \
                    javac mvn strace ss chromedriver promtool shellcheck age zstd rclone prometheus-alertmanager";
     for name in present.split(' ') {
         machine.mock(&format!("bin/{name}"), "");
     }
     machine.mock("bin/rustc", "echo rustc 1.999.0");
     machine.mock("bin/mariadbd", "echo mariadbd Ver 11.8.0");
+    machine.mock("bin/redis-server", "echo Redis server v=7.0.15");
     // An unprivileged user: the script cannot install Debian packages.
     machine.mock("bin/id", "echo 1000");
     machine.mock("bin/sudo", "exit 1");
