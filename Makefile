@@ -40,7 +40,7 @@ RELEASE_TESTS = releases::upgrade_and_rollback $(if $(filter 419b4bb8,$(RELEASE)
 SELECT = $(if $(ONLY),--only $(ONLY)) $(if $(TEST),--test $(TEST)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh) $(ARGS)
 IGNORED_LAB_TESTS = QUORATE_LAB_RAFT_PROFILE=tolerant $(CARGO) test --locked --workspace --no-fail-fast --test lab --test backup --test platform -- --ignored
 
-.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
+.PHONY: help setup demo demo-platform check debian13 test test-upgrade test-valkey test-seaweedfs test-kubernetes soak audit bundle verify bench bench-router bench-redis bench-s3 bench-inference bench-backup bench-sizes chaos compat compat-redis fuzz fix clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -170,6 +170,10 @@ compat-redis: ## Run Redis's own test suite directly and through the router; wha
 
 fuzz: ## Feed the Redis parsers generated input for two hours (MINUTES=5 SEED=7)
 	@FUZZ_S=$$((60 * $(MINUTES))) $(CARGO) xtask verify --only fuzz --fresh $(if $(SEED),--seed $(SEED))
+
+audit: ## Check the locked crates against RustSec's advisories; needs internet access (ARGS=--disable-fetch uses the last download)
+	@scripts/install-tools.sh --audit
+	@$(CARGO) deny --locked check $(ARGS) advisories
 
 bundle: ## Write everything that a site without internet access needs as one archive: program, Debian package, image, scripts, guides
 	@scripts/setup.sh --bundle

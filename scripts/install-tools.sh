@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the pinned test runner and linters and links them into ~/.cache/quorate-tools/bin.
 # Called by `scripts/setup.sh --dev`, which provides cargo, Python and npm.
+# With --audit, for `make audit`, it installs only cargo-deny.
 #
 # Each version has its own directory, and its link is created last, so an interrupted
 # installation or a changed pin is picked up by the next run.
@@ -82,8 +83,9 @@ require() { # NAME VERSION SOURCE...
   ensure "$@" || die "cannot install $1 $2 (tried: ${*:3}). Fix the error above, or put that version on PATH."
 }
 
-require cargo-nextest "$NEXTEST" conda-forge crates.io
+[ "${1:-}" = --audit ] || require cargo-nextest "$NEXTEST" conda-forge crates.io
 require cargo-deny "$DENY" conda-forge crates.io
+[ "${1:-}" != --audit ] || exit 0
 require ruff "$RUFF" PyPI conda-forge
 require mypy "$MYPY" PyPI conda-forge
 require eslint "$ESLINT" npm
