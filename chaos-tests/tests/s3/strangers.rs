@@ -72,6 +72,11 @@ fn content() -> Result<()> {
             }
         }
         works("before").await?;
+        let encrypted = client
+            .copy("before", "encrypted")
+            .header("x-amz-server-side-encryption", "AES256");
+        let refusal = encrypted.send().await?.text().await?;
+        ensure!(refusal.contains("cannot read ranges"), "{refusal}");
         let (server, other) = (&before.volumes[0], &before.volumes[1]);
         for end in ["key", "crt"] {
             let file = |id: &str| world.dir().join(format!("pki/{id}.{end}"));

@@ -243,6 +243,7 @@ impl<'a> Configs<'a> {
             filers_paired: true,
             filers_tls: self.spec.seaweedfs_tls,
             gateways_tls: self.spec.encrypt_content,
+            refuse_sse: self.spec.encrypt_content,
             // For machines that do other things as well.
             wait_ms: 60_000,
             cache: Some(quorate_router::S3Cache {

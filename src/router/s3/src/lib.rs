@@ -35,6 +35,7 @@ mod reading;
 mod request;
 mod settings;
 mod sink;
+mod sse;
 mod stragglers;
 mod upload;
 
@@ -92,6 +93,7 @@ pub struct S3 {
     wait: Duration,
     verify: S3Verify,
     allow_unsafe_requests: bool,
+    refuse_sse: bool,
     tasks: TaskTracker,
     stopping: CancellationToken,
     stopped: CancellationToken,
@@ -142,6 +144,7 @@ impl S3 {
             wait: side.wait(),
             verify: side.verify,
             allow_unsafe_requests: side.allow_unsafe_requests,
+            refuse_sse: side.refuse_sse,
             tasks: tasks.clone(),
             stopping: stopping.clone(),
             stopped: stopped.clone(),
@@ -261,6 +264,9 @@ impl S3 {
                 }
             }
         };
+        if self.refuse_sse && sse::is_requested(&ask) {
+            return error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", sse::REFUSAL);
+        }
         if !self.allow_unsafe_requests
             && let Some(refusal) = self
                 .refusal(&ask, upload.as_ref().and_then(Upload::small).map(AsRef::as_ref))

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 /// The S3 gateways of a SeaweedFS cluster, presented as one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent keys of a configuration file")]
 pub struct S3Side {
     /// `host:port` of every gateway (`weed s3`). They are spoken to in plain HTTP.
     pub gateways: Vec<String>,
@@ -48,6 +49,9 @@ pub struct S3Side {
     /// Forward the ACL, tagging and self-copy requests with which SeaweedFS before 4.41 can destroy objects, instead of refusing them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unsafe_requests: bool,
+    /// Refuse uploads with server-side encryption. SeaweedFS cannot read ranges of them from volume servers that use TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuse_sse: bool,
 }
 
 /// The buckets whose downloads are verified.
@@ -114,6 +118,7 @@ impl S3Side {
             filers_paired: false,
             filers_tls: false,
             gateways_tls: false,
+            refuse_sse: false,
             listen,
             wait_ms: usual_wait_ms(),
             spool_dir: None,

@@ -1,0 +1,62 @@
+//! Recognises the requests that turn on server-side encryption, for `s3.refuse_sse`.
+
+use http::Method;
+
+use crate::request::Ask;
+
+pub(super) const REFUSAL: &str = "request refused: SeaweedFS cannot read ranges of an object with server-side encryption while its \
+    volume servers use TLS (encrypt_content). Upload without it, or encrypt in the client (see s3.refuse_sse)";
+/// The names for the source of a copy begin differently, so an encrypted object can still be copied to a plain one.
+const PREFIX: &str = "x-amz-server-side-encryption";
+
+/// Whether the request stores encrypted content, or makes that a bucket's default.
+pub(super) fn is_requested(ask: &Ask) -> bool {
+    let headers = ask.head.headers.keys().map(http::HeaderName::as_str);
+    let mut names = headers.chain(ask.head.uri.query().unwrap_or_default().split('&'));
+    let is_sse = |name: &str| {
+        name.get(..PREFIX.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(PREFIX))
+    };
+    matches!(ask.head.method, Method::PUT | Method::POST)
+        && (ask.parameter("encryption").is_some() || names.any(is_sse))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uploads_and_defaults_count_but_reads_and_decrypting_copies_do_not() {
+        for (method, path, header, expected) in [
+            ("PUT", "/b/k", PREFIX, true),
+            (
+                "POST",
+                "/b/k?uploads",
+                "x-amz-server-side-encryption-customer-key",
+                true,
+            ),
+            ("PUT", "/b/k?X-Amz-Server-Side-Encryption=AES256", "host", true),
+            ("PUT", "/b?encryption", "host", true),
+            ("DELETE", "/b?encryption", "host", false),
+            ("GET", "/b/k", "x-amz-server-side-encryption-customer-key", false),
+            (
+                "PUT",
+                "/b/k",
+                "x-amz-copy-source-server-side-encryption-customer-key",
+                false,
+            ),
+        ] {
+            let request = http::Request::builder()
+                .method(method)
+                .uri(path)
+                .header(header, "a")
+                .body(())
+                .unwrap();
+            assert_eq!(
+                is_requested(&Ask::new(request.into_parts().0)),
+                expected,
+                "{method} {path} {header}"
+            );
+        }
+    }
+}
