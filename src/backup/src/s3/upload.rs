@@ -18,9 +18,18 @@ use crate::{Context as _, Error, Result};
 /// The limit of S3.
 const PARTS_MAX: i32 = 10_000;
 
-/// 8 MiB for the first 2,000 parts, then doubling every 1,000, so that about 4 TiB fit.
-fn part_bytes(sent: i32) -> usize {
-    (8 << 20) << (sent / 1000 - 1).max(0)
+/// A larger part is sent before the next one is filled.
+const OVERLAPPED_BYTES_MAX: usize = 128 << 20;
+
+/// The buffers take at most 256 MiB for the first 1.25 TiB, and 4 TiB fit.
+const fn part_bytes(sent: i32) -> usize {
+    match sent {
+        ..2000 => 8 << 20,
+        2000..2500 => 32 << 20,
+        2500..4500 => 128 << 20,
+        4500..8500 => 256 << 20,
+        _ => 1920 << 20,
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -30,7 +39,7 @@ struct Target {
     key: String,
 }
 
-/// An object that becomes visible in [`Upload::finish`]. One part is filled while the previous one is sent.
+/// An object that becomes visible in [`Upload::finish`].
 #[derive(Debug)]
 pub(crate) struct Upload {
     target: Target,
@@ -87,6 +96,9 @@ impl Upload {
         while !bytes.is_empty() {
             if self.buffer.len() == part_bytes(self.sent) {
                 self.send_part().await?;
+                if part_bytes(self.sent) > OVERLAPPED_BYTES_MAX {
+                    self.wait_for_part().await?;
+                }
                 self.buffer.reserve_exact(part_bytes(self.sent));
             }
             let (now, later) = bytes.split_at(bytes.len().min(part_bytes(self.sent) - self.buffer.len()));
@@ -254,4 +266,21 @@ fn with_headers(mut request: HttpRequest, headers: &Headers) -> Result<HttpReque
             .with_context(|| format!("cannot set header {name:?}"))?;
     }
     Ok(request)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tebibyte_needs_a_quarter_of_the_workers_default_memory() {
+        let parts = || (0..PARTS_MAX).map(part_bytes);
+        assert!(
+            parts()
+                .take_while(|bytes| *bytes <= 2 * OVERLAPPED_BYTES_MAX)
+                .sum::<usize>()
+                >= 1280 << 30
+        );
+        assert!(parts().sum::<usize>() >= 4 << 40);
+    }
 }
