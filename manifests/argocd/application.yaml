@@ -7,9 +7,8 @@ spec:
   source:
     repoURL: https://git.example.internal/platform.git
     targetRevision: HEAD
+    # Argo CD builds it with Kustomize. Do not set `kustomize.namespace`: a platform has two namespaces.
     path: my-tier
-    # The folder is a Helm chart too; this says which of the two is meant.
-    kustomize: {namespace: quorate}
   destination: {server: "https://kubernetes.default.svc", namespace: quorate}
   syncPolicy:
     # No pruning and no finalizer: a mistake in Git must not delete a database.

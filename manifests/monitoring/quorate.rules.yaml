@@ -1,4 +1,4 @@
-# Alerts on the supervisors' metrics; docs/monitoring.md lists them and quorate.test.yaml tests them.
+# Alerts on the supervisors' metrics; docs/runbooks lists them and quorate.test.yaml tests them.
 # Each supervisor exports its own view, so the rules aggregate over supervisors with `max` or `min`.
 # `runbook_url` is a path in the repository or release bundle. Prefix it with the URL at which you host the manual.
 groups:

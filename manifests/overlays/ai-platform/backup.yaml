@@ -37,7 +37,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: backup
-        quorate.io/settings: 94f7fd61
+        quorate.io/settings: 628f5a04
       labels:
         app.kubernetes.io/name: backup
         app.kubernetes.io/part-of: quorate
@@ -171,7 +171,7 @@ spec:
         - sidecar
         - redis-server
         - --module-dir=/usr/local/lib/redis/modules
-        image: redis:7.0
+        image: redis:7.2
         name: redis
         resources:
           limits:

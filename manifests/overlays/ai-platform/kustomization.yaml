@@ -53,4 +53,4 @@ transformers:
     name: tier
     namespace: quorate
   unsetOnly: true
-# From the answers 280ff87c.
+# From the answers 15cdee0b.

@@ -8,28 +8,37 @@ sidecar: classic
 # `apps` is the namespace of the examples.
 applications: [ai-platform/*, apps/*]
 # Redis replicates asynchronously here, so a failover or power cut can lose its last writes. docs/redis.md has the lossless recipe.
-redis:
-  image: redis:7.0
-seaweedfs: {}
+redis: {}
+seaweedfs:
+  # Flannel enforces no NetworkPolicy, so only TLS keeps other pods away from the volume servers. See docs/security.md.
+  encrypt_content: true
+  refuse_sse: true
 backup:
   claim: backups
   key_secret: backup-key
 platform:
   namespace: ai-platform
   route: true
+  own_s3_accounts: true
   pools:
     default:
+      # The release must suit the nodes' driver and your TensorRT plans; see docs/triton.md.
       image: nvcr.io/nvidia/tritonserver:24.10-py3
       replicas: 2
       gpus: 1
+      require_gpu: true
+      runtime_class: nvidia
       # The total size of the models; see docs/sizing.md.
       models_gib: 15
       pod:
         node_selector: {accelerator: nvidia}
   ingress:
+    # F5's controller also needs `host`.
     class: nginx
+    annotations: {nginx.ingress.kubernetes.io/proxy-read-timeout: "600", nginx.org/proxy-read-timeout: 600s}
   monitoring: {}
   tracing: {}
+  # Where the cluster has its own device plugin, metrics-server, Fluent Bit or address pool, the install uses that.
   addons:
     nvidia: {}
     coredns: {}

@@ -153,7 +153,7 @@ spec:
           value: /data
         - name: QUORATE_AGENT_METRICS_LISTEN
           value: 0.0.0.0:9104
-        image: redis:7.0
+        image: redis:7.2
         livenessProbe:
           failureThreshold: 6
           httpGet:

@@ -318,6 +318,8 @@ spec:
         - --cert=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - --key=/usr/local/etc/seaweedfs/seaweedfs-servers.key
         - --tls-name=seaweedfs.quorate
+        - --restart-for=/usr/local/etc/seaweedfs/ca.crt
+        - --restart-for=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - --
         - weed
         - -logtostderr=true
@@ -501,6 +503,7 @@ spec:
       annotations:
         quorate.io/s3-hosts: |
           127.0.0.1 localhost seaweedfs-filer-0.seaweedfs-filer.quorate.svc.cluster.local seaweedfs-filer-1.seaweedfs-filer.quorate.svc.cluster.local
+        quorate.io/settings: ba3b3dbb
       labels:
         app.kubernetes.io/name: seaweedfs-filer
         app.kubernetes.io/part-of: quorate
@@ -581,6 +584,8 @@ spec:
         - --cert=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - --key=/usr/local/etc/seaweedfs/seaweedfs-servers.key
         - --tls-name=seaweedfs.quorate
+        - --restart-for=/usr/local/etc/seaweedfs/ca.crt
+        - --restart-for=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - --
         - weed
         - -logtostderr=true
@@ -688,8 +693,11 @@ spec:
         - --cert=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - --key=/usr/local/etc/seaweedfs/seaweedfs-servers.key
         - --tls-name=seaweedfs.quorate
+        - --restart-for=/usr/local/etc/seaweedfs/ca.crt
+        - --restart-for=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
         - >-
           --master=seaweedfs-master-0.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-1.seaweedfs-master.quorate.svc.cluster.local:9333,seaweedfs-master-2.seaweedfs-master.quorate.svc.cluster.local:9333
+        - --restart-for=/etc/seaweedfs/s3.json
         - --
         - weed
         - -logtostderr=true
@@ -699,6 +707,10 @@ spec:
         - -config=/etc/seaweedfs/s3.json
         - -port.iceberg=0
         - -port=8334
+        - -cacert.file=/usr/local/etc/seaweedfs/ca.crt
+        - -cert.file=/usr/local/etc/seaweedfs/seaweedfs-servers.crt
+        - -key.file=/usr/local/etc/seaweedfs/seaweedfs-servers.key
+        - -tlsVerifyClientCert
         env:
         - name: POD_NAME
           valueFrom:

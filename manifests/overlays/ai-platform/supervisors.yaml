@@ -442,7 +442,7 @@ metadata:
   labels:
     app.kubernetes.io/name: quorate-secrets
     app.kubernetes.io/part-of: quorate
-  name: quorate-secrets-d6b0255a
+  name: quorate-secrets-dfe361d3
 spec:
   backoffLimit: 100
   template:
@@ -457,7 +457,7 @@ spec:
         - /etc/quorate
         env:
         - name: ANSWERS
-          value: sha256-280ff87c
+          value: sha256-15cdee0b
         image: localhost/quorate:0.3.0
         name: secrets
         resources:
@@ -525,7 +525,7 @@ spec:
             - /etc/quorate
             env:
             - name: ANSWERS
-              value: sha256-280ff87c
+              value: sha256-15cdee0b
             image: localhost/quorate:0.3.0
             name: secrets
             resources:

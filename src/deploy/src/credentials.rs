@@ -54,15 +54,21 @@ pub(crate) fn admin_token(token: &Path, records: &Path) -> anyhow::Result<()> {
     replace_private(records, &serde_json::to_vec_pretty(&[record])?)
 }
 
-/// Who may use S3: the account `app`, with everything.
-pub(crate) fn s3_identities(key: &str) -> Value {
-    json!({"identities": [{
-        "name": "app", "credentials": [{"accessKey": "app", "secretKey": key}],
-        "actions": ["Admin", "Read", "Write", "List", "Tagging"],
-    }]})
+/// Who may use S3: the account `app`, with everything, and `others`.
+pub(crate) fn s3_identities(key: &str, others: Vec<Value>) -> Value {
+    let all = [
+        vec![s3_identity("app", key, &["Admin", "Read", "Write", "List", "Tagging"])],
+        others,
+    ]
+    .concat();
+    json!({"identities": all})
 }
 
-/// The credentials file of that account, for the backup worker.
+pub(crate) fn s3_identity(name: &str, key: &str, actions: &impl serde::Serialize) -> Value {
+    json!({"name": name, "credentials": [{"accessKey": name, "secretKey": key}], "actions": actions})
+}
+
+/// The credentials file of `app`, for the backup worker.
 pub(crate) fn s3_credentials(key: &str) -> String {
     format!("AWS_ACCESS_KEY_ID=app\nAWS_SECRET_ACCESS_KEY={key}\n")
 }

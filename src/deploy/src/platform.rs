@@ -1,6 +1,7 @@
 //! Kubernetes objects and preflight checks of the inference platform.
 
 pub(crate) mod addons;
+pub(crate) mod image;
 pub(crate) mod inspect;
 mod invalid;
 pub(crate) mod monitoring;

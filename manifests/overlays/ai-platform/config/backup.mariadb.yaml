@@ -102,6 +102,7 @@ s3:
   - seaweedfs-filer-1.seaweedfs-filer.quorate.svc.cluster.local:8888
   filers_paired: true
   filers_tls: true
+  gateways_tls: true
   listen: 127.0.0.1:8333
   wait_ms: 50000
   spool_dir: /var/spool/quorate

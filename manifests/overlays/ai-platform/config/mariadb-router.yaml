@@ -102,8 +102,10 @@ s3:
   - seaweedfs-filer-1.seaweedfs-filer.quorate.svc.cluster.local:8888
   filers_paired: true
   filers_tls: true
+  gateways_tls: true
   listen: 0.0.0.0:8333
   wait_ms: 50000
   spool_dir: /var/spool/quorate
   spool_mb: 1024
   cache: null
+  refuse_sse: true

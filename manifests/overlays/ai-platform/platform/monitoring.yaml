@@ -320,7 +320,7 @@ data:
           - *running
           - *instance
   quorate.rules.yaml: |
-    # Alerts on the supervisors' metrics; docs/monitoring.md lists them and quorate.test.yaml tests them.
+    # Alerts on the supervisors' metrics; docs/runbooks lists them and quorate.test.yaml tests them.
     # Each supervisor exports its own view, so the rules aggregate over supervisors with `max` or `min`.
     # `runbook_url` is a path in the repository or release bundle. Prefix it with the URL at which you host the manual.
     groups:
@@ -568,7 +568,7 @@ spec:
   template:
     metadata:
       annotations:
-        quorate.io/settings: fnv-2a105a0e8b9be48d
+        quorate.io/settings: fnv-daee5f0200e2c1dd
       labels:
         app.kubernetes.io/name: quorate-prometheus
         app.kubernetes.io/part-of: quorate

@@ -73,7 +73,7 @@ data:
         "user": "model_registry"
       },
       "s3": {
-        "access_key": "app",
+        "access_key": "model-registry",
         "bucket": "model-registry",
         "endpoint": "http://127.0.0.1:8333",
         "secret_key_file": "/etc/quorate/secrets/s3"
@@ -126,7 +126,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: registry
-        quorate.io/settings: 6d9873d8
+        quorate.io/settings: c3f00c8c
         traffic.sidecar.istio.io/excludeOutboundPorts: 3306,6379,7002,7003,8334,8888
       labels:
         app.kubernetes.io/component: model-registry

@@ -3,6 +3,8 @@ apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
+  annotations:
+    quorate.io/own-s3-accounts: "true"
   labels:
     app.kubernetes.io/name: triton
     app.kubernetes.io/part-of: quorate
@@ -64,10 +66,12 @@ kind: Ingress
 metadata:
   annotations:
     nginx.ingress.kubernetes.io/proxy-body-size: 64m
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
     nginx.ingress.kubernetes.io/service-upstream: "true"
     nginx.ingress.kubernetes.io/use-regex: "true"
     nginx.org/client-max-body-size: 64m
     nginx.org/path-regex: case_sensitive
+    nginx.org/proxy-read-timeout: 600s
     nginx.org/use-cluster-ip: "true"
     traefik.ingress.kubernetes.io/router.pathmatcher: PathRegexp
   labels:
@@ -267,6 +271,32 @@ spec:
         - --cache-config=redis,socket_timeout=200
         - --cache-config=redis,wait_timeout=200
         command:
+        - sh
+        - -c
+        - python3 -c "$0" && exec "$@"
+        - |
+          """Fails unless CUDA finds a GPU. Triton would start without one, and run its models on CPUs."""
+
+          import contextlib
+          import ctypes
+          import sys
+
+
+          def problem() -> str:
+              for suffix in ("", ".13", ".12", ".11.0"):
+                  with contextlib.suppress(OSError):
+                      cuda, count = ctypes.CDLL("libcudart.so" + suffix), ctypes.c_int()
+                      status = cuda.cudaGetDeviceCount(ctypes.byref(count))
+                      cuda.cudaGetErrorString.restype = ctypes.c_char_p
+                      return "" if status == 0 and count.value else str(cuda.cudaGetErrorString(status).decode())
+              return "the image has no CUDA runtime"
+
+
+          if reason := problem():
+              message = f"no usable GPU: {reason}. Check runtime_class and the NVIDIA driver; see docs/triton.md"
+              with contextlib.suppress(OSError), open("/dev/termination-log", "r+") as log:
+                  log.write(message)
+              sys.exit(message)
         - tritonserver
         env:
         - name: AWS_EC2_METADATA_DISABLED

@@ -21,6 +21,9 @@ enum Verb {
     Make {
         /// The folder that `quorate manifests` has written
         dir: PathBuf,
+        /// For the Job, which has only quorate.yaml and would take an existing platform for a new one
+        #[arg(long, hide = true)]
+        shared_s3_account: bool,
     },
     /// Copy what sidecars need into an application's namespace; repeat it after a change of quorate.yaml
     Share {
@@ -35,8 +38,18 @@ enum Verb {
 }
 
 pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Result<Exit> {
-    let (Verb::Make { dir } | Verb::Share { dir, .. }) = &options.verb;
-    let answers = written(dir)?;
+    let (Verb::Make { dir, .. } | Verb::Share { dir, .. }) = &options.verb;
+    let mut answers = written(dir)?;
+    if let (
+        Verb::Make {
+            shared_s3_account: true,
+            ..
+        },
+        Some(platform),
+    ) = (&options.verb, &mut answers.platform)
+    {
+        platform.own_s3_accounts = Some(false);
+    }
     let tier = kubernetes(&answers.namespace).await?;
     let changes = match &options.verb {
         Verb::Make { .. } => custody::make(&tier, dir, &answers).await?,

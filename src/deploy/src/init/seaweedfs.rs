@@ -95,7 +95,10 @@ fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {
         "filer.toml",
         store::settings(store::SCHEMA, &tunnel.ip().to_string(), tunnel.port(), password.trim()),
     );
-    own.file("s3.json", serde_json::to_vec_pretty(&s3_identities(key.trim()))?);
+    own.file(
+        "s3.json",
+        serde_json::to_vec_pretty(&s3_identities(key.trim(), Vec::new()))?,
+    );
     Ok(())
 }
 

@@ -23,6 +23,28 @@ const PROBE_LIMIT: Duration = Duration::from_secs(15);
 const REJOIN_MAX: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// The error of a failed command.
+pub(super) struct Refusal {
+    pub(super) message: String,
+    pub(super) hint: Option<&'static str>,
+}
+
+impl Refusal {
+    fn of(ended: &Output) -> Self {
+        // kubectl repeats a patch that was refused, and that may hold secrets.
+        let printed = String::from_utf8_lossy(&ended.stderr);
+        let lines = printed
+            .lines()
+            .filter(|line| !line.contains("{\"") && !line.contains("{\\\""));
+        Self {
+            message: Vec::from_iter(lines).join("\n"),
+            hint: printed.contains("updates to statefulset spec").then_some(
+                "Kubernetes cannot change a StatefulSet's volume claims; docs/kubernetes.md explains how to enlarge them",
+            ),
+        }
+    }
+}
+
 /// Commands in one namespace.
 #[derive(Debug)]
 pub(super) struct Kubectl {
@@ -127,6 +149,12 @@ impl Kubectl {
         Ok(serde_json::from_str(&text)?)
     }
 
+    /// Why the API server would not apply all of these objects.
+    pub(super) async fn dry_run(&self, objects: &[Value]) -> anyhow::Result<Option<Refusal>> {
+        let ended = output(&["apply", "--dry-run=server", "--filename", "-"], objects, LIMIT).await?;
+        Ok((!ended.status.success()).then(|| Refusal::of(&ended)))
+    }
+
     pub(super) async fn apply(&self, objects: &[Value]) -> anyhow::Result<()> {
         if !objects.is_empty() {
             self.run(&["apply", "--filename", "-"], objects).await?;
@@ -188,20 +216,12 @@ impl Kubectl {
     pub(super) async fn run(&self, args: &[&str], input: &[Value]) -> anyhow::Result<String> {
         let ended = output(args, input, LIMIT).await?;
         if !ended.status.success() {
-            // It repeats a patch that was refused, and that may hold secrets.
-            let said = String::from_utf8_lossy(&ended.stderr);
-            let said: Vec<&str> = said
-                .lines()
-                .filter(|line| !line.contains("{\"") && !line.contains("{\\\""))
-                .collect();
-            let said = said.join("\n");
-            let hint = if said.contains("updates to statefulset spec") {
-                "Kubernetes cannot change a StatefulSet's volume claims; docs/kubernetes.md explains how to enlarge them"
-            } else if input.is_empty() {
+            let Refusal { message: said, hint } = Refusal::of(&ended);
+            let hint = hint.unwrap_or(if input.is_empty() {
                 "`kubectl get nodes` must work here: see KUBECONFIG"
             } else {
                 "`kubectl diff -k DIR` shows what was to be changed"
-            };
+            });
             return Err(Problem::new(format!("`kubectl {}` failed: {said}", args.join(" ")), hint).into());
         }
         Ok(String::from_utf8_lossy(&ended.stdout).into_owned())

@@ -1,5 +1,6 @@
 //! `platform`: checks, installs and operates everything in a `quorate.yaml` through `kubectl`.
 
+mod admission;
 mod backup;
 mod backup_key;
 mod check;

@@ -265,6 +265,7 @@ pub fn answers(dir: &Path) -> anyhow::Result<Answers> {
 pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     let (answers, mut warnings) = read(dir)?;
     warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    warnings.extend(answers.redis.iter().filter_map(Redis::image_warning));
     warnings.extend(answers.size_warnings());
     let pools = answers.platform.iter().flat_map(|platform| &platform.pools);
     for (name, pool) in pools.filter(|(_, pool)| pool.is_outdated()) {
@@ -323,7 +324,7 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
         ));
     }
     if let Some(platform) = &mut answers.platform {
-        platform.route.get_or_insert_with(|| !super::platform::was_direct(dir));
+        super::platform::defaults::fill(platform, dir);
     }
     super::platform::settings::resolve(&mut answers)?;
     answers.check()?;

@@ -207,6 +207,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             filers_paired: true,
             filers_tls: store.tls,
             gateways_tls: store.encrypt_content,
+            refuse_sse: store.refuse_sse,
             cache: routers::cache(store, beside),
             spool_dir: Some(PathBuf::from(routers::SPOOL)),
             ..quorate_router::S3Side::usual(gateways, listen(store.port))

@@ -87,12 +87,15 @@ fn of_seaweedfs(answers: &Answers, store: &Seaweedfs) -> [Generated; 2] {
     if store.store_secret.is_none() {
         filers.extend([seaweedfs::STORE, seaweedfs::DATABASE, seaweedfs::PASSWORD]);
     }
+    let keys = super::platform::accounts::of(answers, store)
+        .into_iter()
+        .map(|it| it.key_file);
     let mut servers = certificates(answers, [seaweedfs::certificate(store)]);
     servers.extend(store.tls.then(|| store.secret_file(seaweedfs::SECURITY)));
     [
         Generated::new(
             seaweedfs::secret(store),
-            filers.iter().map(|name| store.secret_file(name)),
+            filers.iter().map(|name| store.secret_file(name)).chain(keys),
         ),
         Generated::new(seaweedfs::tls_secret(store), servers),
     ]

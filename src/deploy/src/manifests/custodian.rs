@@ -19,12 +19,16 @@ const USER: u32 = 65_532;
 
 /// Their objects. `secrets`: those that they make; they can read no other.
 pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
+    let mut arguments = vec!["secrets", "make", "/etc/quorate"];
+    if answers.platform.as_ref().is_some_and(|it| !it.has_own_s3_accounts()) {
+        arguments.push("--shared-s3-account");
+    }
     let pod = json!({
         "serviceAccountName": NAME,
         "restartPolicy": "OnFailure",
         "securityContext": pod_security(USER),
         "containers": [{
-            "name": "secrets", "image": answers.image, "args": ["secrets", "make", "/etc/quorate"],
+            "name": "secrets", "image": answers.image, "args": arguments,
             // Other answers, another Job.
             "env": [{"name": "ANSWERS", "value": format!("sha256-{}", digest(&json!(answers).to_string()))}],
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},

@@ -1,11 +1,11 @@
 //! The inference platform's part of the folder: the objects of [`crate::platform`], connected to the data tier.
 
+pub(super) mod accounts;
 mod bootstrap;
+pub(super) mod defaults;
 mod route;
 pub(super) mod secrets;
 pub(super) mod settings;
-
-use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -42,6 +42,13 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         stages.push(("registry", objects(workload)));
     }
     let mut pools = triton::shared(platform);
+    if let Some(account) = pools
+        .iter_mut()
+        .find(|it| it["kind"] == "ServiceAccount")
+        .filter(|_| platform.has_own_s3_accounts())
+    {
+        account["metadata"]["annotations"][defaults::OWN_S3_ACCOUNTS] = "true".into();
+    }
     for (name, pool) in &platform.pools {
         let mut workload = triton::workload(platform, &tier, name, pool);
         if pool.sidecar {
@@ -63,13 +70,6 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         (format!("{DIR}/{stage}"), objects)
     };
     stages.into_iter().map(label).collect()
-}
-
-/// Whether `dir` was last written with Triton, but without the inference route.
-pub(super) fn was_direct(dir: &Path) -> bool {
-    let text = std::fs::read_to_string(dir.join(DIR).join("triton.yaml")).unwrap_or_default();
-    let objects = super::kubectl_yaml::parse(&text).unwrap_or_default();
-    !text.is_empty() && objects.iter().all(|object| object["kind"] != "DaemonSet")
 }
 
 /// Where the tier and the platform send traces.

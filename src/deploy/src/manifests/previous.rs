@@ -106,6 +106,6 @@ impl Previous {
     }
 }
 
-fn documents(path: &Path) -> Vec<Value> {
+pub(super) fn documents(path: &Path) -> Vec<Value> {
     kubectl_yaml::parse(&fs::read_to_string(path).unwrap_or_default()).unwrap_or_default()
 }

@@ -14,7 +14,9 @@ use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
 use super::routers::TUNNEL;
 use super::{redis, seaweedfs};
 use crate::credentials::replace_private;
-use crate::credentials::{admin_token, ensure, issue, password, redis_login, s3_credentials, s3_identities};
+use crate::credentials::{
+    admin_token, ensure, issue, password, redis_login, s3_credentials, s3_identities, s3_identity,
+};
 
 /// The folder `secrets`.
 #[derive(Debug)]
@@ -67,6 +69,11 @@ impl Secrets {
         }
         for config in answers.seaweedfs.iter() {
             let schema = seaweedfs::schema(config);
+            let mut accounts = Vec::new();
+            for account in super::platform::accounts::of(answers, config) {
+                let key = password(&self.root.join(account.key_file))?;
+                accounts.push(s3_identity(account.name, &key, &account.actions));
+            }
             let secret = |name| password(&self.root.join(config.secret_file(name)));
             let (password, key) = (secret(seaweedfs::PASSWORD)?, secret(seaweedfs::KEY)?);
             if answers.backup.is_some() {
@@ -84,7 +91,7 @@ impl Secrets {
                 (seaweedfs::DATABASE, store::database(&schema, &password)),
                 (
                     seaweedfs::IDENTITIES,
-                    serde_json::to_string_pretty(&s3_identities(&key))?,
+                    serde_json::to_string_pretty(&s3_identities(&key, accounts))?,
                 ),
             ] {
                 replace_private(&self.root.join(config.secret_file(name)), text.as_bytes())?;

@@ -1,6 +1,7 @@
 //! Optional cluster-wide components. Other applications use them too, so they outlive the platform.
 
 mod coredns;
+mod existing;
 mod fluent_bit;
 mod metallb;
 mod metrics_server;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(crate) use self::coredns::{COREDNS, CoreDns};
+pub(crate) use self::existing::Existing;
 pub(crate) use self::fluent_bit::FluentBit;
 pub(crate) use self::metallb::MetalLb;
 pub(crate) use self::metrics_server::MetricsServer;

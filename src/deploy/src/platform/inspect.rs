@@ -58,6 +58,16 @@ pub(crate) fn has_labels(object: &Value, labels: &Value) -> bool {
     labels.all(|(key, value)| object["metadata"]["labels"][key] == *value)
 }
 
+/// Whether Quorate has generated the object.
+pub(crate) fn is_ours(object: &Value) -> bool {
+    object["metadata"]["labels"]["app.kubernetes.io/part-of"] == "quorate"
+}
+
+/// The images of a pod spec's containers.
+pub(crate) fn images(pod: &Value) -> impl Iterator<Item = &str> {
+    items(&pod["containers"]).iter().map(|it| text(&it["image"]))
+}
+
 /// Whether the workload's selector matches this pod or claim.
 pub(crate) fn selects(workload: &Value, object: &Value) -> bool {
     let labels = &workload["spec"]["selector"]["matchLabels"];
@@ -107,11 +117,22 @@ pub(crate) fn pod_problem(workload: &Value, pods: &[Value]) -> Option<String> {
         .iter()
         .find(|pod| selects(workload, pod) && !has_condition(pod, "Ready"))?;
     let status = &pod["status"];
-    let containers = items(&status["initContainerStatuses"])
-        .iter()
-        .chain(items(&status["containerStatuses"]));
+    let mut main = Vec::from_iter(items(&status["containerStatuses"]));
+    // A running container may be unready only because it waits for one that has failed.
+    main.sort_by_key(|it| it["state"]["running"].is_object());
+    let containers = items(&status["initContainerStatuses"]).iter().chain(main);
     let unready = containers.filter(|it| it["ready"] != true).map(|it| {
-        let reason = it["state"]["waiting"]["reason"].as_str().unwrap_or("not ready");
+        let (state, last) = (&it["state"], &it["lastState"]);
+        let reasons = [
+            &state["terminated"]["message"],
+            &last["terminated"]["message"],
+            &state["waiting"]["reason"],
+        ];
+        let reason = reasons
+            .into_iter()
+            .find_map(Value::as_str)
+            .filter(|_| state["running"].is_null())
+            .unwrap_or("not ready");
         format!("container {}: {reason}", text(&it["name"]))
     });
     let messages = items(&status["conditions"])
@@ -154,5 +175,10 @@ mod tests {
         assert_eq!(problem("a", pending).unwrap(), "pod p: 0/4 nodes");
         let pulling = json!({"containerStatuses": [{"name": "c", "state": {"waiting": {"reason": "ErrImagePull"}}}]});
         assert_eq!(problem("a", pulling).unwrap(), "pod p: container c: ErrImagePull");
+        let crashed = json!({"containerStatuses": [
+            {"name": "syncer", "state": {"running": {}}},
+            {"name": "triton", "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"message": "no GPU"}}},
+        ]});
+        assert_eq!(problem("a", crashed).unwrap(), "pod p: container triton: no GPU");
     }
 }

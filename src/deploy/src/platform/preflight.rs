@@ -5,6 +5,7 @@
 mod capacity;
 mod dependencies;
 mod dns;
+mod gpu;
 mod images;
 mod storage;
 #[cfg(test)]
@@ -15,10 +16,10 @@ use serde::{Serialize, Serializer};
 use serde_json::Value;
 
 use self::workload::Workload;
-use crate::platform::inspect::{is_workload, items, kind, name, reference};
+use crate::platform::inspect::{is_workload, items, kind, name, namespace, reference};
 
 /// The resources that [`Site::present`] must list, in all namespaces.
-pub(crate) const RESOURCES: &str = "nodes,pods,daemonsets,storageclasses,persistentvolumes,persistentvolumeclaims,runtimeclasses,ingressclasses,apiservices";
+pub(crate) const RESOURCES: &str = "namespaces,nodes,pods,daemonsets,storageclasses,persistentvolumes,persistentvolumeclaims,runtimeclasses,ingressclasses,apiservices";
 const OLDEST_VERSION: (u32, u32) = (1, 28);
 
 /// A cluster, and what is to be installed in it.
@@ -32,6 +33,8 @@ pub(crate) struct Site<'a> {
     pub present: &'a [Value],
     /// The objects to install.
     pub wanted: &'a [Value],
+    /// Whether only a NetworkPolicy protects some SeaweedFS cluster's volume servers.
+    pub has_open_volume_servers: bool,
 }
 
 /// The subject of a finding.
@@ -51,11 +54,13 @@ pub(crate) enum Check {
     Dns,
     /// APIs, ingress classes and Secrets that the site provides.
     Dependencies,
+    /// The API server's dry run of every object.
+    Admission,
 }
 
 impl Check {
     /// All checks, in report order.
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Version,
         Self::Nodes,
         Self::Storage,
@@ -63,6 +68,7 @@ impl Check {
         Self::Gpu,
         Self::Dns,
         Self::Dependencies,
+        Self::Admission,
     ];
 
     /// The name in reports and on the command line.
@@ -75,6 +81,7 @@ impl Check {
             Self::Gpu => "gpu",
             Self::Dns => "dns",
             Self::Dependencies => "dependencies",
+            Self::Admission => "admission",
         }
     }
 
@@ -88,7 +95,8 @@ impl Check {
         }
     }
 
-    fn warning(self, problem: impl Into<String>, remedy: impl Into<String>) -> Finding {
+    /// A finding that lets the install proceed.
+    pub(crate) fn warning(self, problem: impl Into<String>, remedy: impl Into<String>) -> Finding {
         Finding {
             severity: Severity::Warning,
             ..self.blocker(problem, remedy)
@@ -142,10 +150,21 @@ impl<'a> Site<'a> {
         findings.extend(storage::check(self, &workloads));
         findings.extend(images::check(&workloads));
         findings.extend(dns::check(self));
-        findings.extend(dependencies::check(self, &workloads));
+        findings.extend(gpu::check(self, &workloads));
+        findings.extend(dependencies::check(self));
         findings.sort_by_key(|it| it.check);
         findings.dedup();
         findings
+    }
+
+    /// The form in which the API server can try out an object before anything is installed; none if its API is missing.
+    pub(crate) fn for_dry_run(self, object: &Value) -> Option<Value> {
+        let (mut object, within) = (object.clone(), namespace(object));
+        if self.wants("Namespace", within) && self.get("Namespace", within).is_none() {
+            // Every cluster has this namespace, and runs nothing in it.
+            object["metadata"]["namespace"] = "kube-public".into();
+        }
+        dependencies::api(self, &object).is_none().then_some(object)
     }
 
     fn all(self, of_kind: &'static str) -> impl Iterator<Item = &'a Value> {

@@ -32,6 +32,9 @@ pub struct Platform {
     /// Whether the Service `triton` leads to a router on the client's node, which fails over between the pods. Unless set, it is on for a
     /// new platform, and an existing directory keeps what it has.
     pub route: Option<bool>,
+    /// Whether the registry and Triton get S3 accounts for their own buckets, instead of `app`. Unless set, it is on for a new platform,
+    /// and an existing directory keeps what it has.
+    pub own_s3_accounts: Option<bool>,
     /// An Ingress for Triton's inference paths; none unless set.
     pub ingress: Option<IngressSettings>,
     /// Cluster add-ons.
@@ -82,6 +85,7 @@ impl Default for Platform {
             pools: BTreeMap::from([("default".to_owned(), TritonPool::default())]),
             active: None,
             route: None,
+            own_s3_accounts: None,
             ingress: None,
             addons: Addons::default(),
             monitoring: None,
@@ -109,6 +113,15 @@ impl Platform {
 
     pub(crate) fn has_route(&self) -> bool {
         self.route == Some(true) && !self.pools.is_empty()
+    }
+
+    pub(crate) fn has_own_s3_accounts(&self) -> bool {
+        self.own_s3_accounts == Some(true)
+    }
+
+    /// The access key of the registry or of Triton.
+    pub(crate) fn s3_account(&self, own: &'static str) -> &'static str {
+        if self.has_own_s3_accounts() { own } else { "app" }
     }
 
     /// The pool that receives the traffic of the Service `triton`.

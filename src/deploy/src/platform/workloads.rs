@@ -21,8 +21,6 @@ pub(crate) const DATABASE_PASSWORD: &str = "password";
 pub(crate) const S3_KEY: &str = "s3";
 /// Key of the response cache's password in Triton's Secret.
 pub(crate) const CACHE_PASSWORD: &str = "cache";
-/// The access key that belongs to [`S3_KEY`].
-const S3_ACCOUNT: &str = "app";
 
 /// What the workloads need to know about the data tier.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! The manifests of the inference platform.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 
 use regex::Regex;
 use serde_json::{Value, json};
@@ -243,4 +244,70 @@ fn invalid_settings_name_their_key_and_change_nothing() {
         assert!(error.contains(expected), "{values}: {error}");
     }
     assert!(before == folder.objects());
+}
+
+#[test]
+fn only_a_new_platform_gets_s3_accounts_for_its_own_buckets() {
+    let pools = "active: a, pools: {a: {}, b: {repository: 's3://models/live'}}";
+    for (first, is_own) in [("", true), ("own_s3_accounts: false, ", false)] {
+        let folder = Folder::new(&values(&format!("{{{first}{pools}}}")));
+        folder.write(&values(&format!("{{{pools}}}"))).unwrap();
+        let (objects, accounts) = (objects(&folder), folder.yaml("secrets/s3.json"));
+        assert_eq!(named(&accounts["identities"], "app")["actions"][0], "Admin");
+        assert_ne!(json!(objects).to_string().contains(&folder.text("secrets/s3")), is_own);
+        for (user, actions) in [
+            ("triton", json!(["List:models", "Read:models"])),
+            ("model-registry", json!(["Admin:model-registry"])),
+        ] {
+            let account = named(&accounts["identities"], if is_own { user } else { "app" });
+            assert_eq!(
+                account["credentials"][0]["secretKey"],
+                find(&objects, "Secret", user)["data"]["s3"]
+            );
+            assert_eq!(account["actions"] == actions, is_own);
+        }
+        folder
+            .write(&values(&format!("{{{pools}}}\nsecrets: cluster")))
+            .unwrap();
+        assert_ne!(folder.text("supervisors.yaml").contains("--shared-s3-account"), is_own);
+    }
+}
+
+#[test]
+fn a_new_gpu_pool_does_not_start_without_a_gpu() {
+    let folder = Folder::new(&values("{pools: {old: {require_gpu: false}}}"));
+    folder
+        .write(&values(
+            "{active: old, pools: {old: {}, new: {}, cpu: {gpus: 0}, amd: {gpu_resource: amd.com/gpu}}}",
+        ))
+        .unwrap();
+    let objects = objects(&folder);
+    for pool in ["old", "new", "cpu", "amd"] {
+        let command = &named(&pod(&objects, &format!("triton-{pool}"))["containers"], "triton")["command"];
+        let words = Vec::from_iter(list(command).map(|it| it.as_str().unwrap().replace("tritonserver", "true")));
+        let ended = Command::new(&words[0])
+            .args(&words[1..])
+            .env("CUDA_VISIBLE_DEVICES", "")
+            .output()
+            .unwrap();
+        assert_eq!(ended.status.success(), pool != "new", "{pool}: {ended:?}");
+        assert_eq!(
+            ended.stderr.starts_with(b"no usable GPU"),
+            pool == "new",
+            "{pool}: {ended:?}"
+        );
+    }
+}
+
+#[test]
+fn an_image_of_redis_7_0_gets_a_warning() {
+    for (image, warns) in [
+        ("redis:7.0", true),
+        ("mirror:5000/redis:7.0.15-alpine", true),
+        ("redis:7.2", false),
+    ] {
+        let folder = Folder::new(&format!("{{secrets: cluster, redis: {{image: '{image}'}}}}"));
+        let (_, _, printed) = crate::run(&["manifests", crate::text(folder.0.path())]);
+        assert_eq!(printed.contains("CVE-2025-49844"), warns, "{printed}");
+    }
 }

@@ -4,8 +4,8 @@ use clap::builder::PossibleValuesParser;
 use quorate_output::{Console, Exit, Tone, fields};
 use serde_json::Value;
 
-use super::Target;
 use super::installation::{Installation, secret};
+use super::{Target, admission};
 use crate::kubernetes::kubectl::Kubectl;
 use crate::kubernetes::upgrade;
 use crate::manifests::{self, Answers};
@@ -74,8 +74,22 @@ impl Options {
             cluster_domain: &answers.cluster_domain,
             present: &present,
             wanted: &wanted,
+            has_open_volume_servers: answers.seaweedfs.iter().any(|it| !it.encrypt_content),
         };
         findings.extend(site.findings());
+        findings.extend(installation.existing.iter().map(|it| {
+            let problem = format!(
+                "platform.addons.{}: the cluster's own {} is used instead",
+                it.addon, it.found
+            );
+            Check::Dependencies.warning(problem, "no action is needed; it keeps its own settings")
+        }));
+        if !self.skips(Check::Admission) {
+            let objects = installation.addons.iter().chain(&installation.objects);
+            findings.extend(
+                admission::check(kubectl, &Vec::from_iter(objects.filter_map(|it| site.for_dry_run(it)))).await?,
+            );
+        }
         findings.retain(|it| !self.skips(it.check));
         Ok(findings)
     }

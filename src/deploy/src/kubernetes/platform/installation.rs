@@ -11,8 +11,8 @@ use super::stage::Stage;
 use crate::kubernetes::kubectl::Kubectl;
 use crate::kubernetes::upgrade;
 use crate::manifests::{self, Answers};
-use crate::platform::addons::{self, COREDNS, CoreDns};
-use crate::platform::inspect::{is_workload, kind};
+use crate::platform::addons::{self, COREDNS, CoreDns, Existing};
+use crate::platform::inspect::{is_workload, kind, name};
 
 pub(super) struct Installation {
     pub(super) answers: Answers,
@@ -20,7 +20,9 @@ pub(super) struct Installation {
     pub(super) kubectl: Kubectl,
     /// The objects of the tier and the platform, in installation order.
     pub(super) objects: Vec<Value>,
+    /// The objects of the add-ons, except those that `existing` replaces.
     pub(super) addons: Vec<Value>,
+    pub(super) existing: Vec<Existing>,
 }
 
 impl Installation {
@@ -39,11 +41,14 @@ impl Installation {
         objects.sort_by_key(|it| (Stage::of(it), is_workload(it).then(|| upgrade::turn(&answers, it))));
         let mut addons = manifests::addons::objects(&answers);
         addons.extend(manifests::addons::coredns(&answers).map(|it| it.config_map(&answers.cluster_domain)));
+        let existing = existing_addons(&kubectl, &answers).await?;
+        addons.retain(|object| existing.iter().all(|it| !it.replaces.contains(object)));
         Ok(Self {
             answers,
             kubectl,
             objects,
             addons,
+            existing,
         })
     }
 
@@ -79,6 +84,18 @@ impl Installation {
         ];
         self.kubectl.objects(&args, &[]).await
     }
+}
+
+async fn existing_addons(kubectl: &Kubectl, answers: &Answers) -> anyhow::Result<Vec<Existing>> {
+    let Some(platform) = &answers.platform else {
+        return Ok(Vec::new());
+    };
+    let all = async |kinds| kubectl.objects(&["get", kinds, "--all-namespaces"], &[]).await;
+    let mut present = all("daemonsets,apiservices,runtimeclasses").await?;
+    if platform.addons.metallb.is_some() && present.iter().any(|it| name(it) == "v1beta1.metallb.io") {
+        present.extend(all("ipaddresspools.metallb.io").await?);
+    }
+    Ok(platform.addons.existing(&present))
 }
 
 /// Names a Secret for [`Kubectl::live`].

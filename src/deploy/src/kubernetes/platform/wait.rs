@@ -12,6 +12,8 @@ use crate::kubernetes::kubectl::Kubectl;
 use crate::platform::inspect::{Readiness, find, has_condition, is_workload, kind, namespace, pod_problem, reference};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// After this long without progress, and then at this interval, the pods are read for a cause.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy)]
 pub(super) struct Waiter<'a> {
@@ -40,6 +42,7 @@ impl Waiter<'_> {
         }
         let (mut deadline, mut seen) = (Instant::now() + self.timeout.duration(), BTreeSet::new());
         let mut progress = Progress::new(self.console);
+        let (mut explain_at, mut cause) = (Instant::now(), None);
         loop {
             let live = self.kubectl.live(objects).await;
             // The timeout is for each pod. One that keeps failing only repeats earlier counts.
@@ -47,6 +50,7 @@ impl Waiter<'_> {
                 let counts = ["updatedReplicas", "readyReplicas"].map(|field| it["status"][field].as_u64());
                 if seen.insert((reference(it), counts)) {
                     deadline = Instant::now() + self.timeout.duration();
+                    (explain_at, cause) = (Instant::now() + EXPLAIN_AFTER, None);
                 }
             }
             let expired = Instant::now() >= deadline;
@@ -56,7 +60,18 @@ impl Waiter<'_> {
                 Ok(Ok(pending)) if expired => return Err(self.timed_out(title, state, &pending).await.into()),
                 Ok(Ok(pending)) => {
                     let names = Vec::from_iter(pending.iter().map(reference)).join(", ");
-                    progress.stage(format!("{title}: waiting for {names}"));
+                    if Instant::now() >= explain_at {
+                        let pods = pods(&pending).await.unwrap_or_default();
+                        cause = pending
+                            .iter()
+                            .find_map(|it| pod_problem(it, &pods))
+                            .map(|it| format!("; {it}"));
+                        explain_at = Instant::now() + EXPLAIN_AFTER;
+                    }
+                    progress.stage(format!(
+                        "{title}: waiting for {names}{}",
+                        cause.as_deref().unwrap_or_default()
+                    ));
                 }
                 Err(error) if expired => return Err(error),
                 Err(_) => progress.stage(format!("{title}: waiting for the API server")),

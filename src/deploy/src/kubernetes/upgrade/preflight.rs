@@ -85,7 +85,7 @@ fn is_foreign(live: &Value) -> bool {
     );
     // A lone `token` is common elsewhere, and no generated Secret has only that.
     let generated = live["kind"] == "Secret" && keys != [OPERATOR_TOKEN] && keys.iter().all(|key| known.contains(key));
-    live["metadata"]["labels"][PART_OF] != "quorate" && !generated
+    !inspect::is_ours(live) && !generated
 }
 
 /// With `secrets: cluster`, what the tier's Job would write. It is written here, so that no new pod starts with the former Secrets. A tier

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Disk;
+use crate::platform::image;
 use crate::platform::placement::Placement;
 
 /// A Redis Cluster.
@@ -87,6 +88,9 @@ pub(crate) struct Seaweedfs {
     pub(crate) tls: bool,
     /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
     pub(crate) encrypt_content: bool,
+    /// Whether routers refuse uploads with server-side encryption. Set it together with `encrypt_content`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) refuse_sse: bool,
     /// Sync volumes at this interval instead of at every write. Uploads are faster, and a power cut loses the latest ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fsync_interval_s: Option<u32>,
@@ -147,6 +151,7 @@ impl Default for Seaweedfs {
             cache_gib: None,
             tls: true,
             encrypt_content: false,
+            refuse_sse: false,
             fsync_interval_s: None,
             memory_mib: 1024,
             disk: Disk {
@@ -163,6 +168,15 @@ impl Redis {
 
     pub(crate) fn has_default_name(&self) -> bool {
         self.name == Self::NAME
+    }
+
+    pub(super) fn image_warning(&self) -> Option<String> {
+        (image::program(&self.image) == "redis" && image::version(&self.image) == Some((7, 0))).then(|| {
+            format!(
+                "Redis cluster `{}`: in {}, any client with a password can run code (CVE-2025-49844). Use the latest 7.2, or later",
+                self.name, self.image
+            )
+        })
     }
 
     /// The memory for keys. The rest is for replicas' buffers and for copy-on-write.
@@ -203,10 +217,7 @@ impl Seaweedfs {
 
     /// Explains why an old image does not start. It is only a warning, because a private image may be numbered differently.
     pub(super) fn image_warning(&self) -> Option<String> {
-        let (_, tag) = self.image.split('@').next()?.rsplit('/').next()?.split_once(':')?;
-        let (major, rest) = tag.trim_start_matches('v').split_once('.')?;
-        let minor = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-        let version: (u32, u32) = (major.parse().ok()?, minor.parse().ok()?);
+        let version = image::version(&self.image)?;
         let verdict = if version.0 < 4 {
             "will not start"
         } else {

@@ -47,6 +47,8 @@ pub(in crate::manifests) fn router(answers: &Answers, index: u32, group: &str) -
         .iter()
         .map(|side| quorate_router::S3Side {
             cache: None,
+            // A restore must bring back every object.
+            refuse_sse: false,
             ..side.clone()
         })
         .collect();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{bootstrap, settings};
+use super::{accounts, bootstrap, settings};
 use crate::credentials::password;
 use crate::credentials::replace_private;
 use crate::manifests::answers::Answers;
@@ -56,7 +56,14 @@ pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
     let router_files = sidecar::files(answers, group).into_iter();
     let router_files = router_files.map(|name| sidecar::folder(group).join(name).display().to_string());
     let mut secrets = vec![copy(&routers::secret(group, true), router_files.collect())];
-    let s3 = settings::store(answers, platform).map(|store| format!("{S3_KEY}={}", store.secret_file(seaweedfs::KEY)));
+    let s3 = |name: &str| {
+        let store = settings::store(answers, platform)?;
+        let own = accounts::of(answers, store).into_iter().find(|it| it.name == name);
+        Some(format!(
+            "{S3_KEY}={}",
+            own.map_or_else(|| store.secret_file(seaweedfs::KEY), |it| it.key_file)
+        ))
+    };
     let mut triton_files = Vec::new();
     if platform.has_registry() {
         let files = || originals(answers).into_iter();
@@ -64,10 +71,10 @@ pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
             bootstrap::SECRET,
             files().chain([file(bootstrap::SCRIPT)]),
         ));
-        secrets.push(copy(registry::NAME, files().chain(s3.clone()).collect()));
+        secrets.push(copy(registry::NAME, files().chain(s3(registry::NAME)).collect()));
         triton_files.push(file(SYNCER_TOKEN));
     }
-    triton_files.extend(s3.filter(|_| platform.pools.values().any(|pool| pool.repository.is_some())));
+    triton_files.extend(s3(triton::NAME).filter(|_| platform.pools.values().any(|pool| pool.repository.is_some())));
     let cache = answers
         .response_cache()
         .filter(|_| platform.pools.values().any(TritonPool::uses_redis));

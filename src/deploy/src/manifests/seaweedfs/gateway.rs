@@ -6,9 +6,10 @@
 
 use serde_json::{Value, json};
 
-use super::{FILER, FILERS, S3, masters};
+use super::{FILER, FILERS, IDENTITIES, S3, masters};
 use crate::manifests::answers::{Answers, Seaweedfs};
-use crate::manifests::objects::pod_host;
+use crate::manifests::objects::{SETTINGS, digest, pod_host};
+use crate::manifests::platform::accounts;
 
 /// The annotation from which the container's `/etc/hosts` is projected.
 const HOSTS: &str = "quorate.io/s3-hosts";
@@ -21,6 +22,11 @@ pub(super) fn split_off(template: &mut Value, answers: &Answers, config: &Seawee
     let set = FILER.set(config);
     let names = Vec::from_iter((0..FILERS).map(|nth| pod_host(answers, &format!("{set}-{nth}"), &set)));
     template["metadata"]["annotations"][HOSTS] = format!("127.0.0.1 localhost {}\n", names.join(" ")).into();
+    // A gateway reads its accounts only at start.
+    let accounts = accounts::of(answers, config);
+    if !accounts.is_empty() {
+        template["metadata"]["annotations"][SETTINGS] = digest(&json!(accounts).to_string()).into();
+    }
 
     let pod = &mut template["spec"];
     let mut gateway = container(&pod["containers"][0]);
@@ -30,6 +36,10 @@ pub(super) fn split_off(template: &mut Value, answers: &Answers, config: &Seawee
     let agent = filer.iter().copied().take_while(|word| *word != "--");
     let mut command = Vec::from_iter(agent.map(str::to_owned));
     command.push(format!("--master={}", masters(answers, config).join(",")));
+    if !accounts.is_empty() {
+        // With Helm or Argo CD, the new pod can start before the Job has updated the Secret.
+        command.push(format!("--restart-for=/etc/seaweedfs/{IDENTITIES}"));
+    }
     command.extend(["--", "weed", "-logtostderr=true", "s3", "-ip.bind=$(POD_IP)"].map(str::to_owned));
     let own = pod_host(answers, "$(POD_NAME)", &set);
     command.push(format!("-filer={own}:{}", FILER.port));

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::objects::list;
 use super::{is_dns_name, require};
 use crate::platform::Invalid;
+use crate::platform::inspect::{items, text};
 use crate::platform::objects::metadata;
 
 const POOL: &str = "quorate";
@@ -40,13 +41,30 @@ impl MetalLb {
         let remedy = "list ranges such as 10.0.0.240-10.0.0.250 or 10.0.0.240/32";
         require(!self.addresses.is_empty(), "metallb.addresses is empty", remedy)?;
         for range in &self.addresses {
-            require(is_range(range), format!("metallb.addresses has {range:?}"), remedy)?;
+            require(
+                bounds(range).is_some(),
+                format!("metallb.addresses has {range:?}"),
+                remedy,
+            )?;
         }
         require(
             is_dns_name(&self.namespace),
             format!("metallb.namespace is {:?}", self.namespace),
             "name MetalLB's namespace",
         )
+    }
+
+    /// Whether another pool has one of these addresses, for which MetalLB refuses the new one.
+    pub(super) fn overlaps(&self, pool: &Value) -> bool {
+        let mut taken = items(&pool["spec"]["addresses"])
+            .iter()
+            .filter_map(|it| bounds(text(it)));
+        taken.any(|(first, last)| {
+            self.addresses
+                .iter()
+                .filter_map(|it| bounds(it))
+                .any(|own| own.0 <= last && first <= own.1)
+        })
     }
 
     pub(super) fn objects(&self) -> [Value; 2] {
@@ -59,13 +77,18 @@ impl MetalLb {
     }
 }
 
-fn is_range(text: &str) -> bool {
-    if let Some((address, bits)) = text.split_once('/') {
-        return matches!(
-            (address.parse::<IpAddr>(), bits.parse::<u8>()),
-            (Ok(IpAddr::V4(_)), Ok(0..=32)) | (Ok(IpAddr::V6(_)), Ok(0..=128))
-        );
+/// The first and last address of a range or CIDR. IPv4 is mapped into IPv6.
+fn bounds(text: &str) -> Option<(u128, u128)> {
+    let parse = |address: &str| match address.trim().parse().ok()? {
+        IpAddr::V4(it) => Some((it.to_ipv6_mapped().to_bits(), 32_u32)),
+        IpAddr::V6(it) => Some((it.to_bits(), 128)),
+    };
+    if let Some((address, prefix)) = text.split_once('/') {
+        let (address, width) = parse(address)?;
+        let hosts = u128::MAX.unbounded_shr(128 - width.checked_sub(prefix.parse().ok()?)?);
+        return Some((address & !hosts, address | hosts));
     }
-    let ends = Vec::from_iter(text.split('-').map(|it| it.trim().parse::<IpAddr>()));
-    matches!(&ends[..], [Ok(first), Ok(last)] if first <= last && first.is_ipv4() == last.is_ipv4())
+    let (first, last) = text.split_once('-')?;
+    let (first, last) = (parse(first)?, parse(last)?);
+    (first.0 <= last.0 && first.1 == last.1).then_some((first.0, last.0))
 }

@@ -1,5 +1,7 @@
 //! Validation of the add-ons' settings, and the consistency of their objects.
 
+use serde_json::json;
+
 use super::Addons;
 use crate::platform::inspect::{is_workload, items, kind, name, text};
 
@@ -66,5 +68,40 @@ fn invalid_settings_are_named() {
     ] {
         let problem = parse(yaml).check().unwrap_err().problem;
         assert!(problem.contains(expected), "{yaml}: {problem}");
+    }
+}
+
+#[test]
+fn the_sites_own_add_ons_replace_ours_unless_those_are_installed() {
+    let daemon =
+        |image: &str| json!({"kind": "DaemonSet", "spec": {"template": {"spec": {"containers": [{"image": image}]}}}});
+    let pool = |range: &str| json!({"kind": "IPAddressPool", "spec": {"addresses": [range]}});
+    let named = |kind: &str, name: &str| json!({"kind": kind, "metadata": {"name": name}});
+    let addons = parse(ALL);
+    for (object, expected) in [
+        (daemon("nvcr.io/nvidia/k8s-device-plugin:v0.14.0"), Some("nvidia")),
+        (daemon("mirror:5000/k8s-device-plugin@sha256:0f"), Some("nvidia")),
+        (daemon("rocm/k8s-device-plugin"), None),
+        (daemon("cr.fluentbit.io/fluent/fluent-bit:2.1"), Some("fluent_bit")),
+        (named("RuntimeClass", "nvidia"), Some("nvidia")),
+        (named("RuntimeClass", "gvisor"), None),
+        (named("APIService", "v1beta1.metrics.k8s.io"), Some("metrics_server")),
+        (pool("10.0.0.240-10.0.0.255"), Some("metallb")),
+        (pool("10.0.0.0/8"), Some("metallb")),
+        (pool("10.0.1.15/32"), Some("metallb")),
+        (pool("10.0.0.251 - 10.0.0.255"), None),
+        (pool("fd00::/64"), None),
+    ] {
+        let found = addons.existing(std::slice::from_ref(&object));
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| it.addon)),
+            Vec::from_iter(expected),
+            "{object}"
+        );
+        assert!(
+            addons
+                .existing(&[addons.objects("tier", None), vec![object]].concat())
+                .is_empty()
+        );
     }
 }

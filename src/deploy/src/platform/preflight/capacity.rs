@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::workload::{Workload, is_extended, requests, thousandths};
 use super::{Check, Finding, Site, names};
 use crate::platform::addons::DEVICE_PLUGIN;
-use crate::platform::inspect::{kind, name, selects, text};
+use crate::platform::inspect::{is_ours, kind, name, namespace, selects, text};
 
 /// The requests of other applications' pods, by node and resource. Our own pods are left out, so that a repeated install passes.
 struct Usage<'a>(BTreeMap<(&'a str, &'a str), u64>);
@@ -119,6 +119,18 @@ fn shortage(site: Site<'_>, workload: &Workload<'_>, resource: &str, problem: St
         Check::Gpu.warning(
             problem,
             "the install adds the device plugin; these nodes need NVIDIA's driver and container toolkit",
+        )
+    } else if let Some(pod) = site
+        .all("Pod")
+        .find(|it| !is_ours(it) && it["status"]["phase"] == "Running" && requests(&it["spec"]).contains_key(resource))
+    {
+        Check::Gpu.blocker(
+            format!(
+                "{problem}; others are in use by pods such as {}/{}",
+                namespace(pod),
+                name(pod)
+            ),
+            "lower the pool's replicas; see \"Take over from another Triton\" in docs/platform.md",
         )
     } else {
         Check::Gpu.blocker(

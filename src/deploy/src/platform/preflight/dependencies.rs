@@ -1,22 +1,22 @@
-//! Checks that the site provides what the manifests refer to, and that no add-on duplicates something it already runs.
+//! Checks that the site provides what the manifests refer to.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::workload::Workload;
 use super::{Check, Finding, Site};
-use crate::platform::addons::DEVICE_PLUGIN;
-use crate::platform::inspect::{items, kind, name, reference, text};
+use crate::platform::image;
+use crate::platform::inspect::{images, kind, reference, text};
 
-pub(super) fn check(site: Site<'_>, workloads: &[Workload<'_>]) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(workloads.iter().filter_map(|it| runtime_class(site, it)));
+pub(super) fn check(site: Site<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
     for object in site.wanted {
         findings.extend(api(site, object));
         findings.extend(ingress_class(site, object));
-        findings.extend(duplicate(site, object));
+        findings.extend(ingress_host(site, object));
     }
     findings.extend(single_ingress_node(site));
+    findings.extend(open_volume_servers(site));
     findings
 }
 
@@ -35,18 +35,8 @@ fn single_ingress_node(site: Site<'_>) -> Option<Finding> {
     ))
 }
 
-fn runtime_class(site: Site<'_>, workload: &Workload<'_>) -> Option<Finding> {
-    let class = workload.pod["runtimeClassName"].as_str()?;
-    (!site.wants("RuntimeClass", class) && site.get("RuntimeClass", class).is_none()).then(|| {
-        Check::Gpu.blocker(
-            format!("{workload} uses the RuntimeClass {class}, which does not exist"),
-            "set platform.addons.nvidia, or remove the pool's runtime_class",
-        )
-    })
-}
-
 /// Kubernetes registers an APIService for the group of each custom resource.
-fn api(site: Site<'_>, object: &Value) -> Option<Finding> {
+pub(super) fn api(site: Site<'_>, object: &Value) -> Option<Finding> {
     let (group, version) = text(&object["apiVersion"]).split_once('/')?;
     let custom = group.contains('.') && !group.ends_with(".k8s.io");
     (custom && site.get("APIService", &format!("{version}.{group}")).is_none()).then(|| {
@@ -70,31 +60,25 @@ fn ingress_class(site: Site<'_>, object: &Value) -> Option<Finding> {
     })
 }
 
-fn duplicate(site: Site<'_>, object: &Value) -> Option<Finding> {
-    let (other, addon) = match (kind(object), name(object)) {
-        ("APIService", api) => {
-            let other = site.get("APIService", api);
-            (
-                other.filter(|it| it["spec"]["service"]["name"] != object["spec"]["service"]["name"])?,
-                "metrics_server",
+fn ingress_host(site: Site<'_>, object: &Value) -> Option<Finding> {
+    let class = site.get("IngressClass", object["spec"]["ingressClassName"].as_str()?)?;
+    (class["spec"]["controller"] == "nginx.org/ingress-controller" && object["spec"]["rules"][0]["host"].is_null())
+        .then(|| {
+            Check::Dependencies.warning(
+                "F5's NGINX controller rejects an Ingress without a host",
+                "set platform.ingress.host",
             )
-        }
-        ("DaemonSet", DEVICE_PLUGIN) => {
-            let other = site.all("DaemonSet").filter(|it| name(it) != DEVICE_PLUGIN).find(|it| {
-                let containers = items(&it["spec"]["template"]["spec"]["containers"]);
-                containers
-                    .iter()
-                    .any(|container| text(&container["image"]).contains("nvidia/k8s-device-plugin"))
-            });
-            (other?, "nvidia")
-        }
-        _ => return None,
-    };
-    Some(Check::Dependencies.blocker(
-        format!(
-            "platform.addons.{addon} conflicts with the cluster's own {}",
-            reference(other)
-        ),
-        "remove the add-on from quorate.yaml",
-    ))
+        })
+}
+
+fn open_volume_servers(site: Site<'_>) -> Option<Finding> {
+    // Canal runs Flannel beside Calico, which enforces the policies.
+    let is_flannel =
+        |it: &Value| images(&it["spec"]["template"]["spec"]).all(|it| image::program(it).contains("flannel"));
+    (site.has_open_volume_servers && site.all("DaemonSet").any(is_flannel)).then(|| {
+        Check::Dependencies.warning(
+            "Flannel enforces no NetworkPolicy, so any pod can change objects at SeaweedFS's volume servers",
+            "set seaweedfs.encrypt_content and refuse_sse; see docs/security.md",
+        )
+    })
 }

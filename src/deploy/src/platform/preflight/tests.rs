@@ -91,6 +91,7 @@ impl Fixture {
             cluster_domain: "cluster.local",
             present: &self.present,
             wanted: &self.wanted,
+            has_open_volume_servers: true,
         };
         site.findings()
     }
@@ -251,12 +252,46 @@ fn references_to_missing_objects_block() {
 }
 
 #[test]
-fn the_sites_own_metrics_server_is_not_replaced() {
-    let api = |service: &str| json!({"kind": "APIService", "metadata": {"name": "metrics"}, "spec": {"service": {"name": service}}});
+fn a_gpu_pool_must_use_the_sites_runtime_class_unless_it_already_runs_without() {
     let mut site = Fixture::new();
-    site.wanted.push(api("ours"));
-    site.present.push(api("ours"));
+    site.present
+        .push(json!({"kind": "RuntimeClass", "metadata": {"name": "nvidia"}}));
+    site.assert_blocked(Check::Gpu, "may get no driver");
+    site.present
+        .push(json!({"kind": "Pod", "metadata": {"name": "own", "namespace": "a", "labels": {"app": "triton"}}}));
+    site.assert_only(Severity::Warning, Check::Gpu, "may get no driver");
+    site.object("own")["spec"]["runtimeClassName"] = "nvidia".into();
+    site.assert_blocked(Check::Gpu, "may get no driver");
+    site.pod("triton")["runtimeClassName"] = "nvidia".into();
     site.assert_passes();
-    *site.object("metrics") = api("theirs");
-    site.assert_blocked(Check::Dependencies, "platform.addons.metrics_server");
+}
+
+#[test]
+fn another_triton_is_named_with_its_gpu_and_its_release() {
+    let mut site = Fixture::new();
+    let container =
+        json!({"image": "nvcr.io/nvidia/tritonserver:23.05-py3", "resources": {"limits": {"nvidia.com/gpu": 1}}});
+    site.present.push(json!({
+        "kind": "Pod", "metadata": {"name": "old", "namespace": "b"},
+        "spec": {"nodeName": "n1", "containers": [container]}, "status": {"phase": "Running"},
+    }));
+    site.assert_blocked(Check::Gpu, "pods such as b/old");
+    site.object("triton")["spec"]["replicas"] = 0.into();
+    site.pod("triton")["containers"][0]["image"] = "mirror/tritonserver:23.05".into();
+    site.assert_passes();
+    site.pod("triton")["containers"][0]["image"] = "mirror/tritonserver:24.10".into();
+    site.assert_only(Severity::Warning, Check::Gpu, "TensorRT");
+}
+
+#[test]
+fn flannel_and_an_ingress_that_f5_rejects_get_warnings() {
+    let mut site = Fixture::new();
+    site.present.push(workload("DaemonSet", "network", 1, &json!({})));
+    site.pod("network")["containers"] = json!([{"image": "docker.io/flannel/flannel:v0.22.0"}]);
+    site.assert_only(Severity::Warning, Check::Dependencies, "NetworkPolicy");
+    site.pod("network")["containers"] = json!([{"image": "calico/node"}, {"image": "flannel/flannel"}]);
+    site.present.push(json!({"kind": "IngressClass", "metadata": {"name": "f5"}, "spec": {"controller": "nginx.org/ingress-controller"}}));
+    site.wanted
+        .push(json!({"kind": "Ingress", "spec": {"ingressClassName": "f5"}}));
+    site.assert_only(Severity::Warning, Check::Dependencies, "without a host");
 }

@@ -23,6 +23,9 @@ pub struct TritonPool {
     pub gpus: u16,
     /// The extended resource that `gpus` counts.
     pub gpu_resource: String,
+    /// Whether a pod with `gpus` fails to start unless CUDA finds one. The image needs `sh` and `python3`. Unless set, it is on for a new
+    /// pool with NVIDIA's GPUs, and an existing one keeps what it has.
+    pub require_gpu: Option<bool>,
     /// The runtime class. Unless set: `nvidia` for GPU pods if that add-on is enabled, else the node's default.
     pub runtime_class: Option<String>,
     /// `s3://BUCKET/PREFIX` in the tier's SeaweedFS. Triton polls it instead of using the registry.
@@ -98,6 +101,7 @@ impl Default for TritonPool {
             replicas: 2,
             gpus: 1,
             gpu_resource: "nvidia.com/gpu".to_owned(),
+            require_gpu: None,
             runtime_class: None,
             repository: None,
             ready_model: None,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::pod::{self, Replicas, secret_file};
-use super::{DATABASE_PASSWORD, OPERATOR_TOKEN, S3_ACCOUNT, S3_KEY, SYNCER_TOKEN, Tier, Workload};
+use super::{DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, Tier, Workload};
 use crate::platform::Platform;
 use crate::platform::objects::{disruption_budget, env, service, value};
 
@@ -61,7 +61,7 @@ fn config(platform: &Platform, tier: &Tier<'_>) -> Value {
         "mariadb": {"database": DATABASE, "user": DATABASE, "password_file": secret_file(DATABASE_PASSWORD)},
         "s3": {
             "endpoint": format!("http://127.0.0.1:{}", tier.s3_port), "bucket": platform.registry.bucket,
-            "access_key": S3_ACCOUNT, "secret_key_file": secret_file(S3_KEY),
+            "access_key": platform.s3_account(NAME), "secret_key_file": secret_file(S3_KEY),
         },
         "status_url": tier.status_url,
         "tokens": [token("operator", OPERATOR_TOKEN), token("syncer", SYNCER_TOKEN)],

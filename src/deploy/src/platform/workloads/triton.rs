@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 
 use super::pod::{self, Replicas, words};
-use super::{CACHE_PASSWORD, S3_ACCOUNT, S3_KEY, Tier, Workload, ingress, route, syncer};
+use super::{CACHE_PASSWORD, S3_KEY, Tier, Workload, ingress, route, syncer};
 use crate::platform::objects::{
     container_security, disruption_budget, env, http_probe, mount, port, service, strings, value,
 };
@@ -17,6 +17,7 @@ use crate::platform::settings::{Platform, ResponseCache, TritonPool};
 
 /// The name of the container, and of the Service, Ingress, service account and Secret that all pools share.
 pub(crate) const NAME: &str = "triton";
+pub(crate) const PROGRAM: &str = "tritonserver";
 pub(crate) const PORTS: [(&str, u16); 3] = [("http", 8000), ("grpc", 8001), ("metrics", 8002)];
 /// A syncer keeps the serving, the previous and the next version of each model.
 const STORED_VERSIONS: u32 = 3;
@@ -80,7 +81,7 @@ pub(crate) fn deployment_name(pool: &str) -> String {
 #[must_use]
 pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>, pool_name: &str, pool: &TritonPool) -> Workload {
     let (namespace, name) = (&platform.namespace, &deployment_name(pool_name));
-    let mut containers = vec![container(tier, pool)];
+    let mut containers = vec![container(platform, tier, pool)];
     if let Some(gib) = pool.models_gib {
         let requests = containers[0]
             .resources
@@ -133,7 +134,7 @@ pub(crate) fn workload(platform: &Platform, tier: &Tier<'_>, pool_name: &str, po
     }
 }
 
-fn container(tier: &Tier<'_>, pool: &TritonPool) -> Container {
+fn container(platform: &Platform, tier: &Tier<'_>, pool: &TritonPool) -> Container {
     let mut mounts = vec![mount("tmp", "/tmp"), mount("shm", "/dev/shm")];
     if pool.repository.is_none() {
         mounts.push(VolumeMount {
@@ -150,7 +151,7 @@ fn container(tier: &Tier<'_>, pool: &TritonPool) -> Container {
     Container {
         name: NAME.to_owned(),
         image: Some(pool.image.clone()),
-        command: Some(words(&["tritonserver"])),
+        command: Some(command(pool)),
         args: Some(
             [
                 repository_options(tier, pool),
@@ -159,7 +160,7 @@ fn container(tier: &Tier<'_>, pool: &TritonPool) -> Container {
             ]
             .concat(),
         ),
-        env: Some(environment(pool)),
+        env: Some(environment(platform, pool)),
         ports: Some(PORTS.map(|(name, number)| port(name, number)).into()),
         // Triton listens once it has loaded its models. If it found no repository, it stays up but never becomes live, and the liveness
         // probe must restart it.
@@ -180,6 +181,20 @@ fn container(tier: &Tier<'_>, pool: &TritonPool) -> Container {
         security_context: Some(container_security()),
         volume_mounts: Some(mounts),
         ..Container::default()
+    }
+}
+
+fn command(pool: &TritonPool) -> Vec<String> {
+    if pool.gpus > 0 && pool.require_gpu == Some(true) {
+        words(&[
+            "sh",
+            "-c",
+            r#"python3 -c "$0" && exec "$@""#,
+            include_str!("require_gpu.py"),
+            PROGRAM,
+        ])
+    } else {
+        words(&[PROGRAM])
     }
 }
 
@@ -226,7 +241,7 @@ fn cache_options(tier: &Tier<'_>, pool: &TritonPool) -> Vec<String> {
         .collect()
 }
 
-fn environment(pool: &TritonPool) -> Vec<EnvVar> {
+fn environment(platform: &Platform, pool: &TritonPool) -> Vec<EnvVar> {
     let mut variables = vec![
         // Otherwise the AWS SDK calls the cloud metadata address.
         env("AWS_EC2_METADATA_DISABLED", "true"),
@@ -237,7 +252,7 @@ fn environment(pool: &TritonPool) -> Vec<EnvVar> {
     if pool.repository.is_some() {
         variables.extend([
             env("AWS_DEFAULT_REGION", "us-east-1"),
-            env("AWS_ACCESS_KEY_ID", S3_ACCOUNT),
+            env("AWS_ACCESS_KEY_ID", platform.s3_account(NAME)),
             secret_variable("AWS_SECRET_ACCESS_KEY", S3_KEY),
         ]);
     }
