@@ -16,3 +16,4 @@ mod platform;
 pub mod redis_cluster;
 pub mod restore;
 mod server_settings;
+pub mod support;

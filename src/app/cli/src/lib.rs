@@ -38,6 +38,7 @@ mod serve;
 mod sidecar;
 mod status;
 mod storage;
+mod support;
 mod switchover;
 mod telemetry;
 mod token;
@@ -70,7 +71,7 @@ enum Verb {
     Supervise(role::RoleOptions),
     /// Run a MariaDB agent: manages one mariadbd and proxies its connections
     Agent(role::RoleOptions),
-    /// Run a router: serves MySQL, Redis and S3 to one application
+    /// Run a router: serves MySQL, Redis, S3 and inference to one application
     Route(route::RouteOptions),
     /// Run a complete deployment on this machine, with real servers
     Lab(lab::LabOptions),
@@ -92,6 +93,8 @@ enum Verb {
     Epochs(Within<epochs::EpochsOptions>),
     /// Report problems, their impact and how to fix them
     Doctor(Within<Plain>),
+    /// Write versions, status, configuration, logs and metrics into one archive, without secrets or row data
+    SupportBundle(support::SupportOptions),
     /// Take one node of any engine out of service, or return it
     Maintenance(maintenance::MaintenanceOptions),
     /// List, follow or cancel long operations
@@ -104,7 +107,7 @@ enum Verb {
     Storage(storage::StorageOptions),
     /// Create, list, verify, prune and search backups
     Backup(backup::BackupOptions),
-    /// Restore a table, database, bucket or Redis cluster to a point in time, or rebuild a lost tier
+    /// Restore a table or database to a point in time, a bucket or Redis cluster from a snapshot, or a lost tier
     Restore(Box<restore::RestoreOptions>),
     /// Move an existing MariaDB server into a tier, running or stopped
     Adopt(Box<Within<adopt::AdoptOptions>>),
@@ -199,6 +202,7 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
         Verb::Model(options) => model::run(console, &global, options),
         Verb::Restore(options) => block_on(restore::run(console, &global, options)),
         Verb::Cluster(options) => block_on(cluster::run(console, &global, options)),
+        Verb::SupportBundle(options) => block_on(support::run(console, &global, options)),
         Verb::Job(options) => block_on(job::run(console, &global, options)),
         Verb::Maintenance(options) => block_on(maintenance::run(console, &global, options)),
         Verb::Adopt(it) => block_on(adopt::run(console, &it.global(&global), it.options)),

@@ -21,6 +21,7 @@ mod prepare_node;
 mod redis;
 mod redis_tls;
 mod shown;
+mod support_bundle;
 mod user_input;
 
 use std::path::{Path, PathBuf};
