@@ -129,28 +129,32 @@ fn a_tier_without_a_quorum_is_described_without_its_secrets_and_rows() {
     assert_eq!(code, 0, "{error}");
     assert!(unpack(&archives[1], "findings.json").contains("supervisors.no_quorum"));
     for archive in &archives {
-        for (file, expected) in [
-            ("versions/mariadb.txt", "MariaDB"),
-            ("status.json", "m3"),
-            ("events.json", "pasted [removed] by mistake"),
-            ("config/m1.yaml", "server_id: 11"),
-            ("logs/*.mariadbd.log", "Duplicate entry"),
-            ("logs/s1.log", "quorate_supervisor"),
-            ("metrics/s1.txt", "quorate_"),
-            ("metrics/r1.txt", "quorate_router"),
-        ] {
-            assert!(unpack(archive, file).contains(expected), "{file} lacks {expected}");
-        }
-        let (all, secrets) = (
-            unpack(archive, "*"),
-            ["app", "admin", "agent", "replication", "router", "token"].map(secret),
+        assert_complete_and_clean(
+            archive,
+            &["app", "admin", "agent", "replication", "router", "token"].map(secret),
         );
-        for private in secrets
-            .iter()
-            .map(String::as_str)
-            .chain(["Planted", "47114711", "PRIVATE KEY"])
-        {
-            assert_eq!(all.lines().find(|it| it.contains(private)), None);
-        }
+    }
+}
+
+fn assert_complete_and_clean(archive: &Path, secrets: &[String]) {
+    for (file, expected) in [
+        ("versions/mariadb.txt", "MariaDB"),
+        ("status.json", "m3"),
+        ("events.json", "pasted [removed] by mistake"),
+        ("config/m1.yaml", "server_id: 11"),
+        ("logs/*.mariadbd.log", "Duplicate entry"),
+        ("logs/s1.log", "quorate_supervisor"),
+        ("metrics/s1.txt", "quorate_"),
+        ("metrics/r1.txt", "quorate_router"),
+    ] {
+        assert!(unpack(archive, file).contains(expected), "{file} lacks {expected}");
+    }
+    let all = unpack(archive, "*");
+    for private in secrets
+        .iter()
+        .map(String::as_str)
+        .chain(["Planted", "47114711", "PRIVATE KEY"])
+    {
+        assert_eq!(all.lines().find(|it| it.contains(private)), None);
     }
 }

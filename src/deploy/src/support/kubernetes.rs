@@ -69,6 +69,26 @@ async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
         );
         plan.add("models.json", Format::Json, kubectl(&status));
     }
+    add_objects(plan, &namespaces);
+    for pod in pods.iter().filter(|it| namespace(it) != addons::NAMESPACE) {
+        // The pods of the tier's Jobs have no `part-of` label.
+        let is_job = pod["metadata"]["labels"]["job-name"].is_string() && namespace(pod) == answers.namespace;
+        add_pod(
+            plan,
+            pod,
+            is_job || (is_ours(pod) && namespaces.contains(namespace(pod))),
+        );
+        let set = text(&pod["metadata"]["labels"]["app.kubernetes.io/name"]);
+        if namespace(pod) == answers.namespace && answers.clusters.contains_key(set) {
+            let (within, pod) = (namespace(pod), name(pod));
+            let tail = format!("exec -n {within} {pod} -- tail -c {LOG_BYTES} /var/lib/quorate/mariadb/mariadbd.log");
+            plan.add(format!("logs/{within}/{pod}.mariadbd.log"), Format::Log, kubectl(&tail));
+        }
+    }
+    Ok(())
+}
+
+fn add_objects(plan: &mut Plan, namespaces: &BTreeSet<&str>) {
     plan.add(
         "versions/kubernetes.json",
         Format::Json,
@@ -79,7 +99,7 @@ async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
         Format::Json,
         kubectl("get nodes,runtimeclasses,storageclasses --output=json"),
     );
-    for within in &namespaces {
+    for within in namespaces {
         for kinds in ["pods", "statefulsets,deployments,daemonsets,jobs", "services,ingresses"] {
             let objects = kubectl(&format!(
                 "get {kinds} -n {within} --selector={PART_OF}=quorate --output=json"
@@ -98,22 +118,6 @@ async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
             );
         }
     }
-    for pod in pods.iter().filter(|it| namespace(it) != addons::NAMESPACE) {
-        // The pods of the tier's Jobs have no `part-of` label.
-        let is_job = pod["metadata"]["labels"]["job-name"].is_string() && namespace(pod) == answers.namespace;
-        add_pod(
-            plan,
-            pod,
-            is_job || (is_ours(pod) && namespaces.contains(namespace(pod))),
-        );
-        let set = text(&pod["metadata"]["labels"]["app.kubernetes.io/name"]);
-        if namespace(pod) == answers.namespace && answers.clusters.contains_key(set) {
-            let (within, pod) = (namespace(pod), name(pod));
-            let tail = format!("exec -n {within} {pod} -- tail -c {LOG_BYTES} /var/lib/quorate/mariadb/mariadbd.log");
-            plan.add(format!("logs/{within}/{pod}.mariadbd.log"), Format::Log, kubectl(&tail));
-        }
-    }
-    Ok(())
 }
 
 /// Uses the first supervisor that responds, because the pods of a lost node count as ready for a while.

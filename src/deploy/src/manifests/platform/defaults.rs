@@ -28,6 +28,6 @@ pub(in crate::manifests) fn fill(platform: &mut Platform, dir: &Path) {
             .flat_map(|it| items(&it["spec"]["template"]["spec"]["containers"]))
             .any(|it| it["command"][0] == triton::PROGRAM && !it["resources"]["limits"][&pool.gpu_resource].is_null());
         pool.require_gpu
-            .get_or_insert(pool.gpu_resource.starts_with("nvidia.com/") && !was_unchecked);
+            .get_or_insert_with(|| pool.gpu_resource.starts_with("nvidia.com/") && !was_unchecked);
     }
 }
