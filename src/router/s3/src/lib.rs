@@ -29,6 +29,7 @@ mod keys;
 mod late;
 pub mod metrics;
 mod payload;
+mod peek;
 mod race;
 mod range;
 mod reading;
@@ -248,23 +249,22 @@ impl S3 {
             let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
             return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
         }
+        let is_form = self.refuse_sse && sse::is_form(&ask);
+        let Ok(body) = peek::Peeked::read(body, if is_form { sse::FORM_FIELDS_BYTES } else { 0 }).await else {
+            return truncated();
+        };
+        let is_refused = self.refuse_sse && (sse::is_requested(&ask) || sse::is_in_form(&body.start));
         let upload = match ask.kind {
             Kind::Read | Kind::HeadBucket => None,
             Kind::Put | Kind::Copy | Kind::Part | Kind::Change => {
                 match Upload::receive(body, ask.length(), checksum::Checksum::of(&ask), &self.spool).await {
                     Ok(upload) => Some(upload),
                     Err(BadBody::Corrupt) => return bad_digest(),
-                    Err(BadBody::Truncated) => {
-                        return error(
-                            StatusCode::BAD_REQUEST,
-                            "IncompleteBody",
-                            "the request body was truncated",
-                        );
-                    }
+                    Err(BadBody::Truncated) => return truncated(),
                 }
             }
         };
-        if self.refuse_sse && sse::is_requested(&ask) {
+        if is_refused {
             return error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", sse::REFUSAL);
         }
         if !self.allow_unsafe_requests
@@ -380,4 +380,12 @@ fn error(status: StatusCode, code: &str, text: &str) -> Response<Payload> {
     let headers = answer.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
     answer
+}
+
+fn truncated() -> Response<Payload> {
+    error(
+        StatusCode::BAD_REQUEST,
+        "IncompleteBody",
+        "the request body was truncated",
+    )
 }

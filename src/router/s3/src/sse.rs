@@ -8,6 +8,8 @@ pub(super) const REFUSAL: &str = "request refused: SeaweedFS cannot read ranges 
     volume servers use TLS (encrypt_content). Upload without it, or encrypt in the client (see s3.refuse_sse)";
 /// The names for the source of a copy begin differently, so an encrypted object can still be copied to a plain one.
 const PREFIX: &str = "x-amz-server-side-encryption";
+/// S3's limit for the fields that precede a form's file.
+pub(super) const FORM_FIELDS_BYTES: usize = 20 << 10;
 
 /// Whether the request stores encrypted content, or makes that a bucket's default.
 pub(super) fn is_requested(ask: &Ask) -> bool {
@@ -21,9 +23,35 @@ pub(super) fn is_requested(ask: &Ask) -> bool {
         && (ask.parameter("encryption").is_some() || names.any(is_sse))
 }
 
+pub(super) fn is_form(ask: &Ask) -> bool {
+    ask.head.method == Method::POST && ask.names().1.is_empty() && !ask.deletes()
+}
+
+/// Whether a form that begins so asks for encryption. SeaweedFS would ignore that, and store the object in plain.
+pub(super) fn is_in_form(start: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(start).to_ascii_lowercase();
+    let headers = text.lines().filter(|line| line.starts_with("content-disposition:"));
+    let names = headers.filter_map(|line| line.split(';').find_map(|it| it.trim().strip_prefix("name=")));
+    names
+        .map(|it| it.trim_matches('"'))
+        .take_while(|it| *it != "file")
+        .any(|it| it.starts_with(PREFIX))
+}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_forms_fields_count_but_its_file_does_not() {
+        let field = |name: &str| format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\na\r\n");
+        assert!(is_in_form(
+            ["filename", "X-Amz-Server-Side-Encryption", "file"]
+                .map(field)
+                .concat()
+                .as_bytes()
+        ));
+        assert!(!is_in_form(["key", "file", PREFIX].map(field).concat().as_bytes()));
+    }
 
     #[test]
     fn uploads_and_defaults_count_but_reads_and_decrypting_copies_do_not() {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream;
 use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::{Frame, Incoming};
+use hyper::body::Frame;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -21,6 +21,7 @@ use tokio_util::task::TaskTracker;
 
 use super::payload::{Payload, empty, full, of_file};
 use crate::checksum::Checksum;
+use crate::peek::Peeked;
 
 /// Up to this length a body is kept in memory, in bytes.
 const SMALL_MAX: u64 = 256 * 1024;
@@ -103,7 +104,7 @@ impl Upload {
     /// # Errors
     /// The client is gone, or a small body does not match its checksum.
     pub(super) async fn receive(
-        body: Incoming,
+        body: Peeked,
         length: Option<u64>,
         checksum: Option<Checksum>,
         spool: &Arc<Spool>,
@@ -249,7 +250,7 @@ impl Drop for Spooled {
 /// Takes a body from the client and gives each piece to the gateway and to the file.
 struct Pump {
     checksum: Option<Checksum>,
-    body: Incoming,
+    body: Peeked,
     live: Option<mpsc::Sender<Option<Bytes>>>,
     file: Option<Arc<Spooled>>,
     tell: watch::Sender<Receiving>,
