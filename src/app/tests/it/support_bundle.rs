@@ -9,6 +9,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::lab::{Lab, is_healthy};
 use crate::{run, text};
 
+/// Lets `admin` write on a replica.
+const GRANT_READ_ONLY_ADMIN: &str = "UPDATE mysql.global_priv \
+    SET Priv = JSON_SET(Priv, '$.access', JSON_VALUE(Priv, '$.access') | 1 << 33) WHERE User = 'admin'; FLUSH PRIVILEGES";
+
 /// The content of the matching files, as `tar` reads it.
 fn unpack(archive: &Path, pattern: &str) -> String {
     let pattern = format!("quorate-support/{pattern}");
@@ -82,15 +86,16 @@ fn a_tier_without_a_quorum_is_described_without_its_secrets_and_rows() {
             "-S",
             node(is_primary)["socket"].as_str().unwrap(),
             "-u",
-            "quorate_agent",
+            "admin",
             "-e",
             statements,
         ]);
-        client.env("MYSQL_PWD", secret("agent")).status().unwrap().success()
+        client.env("MYSQL_PWD", secret("admin")).status().unwrap().success()
     };
     // The reason reaches the events and the logs. The pause keeps the replica from being rebuilt.
     let why = format!("pasted {} by mistake", secret("app"));
     assert_eq!(run(&["--lab", text(&path), "pause", "--why", &why]).0, 0);
+    assert!(sql(true, GRANT_READ_ONLY_ADMIN));
     let insert = "INSERT INTO d.t VALUES ('O''Planted\nPlanted', 47114711)";
     assert!(sql(
         true,

@@ -22,19 +22,32 @@ const LEAD: &str = r#"(?x-u)
          | \b(?: statement | query | path | value ) [=:] | requirepass | (?:master|primary)auth | -pass(?:word)?\s | bearer\s
          | ^\s*(?: user\s | rename-command | environment= | init[-_]connect ) )
     # Statements, and the paths of objects.
-    | carried\ out\ [\d-]+: | /buckets/[\w.-]+/
+    | Event\ Scheduler: | carried\ out\ [\d-]+: | /buckets/[\w.-]+/
     | (?i: \b(?: (?:insert|replace)\s+(?:\w+\s+)?into | update\s+[\w.]+\s+set | delete\s+from | identified\s+(?:by|via|with) )\b )
     | \b(?: SELECT | VALUES | WHERE | CALL )\b
     # InnoDB's records, and memory in crash reports.
     | \b(?: TUPLE | RECORD | hex | asc )\b | \)\ ->
     | -----BEGIN | AGE-SECRET-KEY"#;
 /// Quotation marks that hold no data, and are taken off first: those of a field's value, and of a name or command in Quorate's messages.
-const MARKUP: &str = r#"(\w=|Id\(|(?:doing|detail|text|why): )"((?:\\.|[^"\\])*)"|(?-u:\B)`((?:quorate|kubectl) [^`]*|[\w./:=-]+)`(?-u:\B)"#;
+const MARKUP: [&str; 2] = [
+    r#"(\w=|Id\(|(?:doing|detail|text|why|door): )"((?:\\.|[^"\\])*)""#,
+    r"(?-u:\B)`((?:quorate|kubectl) [^`]*|[\w./:=-]+)`(?-u:\B)",
+];
 /// The start of a record of Quorate, MariaDB, Redis, SeaweedFS or systemd, or of a fatal error.
 const RECORD: &str = r"(?x) ^(?:
       [\d-]{10}T[\d:.]+Z \s+ (?:INFO|WARN|ERROR) \s (?:quorate|openraft|\w+[{:])
     | [\d-]{6,10} \s+ [\d:]{7,8} \s (?:\d+\s)? \[(?:Note|Warning|ERROR)\]
-    | \d+:[MSCX] \s \d\d \s \w{3} \s \d{4} \s
+    # A Lua script can log anything, so only Redis's own messages pass.
+    | \d+:[MSCX] \s \d\d \s \w{3} \s \d{4} \s \S+ \s . \s (?:
+          MASTER\ (?:<->|timeout) | (?:Partial|Full|Successful\ partial)\ resync | Synchronization\ with\ replica | Replica\ \S+\ asks
+        | Connection\ with\ (?:master|replica) | (?:Rec|C)onnecting\ to\ MASTER | Disconnecting\ timedout | Error\ condition\ on\ socket
+        | Cluster\ state\ changed | Configuration\ change\ detected | FAIL\ message | Clear\ FAIL | Marking\ node | Taking\ over\ the
+        | Failover\ (?:auth|election) | Manual\ failover | Currently\ unable\ to\ failover | New\ configEpoch | DB\ loaded\ from
+        | Background\ (?:AOF|RDB|append|saving) | Asynchronous\ AOF | (?:Error\ writing|Short\ write\ while\ writing)\ to\ the\ AOF
+        | Bad\ file\ format | Out\ Of\ Memory | Client\ id=\d+\ addr= | WARNING\ Memory\ overcommit | Ready\ to\ accept
+        | User\ requested\ shutdown | (?:Redis|Valkey)\ (?:version=|is\ now\ ready|[\d.]+\ crashed) )
+    # A frame of a crash's backtrace.
+    | \S*(?:mariadbd|(?:redis|valkey)-server\ \S+(?:\ \[cluster\])?) \(\w*\+0x[0-9a-f]+\) \[0x[0-9a-f]+\]$
     | [IWEF]\d{4} \s [\d:.]+ \s
     | quorate-[\w-]+\.service: | error:\s | \ \ (?:because|hint):\s | ERROR\s\d+\s\( | thread\s.*\spanicked\sat )";
 /// The fields that hold a secret, data, or anything that the user chooses.
@@ -45,7 +58,7 @@ pub(super) struct Redactor {
     /// The longest first, in case one contains another.
     secrets: Vec<String>,
     lead: Regex,
-    markup: Regex,
+    markup: [Regex; 2],
     record: Regex,
     field: Regex,
     userinfo: Regex,
@@ -58,7 +71,7 @@ impl Redactor {
         Ok(Self {
             secrets,
             lead: Regex::new(LEAD)?,
-            markup: Regex::new(MARKUP)?,
+            markup: [Regex::new(MARKUP[0])?, Regex::new(MARKUP[1])?],
             record: Regex::new(RECORD)?,
             field: Regex::new(FIELD)?,
             userinfo: Regex::new(r"(://)\S+@|\S+@(tcp\()")?,
@@ -102,7 +115,8 @@ impl Redactor {
     pub(super) fn line(&self, text: &str) -> String {
         let text = self.without_secrets(text.trim_end());
         let text = self.userinfo.replace_all(&text, "$1$2");
-        let text = self.markup.replace_all(&text, "$1$2$3");
+        let text = self.markup[0].replace_all(&text, "$1$2");
+        let text = self.markup[1].replace_all(&text, "$1");
         let kept = match self.lead.find(&text) {
             Some(lead) => format!(
                 "{} {REMOVED}",

@@ -42,6 +42,10 @@ fn a_message_keeps_its_cause_and_loses_its_values_in_every_format() {
             "quorate doctor with [removed] or [removed] again",
         ),
         ("dial https://me:4711@host/a and me:4711@tcp(db)", "https://host/a"),
+        (
+            "Event Scheduler: [app@localhost][app.e] customer 4711",
+            "Event Scheduler",
+        ),
         ("GET /b?X-Amz-Signature=4711", "GET /b"),
     ];
     let record = |text| {
@@ -60,7 +64,7 @@ fn a_message_keeps_its_cause_and_loses_its_values_in_every_format() {
     );
     for prefix in [
         "2027-01-02  9:00:00 5 [ERROR]",
-        "7:M 02 Jan 2027 10:00:00.123 #",
+        "7:M 02 Jan 2027 10:00:00.123 # MASTER <->",
         "E0102 10:00:00.123456 a.go:7",
     ] {
         assert_redacted(
@@ -100,5 +104,14 @@ fn configuration_keeps_its_settings_and_loses_passwords_and_comments() {
             "own{a=\"4711\"} 1\nnv_count{model=\"m\"} 2".to_owned(),
             "nv_count{model=\"m\"} 2",
         )],
+    );
+}
+
+#[test]
+fn a_scripts_log_line_is_dropped_and_a_backtrace_is_kept() {
+    let frame = "/usr/sbin/mariadbd(handle_fatal_signal+0x1a3)[0x55d0c0]";
+    assert_redacted(
+        Format::Log,
+        &[(format!("7:M 02 Jan 2027 10:00:00.123 # value 4711\n{frame}"), frame)],
     );
 }

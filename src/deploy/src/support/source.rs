@@ -121,7 +121,12 @@ async fn drain(pipe: Option<impl AsyncRead + Unpin>) -> anyhow::Result<Vec<u8>> 
 }
 
 async fn get(url: &str, ca: Option<&Path>) -> anyhow::Result<Vec<u8>> {
-    let roots = reqwest::Certificate::from_pem_bundle(&ca.map(fs::read).transpose()?.unwrap_or_default())?;
+    let roots = reqwest::Certificate::from_pem_bundle(
+        &ca.map(fs::read)
+            .transpose()
+            .context("reading tls.ca")?
+            .unwrap_or_default(),
+    )?;
     let client = reqwest::Client::builder().no_proxy().tls_certs_only(roots).build()?;
     let (mut response, mut bytes) = (client.get(url).send().await?.error_for_status()?, Vec::new());
     while let Some(chunk) = response.chunk().await? {
