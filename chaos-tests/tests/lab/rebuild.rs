@@ -586,7 +586,7 @@ async fn the_last_machine_leads_once_the_others_are_given_up() {
     let second = give_up(primary);
     let said = String::from_utf8_lossy(&second.stdout).into_owned();
     assert!(
-        said.contains(&format!("{last} leads")),
+        said.contains(&format!("{last} is the primary in epoch")),
         "{said}{}",
         String::from_utf8_lossy(&second.stderr)
     );
