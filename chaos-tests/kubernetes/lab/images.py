@@ -15,7 +15,7 @@ import tarfile
 from pathlib import Path
 
 HOME, HERE = Path(sys.argv[1]), Path(__file__).parent
-TOOLS = "sh cat chmod chown ls mkdir rm sed grep sleep hostname true basename dirname id touch head env whoami expr".split()
+TOOLS = "sh cat chmod chown ls mkdir rm sed grep sleep hostname true basename dirname id touch head tail env whoami expr".split()
 PYTHON = "python%d.%d" % sys.version_info[:2]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -149,7 +149,9 @@ def triton():
     """NVIDIA's own build for CPUs, from their package."""
     image = interpreter("localhost/tritonserver:pymysql").pip("triton", "--no-deps", "nvidia-pytriton==0.7.0", "numpy<2", "PyMySQL==1.1.1")
     # Triton's S3 client loads OpenSSL's legacy provider at run time.
-    image.add("/bin/bash", "/usr/lib/x86_64-linux-gnu/ossl-modules")
+    image.add("/bin/bash", "/usr/bin/tar", "/usr/lib/x86_64-linux-gnu/ossl-modules")
+    subprocess.run(["gcc", "-shared", "-fPIC", "-o", HOME / "cudart.so", HERE / "cudart.c"], check=True)
+    image.files["/usr/lib/libcudart.so.12"] = HOME / "cudart.so"
     server, stub = "/opt/site/pytriton/tritonserver", "triton_python_backend_stub"
     image.files[f"{server}/backends/python/{stub}"] = image.files[f"{server}/python_backend_stubs/{PYTHON[6:]}/{stub}"]
     image.files["/usr/bin/tritonserver"] = (

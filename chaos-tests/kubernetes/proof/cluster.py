@@ -53,6 +53,16 @@ def apply(*objects, options=""):
     kubectl(f"apply {options} -f -", stdin=yaml.safe_dump_all(objects))
 
 
+def define(group, version, *kinds):
+    """Registers custom resources with any content."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    for kind in kinds:
+        names, versions = {"kind": kind, "plural": f"{kind.lower()}s"}, [{"name": version, "served": True, "storage": True, "schema": schema}]
+        spec = {"group": group, "scope": "Namespaced", "names": names, "versions": versions}
+        apply({"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": f"{names['plural']}.{group}"}, "spec": spec})
+    kubectl("wait --for condition=Established crd --all")
+
+
 def http(url, body=None, method=None, token="", trust=None, limit=10):
     headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
     request = urllib.request.Request(url, body and json.dumps(body).encode(), headers, method=method)
@@ -93,13 +103,13 @@ def rolled_out(what, namespace="quorate"):
     kubectl(f"rollout status -n {namespace} {what} --timeout=400s")
 
 
-def prepare(*images):
+def prepare(*images, nodes=NODES):
     """From bare machines to ones with images and disks, with the bundle's own scripts."""
     run("sha256sum", "--check", "SHA256SUMS", cwd=BUNDLE)
     for image in images:
         (BUNDLE / f"images/{image}.tar").unlink(missing_ok=True)
         (BUNDLE / f"images/{image}.tar").symlink_to(HOME / f"img/{image}.tar")
-    run("load-images", *NODES)
+    run("load-images", *nodes)
     apply(*parse(run("local-volumes", *NODES)))
     kubectl("create namespace apps")
 

@@ -41,6 +41,17 @@ def start_argo_cd():
         start(part, "env", *settings, "argocd", "--redis", "127.0.0.1:6379", *options)
 
 
+def publish():
+    """Commits the folder and starts Argo CD. Returns the bundle's application for it."""
+    for words in ["init", "add --force .", "-c user.name=test -c user.email=test@localhost commit --message tier"]:
+        run("git", "-C", GIT, *words.split())
+    assert "PRIVATE KEY" not in run("git", "-C", GIT, "show")
+    start_argo_cd()
+    [application] = parse((BUNDLE / "argocd/application.yaml").read_text())
+    application["spec"]["source"]["repoURL"] = "git://127.0.0.1/git"
+    return application
+
+
 def in_step():
     said = api("/apis/argoproj.io/v1alpha1/namespaces/argocd/applications/quorate")["status"]
     assert (said["sync"]["status"], said["health"]["status"]) == ("Synced", "Healthy"), (
@@ -53,13 +64,7 @@ def argo_cd_installs_a_folder_without_secrets():
     kubectl("create -f", HOME / "definitions")
     kubectl("wait --for condition=Established crd --all")
     folder = manifests.folder("git/my-tier", secrets="cluster", sidecar="classic", cert_manager=start_cert_manager(), **manifests.SMALL)
-    for words in ["init", "add --force .", "-c user.name=test -c user.email=test@localhost commit --message tier"]:
-        run("git", "-C", GIT, *words.split())
-    assert "PRIVATE KEY" not in run("git", "-C", GIT, "show")
-    start_argo_cd()
-    [application] = parse((BUNDLE / "argocd/application.yaml").read_text())
-    application["spec"]["source"]["repoURL"] = "git://127.0.0.1/git"
-    apply(application)
+    apply(publish())
     until("Argo CD is content", in_step, 400, pause=2)
     quorate.healthy()
     run("quorate", "secrets", "share", folder, "apps")

@@ -11,7 +11,8 @@ VERSIONS = [f"1.{minor}" for minor in range(28, 37)]
 #: Answers for all three engines on one machine.
 SMALL = {
     "clusters": {"mariadb": {"memory_mib": 768}}, "redis": {"memory_mib": 128},
-    "seaweedfs": {"volume_mib": 64, "memory_mib": 512, "cached_buckets": ["models"]}, "applications": ["apps/*"],
+    "seaweedfs": {"volume_mib": 64, "memory_mib": 512, "cached_buckets": ["models"], "settings": {"volume": {"minFreeSpace": "1"}}},
+    "applications": ["apps/*"],
 }
 
 

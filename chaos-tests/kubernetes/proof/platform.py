@@ -15,7 +15,7 @@ from urllib.error import HTTPError
 
 import yaml
 
-from . import cluster, faults, inference, ledger, manifests, quorate, restore, route
+from . import cluster, faults, inference, isolation, ledger, manifests, quorate, restore, route, site
 from .cluster import BUNDLE, NODES, STATE, api, http, is_ready, kubectl, lab, parse, pods, prepare, refusal, run, until
 from .inference import NAMESPACE, Registry, infer, load, served_factor, tritons
 
@@ -28,19 +28,22 @@ CONTROL_PLANE_OUTAGE_S = 45
 ledger.use_all_engines()
 
 
-def configure(active="default", **more_pools):
+def configure(active="default", pool=(), ingress=True, **more_pools):
     """The overlay's settings with less memory, and without the components that have no stand-in image."""
     settings = yaml.safe_load((BUNDLE / "overlays/ai-platform/quorate.yaml").read_text())
-    settings |= {engine: manifests.SMALL[engine] for engine in ["clusters", "redis", "seaweedfs"]}
+    settings |= {
+        engine: settings.get(engine, {}) | manifests.SMALL[engine] for engine in ["clusters", "redis", "seaweedfs"]
+    }
     # With its default share of two busy cores, Redis cannot keep up with the TLS handshakes after a node's reboot.
     settings["redis"] = settings["redis"] | {"pod": {"resources": {"requests": {"cpu": "300m"}}}}
     # The scheduled first backup must complete, or the tier stays degraded. Drills are left out to save CPU.
     settings["backup"]["schedule"] = {"drill_interval_s": 0}
     section = settings["platform"]
-    del section["monitoring"], section["tracing"]
-    section |= {"addons": {"coredns": section["addons"]["coredns"]}, "active": active}
-    section["ingress"] = {"class": "traefik", "grpc": True}
-    section["pools"]["default"] |= TRITON | {"rollout": {"watch_s": 3}}
+    del section["monitoring"], section["tracing"], section["ingress"], section["addons"]["nfs"]
+    # It would keep a share of this machine's disk free.
+    del section["pools"]["default"]["models_gib"]
+    section |= {"active": active} | ({"ingress": {"class": "traefik", "grpc": True}} if ingress else {})
+    section["pools"]["default"] |= TRITON | {"rollout": {"watch_s": 3}} | dict(pool)
     section["pools"] |= more_pools
     FOLDER.mkdir(exist_ok=True)
     (FOLDER / "quorate.yaml").write_text(yaml.safe_dump(settings))
@@ -83,17 +86,27 @@ def attach_backup_volume():
     restore.claim_repository()
 
 
-def check_blocks_the_install_until_the_nodes_have_images_and_volumes():
-    configure()
+def blockers():
     report = refusal("quorate", "platform", "check", FOLDER, "--json")
     findings, _ = json.JSONDecoder().raw_decode(report.partition("\n")[2])
-    assert {it["check"] for it in findings if it["severity"] == "blocker"} == {"images", "storage"}, report
+    return {it["check"]: it["problem"] for it in findings if it["severity"] == "blocker"}
+
+
+def check_blocks_the_install_until_the_nodes_have_images_and_volumes():
+    configure()
+    assert set(found := blockers()) == {"images", "storage", "dependencies"}, found
     assert nodes_of("kube-system", "coredns") == ["cp", "cp"]
-    prepare("mariadb", "python", "redis", "seaweedfs", "triton")
-    run("load-images", "cp")
+    prepare("mariadb", "python", "redis", "seaweedfs", "triton", nodes=["--triton", "n1,n2", "cp", *NODES])
+    assert "triton" not in lab("sh", "n3", "ctr", "--namespace", "k8s.io", "images", "list")
+    site.populate()
     attach_backup_volume()
     images = lab("sh", "n1", "ctr", "--namespace", "k8s.io", "images", "list").splitlines()
     assert "io.cri-containerd.pinned=pinned" in next(it for it in images if it.startswith("localhost/quorate:"))
+    kubectl(f"create quota -n {NAMESPACE} rule --hard count/daemonsets.apps=0")
+    found = blockers()
+    assert "old-triton" in found["gpu"] and "daemonset/inference-route" in found["admission"], found
+    kubectl(f"delete quota -n {NAMESPACE} rule")
+    configure(pool={"replicas": 0}, ingress=False)
     until("`platform check` passes", lambda: platform("check"), 60, pause=5)
     before = kubectl("get namespaces,secrets,configmaps,deployments,statefulsets -A -o name")
     install("--dry-run")
@@ -101,9 +114,26 @@ def check_blocks_the_install_until_the_nodes_have_images_and_volumes():
     assert not restore.KEY.exists()
 
 
-def one_command_installs_a_platform_that_serves_an_inference():
-    install()
-    Registry().roll_out(2)
+def free_gpu(replicas):
+    kubectl(f"scale -n {NAMESPACE} deployment/old-triton --replicas={replicas}")
+    until("the old pod is gone", lambda: len(pods(NAMESPACE, "old-triton")) == replicas, pause=2)
+
+
+def the_guide_takes_over_from_the_sites_triton_without_a_failed_inference():
+    addons = site.addons()
+    with inference.traefik() as ingress, load([ingress], [site.FACTOR]):
+        install()
+        site.import_models()
+        free_gpu(1)
+        configure(pool={"replicas": 1}, ingress=False)
+        install()
+        run(*Registry().command("deploy", "scale", site.VERSION))
+        site.follow_guide("platform.md", "service/old-triton")
+        free_gpu(0)
+        configure()
+        install()
+        kubectl(f"delete -n {NAMESPACE} ingress/old-triton deployment/old-triton")
+    assert site.addons() == addons
     assert served_factor() == 2
     assert nodes_of(NAMESPACE, "triton-") == ["n1", "n2"]
     assert nodes_of("quorate", "redis-") == sorted(NODES * 2)
@@ -118,6 +148,19 @@ def a_repeated_install_replaces_no_pod():
     with ledger.watched(), load(tritons(), [served_factor()]):
         install()
     assert running() == before
+
+
+def a_pod_without_a_gpu_fails_and_the_other_keeps_serving():
+    factor = served_factor()
+    with route.calling(route.service_urls(), [factor]):
+        kubectl(f"set env -n {NAMESPACE} deployment/triton-default -c triton CUDA_VISIBLE_DEVICES=")
+        until(
+            "`status` names the cause",
+            lambda: "no usable GPU" in refusal("quorate", "platform", "status", FOLDER),
+            pause=5,
+        )
+        kubectl(f"rollout undo -n {NAMESPACE} deployment/triton-default")
+        recovered(factor)
 
 
 def a_good_version_rolls_out():
@@ -274,6 +317,7 @@ def the_ingress_switches_to_a_pool_that_reads_s3():
     for name, text in inference.model_files(factor).items():
         store.put_object("models", f"repository/scale/{name}", io.BytesIO(text.encode()), len(text))
     plain = TRITON | {"repository": "s3://models/repository", "ready_model": "scale", "gpus": 0, "replicas": 1}
+    plain["pod"] = {"node_selector": {"accelerator": "nvidia"}}
     configure(plain=plain)
     install()
     with inference.traefik() as ingress, load([ingress], [served_factor(), factor]):
@@ -345,9 +389,11 @@ def diagnose():
 
 SCENARIOS = [
     check_blocks_the_install_until_the_nodes_have_images_and_volumes,
-    one_command_installs_a_platform_that_serves_an_inference,
+    the_guide_takes_over_from_the_sites_triton_without_a_failed_inference,
     a_backup_exports_the_objects_and_encrypts_the_secrets,
     a_repeated_install_replaces_no_pod,
+    isolation.a_support_bundle_has_no_secret_and_no_row,
+    a_pod_without_a_gpu_fails_and_the_other_keeps_serving,
     a_good_version_rolls_out,
     a_broken_version_rolls_back,
     the_first_gpu_worker_loses_power,
@@ -361,6 +407,7 @@ SCENARIOS = [
     a_restart_fails_no_inference_at_the_ingress,
     no_acknowledged_write_or_version_was_lost,
     the_ingress_switches_to_a_pool_that_reads_s3,
+    isolation.nothing_in_a_pool_that_reads_s3_lets_a_model_change_a_bucket,
     a_gpu_worker_reboots_and_serves_while_the_data_tier_is_down,
     uninstall_keeps_the_data_for_the_next_install,
     uninstall_deletes_the_data_once_the_name_is_typed,

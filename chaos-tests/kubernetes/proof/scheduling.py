@@ -10,8 +10,8 @@ import subprocess
 from collections import Counter
 from functools import cache
 
-from . import schemas
-from .cluster import BUNDLE, STATE, api, apply, kubectl, parse, pods, run, show, until
+from . import gitops, schemas
+from .cluster import BUNDLE, STATE, api, apply, define, kubectl, parse, pods, run, show, until
 
 OVERLAY = BUNDLE / "overlays/ai-platform"
 WORKLOADS = ["Deployment", "StatefulSet", "DaemonSet", "Job"]
@@ -173,6 +173,29 @@ def check_blocks_shapes_with_too_few_workers_or_gpus():
     assert "gpu" in (found := blockers()), found
 
 
+def argo_cd_builds_the_overlay():
+    define("argoproj.io", "v1alpha1", "Application", "AppProject")
+    shutil.copytree(OVERLAY, gitops.GIT / "my-tier")
+    application = gitops.publish()
+    del application["spec"]["syncPolicy"]
+    apply(application)
+
+    def status():
+        return api("/apis/argoproj.io/v1alpha1/namespaces/argocd/applications/quorate")["status"]
+
+    def resources():
+        assert "resources" in (found := status()), found
+        return {(it["kind"], it.get("namespace"), it["name"]) for it in found["resources"]}
+
+    built = until("Argo CD has built it", resources, 180, pause=2)
+    assert status()["sourceType"] == "Kustomize"
+    assert {("Deployment", "ai-platform", "triton-default"), ("StatefulSet", "quorate", "mariadb")} <= built
+    # The setting that the application's comment warns of.
+    application["spec"]["source"]["kustomize"] = {"namespace": "quorate"}
+    apply(application)
+    until("the build fails", lambda: "ID conflict" in str(status()["conditions"]), 60, pause=2)
+
+
 def diagnose():
     show(["get pods -A --field-selector spec.nodeName=", "events -A --types=Warning"])
 
@@ -186,4 +209,5 @@ SCENARIOS = [
     large_tainted_gpu_workers_and_a_small_cpu_worker_schedule_every_pod,
     three_control_plane_nodes_and_six_workers_schedule_every_pod,
     check_blocks_shapes_with_too_few_workers_or_gpus,
+    argo_cd_builds_the_overlay,
 ]
