@@ -109,15 +109,6 @@ fn a_tier_without_a_quorum_is_described_without_its_secrets_and_rows() {
         it.to_string().contains("Planted")
     });
 
-    let signal = |signal| {
-        for supervisor in &inventory["supervisors"].as_array().unwrap()[1..] {
-            kill_process(
-                Pid::from_raw(supervisor["pid"].as_i64().unwrap() as i32).unwrap(),
-                signal,
-            )
-            .unwrap();
-        }
-    };
     let archives = ["with", "without"].map(|it| path.with_file_name(it));
     let collect = |archive: &Path| run(&["--lab", text(&path), "support-bundle", "--output", text(archive)]);
     assert!(
@@ -125,12 +116,12 @@ fn a_tier_without_a_quorum_is_described_without_its_secrets_and_rows() {
         "{}",
         unpack(&archives[0], "omitted.txt")
     );
-    signal(Signal::STOP);
+    signal_two_supervisors(&lab, Signal::STOP);
     lab.wait("the loss of the quorum", |_| {
         run(&["--lab", text(&path), "status"]).0 == 6
     });
     let (code, _, error) = collect(&archives[1]);
-    signal(Signal::CONT);
+    signal_two_supervisors(&lab, Signal::CONT);
     assert_eq!(code, 0, "{error}");
     assert!(unpack(&archives[1], "findings.json").contains("supervisors.no_quorum"));
     for archive in &archives {
@@ -161,5 +152,15 @@ fn assert_complete_and_clean(archive: &Path, secrets: &[String]) {
         .chain(["Planted", "47114711", "PRIVATE KEY"])
     {
         assert_eq!(all.lines().find(|it| it.contains(private)), None);
+    }
+}
+
+fn signal_two_supervisors(lab: &Lab, signal: Signal) {
+    for supervisor in &lab.inventory()["supervisors"].as_array().unwrap()[1..] {
+        kill_process(
+            Pid::from_raw(supervisor["pid"].as_i64().unwrap() as i32).unwrap(),
+            signal,
+        )
+        .unwrap();
     }
 }
