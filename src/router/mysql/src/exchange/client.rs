@@ -1,4 +1,4 @@
-//! The client's side of a session: its unprocessed input, and the replies that the router makes itself.
+//! The client side of a session: buffered input, and replies that the router generates itself.
 
 use std::future::pending;
 use std::io;
@@ -25,19 +25,19 @@ use crate::wire::write::{OkFields, TextResult, Values, put_err, put_ok};
 const READ_BYTES: usize = 4 * 1024;
 /// A larger buffer is freed when it is empty.
 const KEEP_BYTES: usize = 64 * 1024;
-/// How often a socket with unread input is checked for its end.
+/// How often a socket with unread input is checked for a hangup.
 const HANGUP_POLL: Duration = Duration::from_millis(20);
 
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct Client<S> {
     pub(crate) stream: S,
-    /// Begins at a packet header.
+    /// Unprocessed input, starting at a packet header.
     pub(crate) inbound: BytesMut,
     pub(crate) dialect: Dialect,
     /// The sequence id that the client expects: 1, except during a login.
     pub(crate) sequence: u8,
-    /// What to send next; reused for every reply.
+    /// The output to send next; reused for every reply.
     pub(super) forward: Forward,
 }
 
@@ -52,7 +52,7 @@ impl<S: Stream> Client<S> {
         }
     }
 
-    /// Reads what has arrived. Cancel safe.
+    /// Reads the available input. Cancel safe.
     pub(crate) async fn fill(&mut self) -> io::Result<()> {
         self.fill_up_to(READ_BYTES).await
     }
@@ -79,7 +79,7 @@ impl<S: Stream> Client<S> {
             match self.inbound.get(current..).and_then(|next| next.get(HEADER_BYTES..)) {
                 None | Some([]) => {}
                 Some([command]) if *command == Command::Quit.byte() => {}
-                // A server would still execute it.
+                // Another command is pipelined, and a server would still execute it.
                 Some(_) => return pending().await,
             }
             if let Err(error) = self.fill_up_to(HEADER_BYTES + 1).await {
@@ -93,7 +93,7 @@ impl<S: Stream> Client<S> {
         self.inbound.get(HEADER_BYTES + 1..len).unwrap_or_default()
     }
 
-    /// The same with its command byte.
+    /// Like `body`, but including the command byte.
     pub(crate) fn payload(&self, len: usize) -> &[u8] {
         self.inbound.get(HEADER_BYTES..len).unwrap_or_default()
     }
@@ -181,7 +181,7 @@ impl<S: Stream> Client<S> {
 }
 
 impl Client<ClientStream<TcpStream>> {
-    /// Resolves when the client has closed its connection, whatever it sent before.
+    /// Resolves when the client has closed its connection, even if unread input remains.
     pub(crate) async fn hung_up(&self) {
         let socket = self.stream.socket();
         let is_open = async || socket.ready(Interest::READABLE).await;
@@ -191,7 +191,8 @@ impl Client<ClientStream<TcpStream>> {
         }
     }
 
-    /// Whether it has. A command that no server has yet is then dropped: the client may have repeated it elsewhere.
+    /// Whether the client has closed its connection. A command not yet sent to a server is then dropped, because the
+    /// client may have retried it elsewhere.
     pub(crate) fn has_hung_up(&self) -> bool {
         let ready = self.stream.socket().ready(Interest::READABLE).now_or_never();
         ready.is_some_and(|ready| !ready.is_ok_and(|ready| !ready.is_read_closed()))

@@ -1,4 +1,5 @@
-//! Queues a client's command on a connection: first the state that the connection lacks, then a wait for a position, then the command.
+//! Queues a client's command on a connection: first the missing session state, then any wait for a GTID, then the
+//! command.
 
 use std::time::Duration;
 
@@ -21,7 +22,8 @@ use crate::wire::reply::{End, Reply};
 use crate::wire::statement::{Execute, Types, bulk_types, bulk_with_types, execute_types, execute_with_types};
 use crate::wire::write::put_command;
 
-/// Leaves the row count and warnings of a read, for a question about a read that ran on a replica.
+/// Gives the primary the row count and warnings of a read, when the client requests the diagnostics of a read that ran
+/// on a replica.
 const AS_AFTER_A_READ: &str = "SELECT 1";
 
 /// Why a command was not queued.
@@ -40,7 +42,8 @@ impl From<ConnectionLost> for EncodeError {
     }
 }
 
-/// Queues the command, after a `wait` of at most so long for a sequence number. Returns the parser for its reply.
+/// Queues the command and returns the parser for its reply. `wait` is a sequence number to wait for first, with a
+/// timeout.
 pub(crate) async fn encode<S: Stream>(
     connection: &mut Connection<S>,
     state: &mut SessionState,
@@ -127,7 +130,8 @@ fn cached_columns<'a>(
     backend.statements.get_mut(&id)
 }
 
-/// Whether the server has the statement with the columns that the client expects. With other columns it is closed, to be prepared again.
+/// Whether the server has the statement with the columns that the client expects. If they differ, closes it so that it
+/// is prepared again.
 fn has_statement(backend: &mut BackendState, state: &SessionState, id: u32, command: Command) -> bool {
     let id = state.statements.resolve(id);
     let executes = matches!(command, Command::StmtExecute | Command::StmtBulkExecute);

@@ -11,7 +11,7 @@ use crate::wire::reply::Reply;
 /// Why a session ends.
 #[derive(Debug, Error)]
 pub(crate) enum SessionEnd {
-    /// Without an error if it sent COM_QUIT, or left while no server had its command.
+    /// The client disconnected. There is no error if it sent COM_QUIT, or left before its command reached a server.
     #[error("the client has left")]
     Client(#[source] Option<io::Error>),
     #[error("the router stops")]
@@ -45,7 +45,7 @@ impl From<ConnectionLost> for ExchangeError {
     }
 }
 
-/// How much of a reply the client has.
+/// How much of a reply the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Delivered {
     pub(crate) answered: Answered,
@@ -58,13 +58,13 @@ impl Delivered {
         answered: Answered::Nothing,
         next: 1,
     };
-    /// The client can read no further packet.
+    /// The stream may be inside a packet, so no further packet can be sent.
     pub(crate) const TORN: Self = Self {
         answered: Answered::TornPacket,
         next: 0,
     };
 
-    /// Once everything that `reply` has forwarded so far is sent.
+    /// The state after all output that `reply` has forwarded so far is sent.
     pub(crate) fn of(reply: &Reply) -> Self {
         Self {
             answered: if reply.is_between_packets() {

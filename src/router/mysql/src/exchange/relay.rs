@@ -25,10 +25,11 @@ use crate::wire::reply::{Outcome, Progress, Reply};
 const SLICES_MAX: usize = 16;
 /// `ER_OPTION_PREVENTS_STATEMENT`.
 const READ_ONLY_SERVER: u16 = 1290;
-/// A database, column, table, routine, trigger or view that a replica may not have yet.
+/// Error codes for a missing database, column, table, routine, trigger or view, which a replica may not have applied
+/// yet.
 const MISSING_OBJECT: [u16; 6] = [1049, 1054, 1146, 1305, 1360, 1356];
 
-/// What became of a command. The client has received something only with `Delivered` and `Locked`.
+/// The result of an exchange. Only with `Delivered` and `Locked` can the client have received any output.
 #[expect(clippy::large_enum_variant, reason = "a box would be an allocation for each command")]
 #[derive(Debug)]
 pub(crate) enum Response {
@@ -46,7 +47,8 @@ pub(crate) enum Response {
     Killed,
     /// The replica has refused a write within a read-only transaction.
     ReadOnly,
-    /// The replica has returned an error that the primary may not. A view can call a function that `writes`.
+    /// The replica returned an error that the primary might not. `writes` is set if it refused a write, as by a
+    /// function in a view.
     Declined { writes: bool },
     /// Stored code took a user lock on a replica. The lock is released, and the end of the reply is withheld.
     Locked(Delivered),
@@ -59,9 +61,10 @@ pub(crate) struct Exchange<'a, C, S> {
     pub(crate) client: &'a mut Client<C>,
     pub(crate) connection: &'a mut Connection<S>,
     pub(crate) request: &'a Request,
-    /// Learns of a commit before the client does, which may read it through another session at once.
+    /// Records a commit before the client is notified, because the client may read it through another session at once.
     pub(crate) fleet: &'a Fleet,
-    /// Present if another server could run the command instead, until its reply begins.
+    /// Aborts the wait for the first reply byte if the server is unresponsive. Set only if another server could run the
+    /// command.
     pub(crate) silence: Option<&'a Silence>,
 }
 
@@ -98,7 +101,8 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         }
     }
 
-    /// Everything before the client receives a byte. Returns when the server started the command, or why its reply is withheld.
+    /// Sends the command and reads the internal replies before it. Returns the command's start time, or why its reply
+    /// is withheld.
     async fn start(&mut self, clock: Clock) -> Result<ControlFlow<Response, Moment>, ExchangeError> {
         let request = self.request;
         self.connection.flush().await?;
@@ -131,7 +135,8 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         if self.request.whole { self.request.len } else { 0 }
     }
 
-    /// Waits for the server. It notices a disconnected client, and frees its locks, only if the caller then closes the connection.
+    /// Waits for input from the server, or for the client to disconnect. In that case the caller must close the
+    /// connection, so that the server notices and frees its locks.
     pub(super) async fn receive(&mut self) -> Result<(), ExchangeError> {
         let buffered = self.buffered();
         tokio::select! {
@@ -190,7 +195,8 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         }
     }
 
-    /// A slow client must not keep the connection of an ended epoch open.
+    /// Writes the forwarded output to the client. Gives up when the epoch ends, so that a slow client cannot keep its
+    /// connection open.
     async fn write(&mut self) -> Result<(), ExchangeError> {
         let (Client { stream, forward, .. }, connection) = (&mut *self.client, &*self.connection);
         let sending = async {

@@ -1,6 +1,7 @@
 //! Withholds the reply of stored code on a replica until it is known to hold no user lock there.
 //!
-//! Such a lock excludes no other session, so the client must not learn that it has it. A server reports user locks only by releasing them.
+//! Such a lock excludes no session on another server, so the client must not be told that it was acquired. The only way
+//! to detect user locks is to release them.
 
 use std::io::IoSlice;
 
@@ -13,7 +14,7 @@ use crate::session::needs::Effect;
 use crate::wire::packet::Malformed;
 use crate::wire::reply::{End, Progress, Reply};
 
-/// Of a longer reply, only the end is withheld.
+/// Most bytes withheld. Only the end of a longer reply is withheld.
 const HELD_BYTES_MAX: usize = 1 << 20;
 /// Fails with [`WRONG_VALUE`] if it releases a lock. Unlike a `SELECT`, it keeps `FOUND_ROWS()`.
 const RELEASE_LOCKS: &[u8] = b"SET sql_notes = IF(RELEASE_ALL_LOCKS(), 2, @@sql_notes)";
@@ -67,7 +68,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         })
     }
 
-    /// Moves what has arrived of the reply to `held`.
+    /// Moves the received part of the reply to `held`.
     fn hold(&mut self, reply: &mut Reply, held: &mut Vec<u8>) -> Result<Progress, ConnectionLost> {
         let forward = &mut self.client.forward;
         forward.clear();

@@ -22,17 +22,17 @@ pub(crate) struct AgentPositions(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// What the other fields are valid for.
+    /// The epoch and request to which the other fields apply.
     scope: Option<(Epoch, PositionRequest)>,
     stream: Option<DoorStream>,
-    /// The agent is of a release without position requests.
+    /// The agent's release does not support position requests.
     unsupported: bool,
     /// When the last request was sent, and its result.
     last: Option<(Moment, Option<u64>)>,
 }
 
 impl AgentPositions {
-    /// The reply to a request sent after `since`; none if the agent gives none in time.
+    /// The position from a request sent after `since`; `None` if the agent returns none in time.
     pub(crate) async fn request(
         &self,
         visitor: &Visitor,
@@ -83,7 +83,8 @@ impl State {
         }
     }
 
-    /// Takes the stream out meanwhile, so that a cancelled request leaves no unread reply on it.
+    /// Sends one request. The stream is taken out of `self` meanwhile, so that a cancelled request leaves no unread
+    /// reply on it.
     async fn exchange(&mut self, request: PositionRequest) -> Option<PositionReply> {
         let mut stream = self.stream.take()?;
         send(&mut stream, &request).await.ok()?;

@@ -1,6 +1,6 @@
-//! What is known of one client session: who, doing what, where, pinned by what.
+//! The shared status of one client session: its user, current command, server threads, pins and pending kills.
 //!
-//! A session writes its card without a lock for every statement; only what changes rarely is behind a mutex.
+//! Fields that change with every statement are atomics; the others are behind a mutex.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
@@ -11,34 +11,35 @@ use tokio::sync::Notify;
 
 use crate::session::route::Side;
 
-/// A pin's statement is shown cut to this many characters.
+/// Most characters shown of the statement that caused a pin.
 pub(super) const CAUSE_CHARS: usize = 120;
-/// Bits of the doing word that hold the command.
+/// Bits of `doing` that hold the command byte.
 const COMMAND_BITS: u32 = 8;
 const COMMAND_MASK: u64 = (1 << COMMAND_BITS) - 1;
 
-/// What is known of one session.
+/// The status of one session, visible to other sessions.
 #[derive(Debug)]
 pub(crate) struct SessionCard {
-    /// The id that the client was greeted with.
+    /// The connection id sent in the handshake.
     pub(crate) id: u32,
     pub(crate) address: SocketAddr,
     pub(crate) listener: &'static str,
     pub(crate) since: Moment,
-    /// Command byte in the low bits, 0 between commands; above it, when the last command began, in microseconds.
+    /// The low bits hold the command byte, or 0 between commands. The rest is the last command's start time in
+    /// microseconds.
     doing: AtomicU64,
     /// Commands so far.
     commands: AtomicU64,
-    /// Of these, those that a replica answered.
+    /// How many of them a replica answered.
     on_replica: AtomicU64,
     kill: AtomicU8,
-    /// Orders to kill that servers have yet to answer.
+    /// `KILL` statements for this session's threads that are in flight on servers.
     orders: AtomicU32,
     killed: Notify,
     slow: Mutex<Slow>,
 }
 
-/// What changes rarely.
+/// The fields that change rarely.
 #[derive(Debug, Default)]
 struct Slow {
     user: String,
@@ -47,24 +48,24 @@ struct Slow {
     backends: [Option<Backend>; 2],
 }
 
-/// A server's thread that works for a session.
+/// A server thread that a session is using.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Backend {
     pub(crate) node: NodeId,
     pub(crate) thread: u64,
 }
 
-/// Why a session keeps its connection: it holds something that lives in the server.
+/// Server-side state that ties a session to its connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pin {
-    /// What, in words.
+    /// The kind of state, for display.
     pub(crate) reason: &'static str,
-    /// The statement that did it, cut.
+    /// The statement that created it, truncated.
     pub(crate) cause: String,
     pub(crate) since: Moment,
 }
 
-/// What was asked of a session from outside.
+/// A kill request from another session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kill {
     /// `KILL QUERY`: end the statement.
@@ -73,11 +74,11 @@ pub(crate) enum Kill {
     Connection,
 }
 
-/// Somebody asks servers to kill what works for a session; over when dropped.
+/// Marks a `KILL` of the session's threads as in flight until dropped.
 #[derive(Debug)]
 pub(crate) struct Order(Arc<SessionCard>);
 
-/// A copy of a card, for people.
+/// A copy of a `SessionCard`, for display.
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshot {
     pub(crate) id: u32,
@@ -86,7 +87,7 @@ pub(crate) struct Snapshot {
     pub(crate) address: SocketAddr,
     pub(crate) listener: &'static str,
     pub(crate) since: Moment,
-    /// Command byte and begin, if one is under way.
+    /// The command byte and start time of the running command, if any.
     pub(crate) doing: Option<(u8, Moment)>,
     /// When the last command began.
     pub(crate) last_command: Moment,
@@ -113,7 +114,7 @@ impl SessionCard {
         }
     }
 
-    /// A command begins. A `KILL QUERY` that came late for the one before is none for this one.
+    /// Records the start of a command, and discards a `KILL QUERY` that arrived too late for the previous one.
     pub(crate) fn begin(&self, command: u8, now: Moment) {
         if self.kill.load(Ordering::Relaxed) == Kill::Query.code() {
             let _late = self.take_kill();
@@ -123,7 +124,7 @@ impl SessionCard {
         self.commands.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// It is answered.
+    /// Records the end of a command.
     pub(crate) fn end(&self, on: Side) {
         self.doing.fetch_and(!COMMAND_MASK, Ordering::Relaxed);
         if on == Side::Replica {
@@ -131,17 +132,17 @@ impl SessionCard {
         }
     }
 
-    /// Logged in as, or changed to.
+    /// Records the user after a login or `COM_CHANGE_USER`.
     pub(crate) fn set_user(&self, user: &str) {
         user.clone_into(&mut self.slow().user);
     }
 
-    /// The default database changed.
+    /// Records the default database.
     pub(crate) fn set_database(&self, database: &str) {
         database.clone_into(&mut self.slow().database);
     }
 
-    /// A connection to a server was attached or given back.
+    /// Records that a server connection was attached or released.
     pub(crate) fn set_backend(&self, side: Side, backend: Option<Backend>) {
         let mut slow = self.slow();
         let [primary, replica] = &mut slow.backends;
@@ -151,12 +152,12 @@ impl SessionCard {
         }
     }
 
-    /// The threads that work for this session.
+    /// The server threads that this session is using.
     pub(crate) fn backends(&self) -> [Option<Backend>; 2] {
         self.slow().backends.clone()
     }
 
-    /// Replaces the pins, each a reason and its cause. One that was set before keeps its time.
+    /// Replaces the pins, given as (reason, cause). An existing pin keeps its start time.
     pub(crate) fn set_pins(&self, pins: &[(&'static str, &str)], now: Moment) {
         let mut slow = self.slow();
         let pin = |&(reason, cause): &(&'static str, &str)| Pin {
@@ -171,28 +172,29 @@ impl SessionCard {
         slow.pins = pins.iter().map(pin).collect();
     }
 
-    /// Asks the session to end its statement or itself. A later `Connection` overrides a `Query`, never the reverse.
+    /// Requests that the session end its statement or itself. `Connection` overrides `Query`, never the reverse.
     pub(crate) fn kill(&self, kill: Kill) {
         self.kill.fetch_max(kill.code(), Ordering::AcqRel);
         self.killed.notify_one();
     }
 
-    /// Servers are about to be asked to kill what works for the session: until they have answered it does not know why it lost a
-    /// connection, or why a statement was broken off.
+    /// Call before sending `KILL` for the session's threads. Until the servers reply, the session cannot determine why
+    /// a connection was lost or a statement interrupted.
     pub(crate) fn order(self: &Arc<Self>) -> Order {
         self.orders.fetch_add(1, Ordering::AcqRel);
         Order(self.clone())
     }
 
-    /// Whether such an order is under way: until then no connection may go from this session to another one, which would be killed.
+    /// Whether a `KILL` is in flight. If so, the session's connections must not pass to another session, which would be
+    /// killed instead.
     pub(crate) fn is_ordered(&self) -> bool {
         self.orders.load(Ordering::Acquire) > 0
     }
 
-    /// Whether somebody asked, once all orders under way are answered. Only the session itself may wait.
+    /// Waits for the `KILL`s in flight, and returns the kill request, if any. Only the session itself may call this.
     pub(crate) async fn killed_by_order(&self) -> Option<Kill> {
         loop {
-            // In this order: an order ends after it has said what it came to.
+            // Read the count first: a killer records its request before it drops its guard.
             let under_way = self.orders.load(Ordering::Acquire) > 0;
             let kill = self.take_kill();
             if kill.is_some() || !under_way {
@@ -202,7 +204,8 @@ impl SessionCard {
         }
     }
 
-    /// Resolves when somebody asked. A `Query` is taken with it; a `Connection` stays. Only the session itself may wait.
+    /// Waits for a kill request. A `Query` is consumed; a `Connection` stays set. Only the session itself may call
+    /// this.
     pub(crate) async fn killed(&self) -> Kill {
         loop {
             if let Some(kill) = self.take_kill() {
@@ -212,7 +215,7 @@ impl SessionCard {
         }
     }
 
-    /// What was asked, if anything; as [`SessionCard::killed`], without waiting.
+    /// Like [`SessionCard::killed`], but without waiting.
     pub(crate) fn take_kill(&self) -> Option<Kill> {
         let query = Kill::Query.code();
         match self
@@ -225,7 +228,7 @@ impl SessionCard {
         }
     }
 
-    /// A copy, for people.
+    /// A copy for display.
     pub(crate) fn snapshot(&self) -> Snapshot {
         let doing = self.doing.load(Ordering::Relaxed);
         let command = u8::try_from(doing & COMMAND_MASK).unwrap_or_default();

@@ -1,9 +1,9 @@
-//! Which server takes a read. Pure: everything it looks at is in the [`View`] and the [`Ask`].
+//! Chooses the server for a read.
 //!
-//! A replica is *fit* if its lag was measured lately and is within the bound, and if it has not just failed. Among the
-//! fit ones the cheapest is taken, the cost being what it has to do already times how quick it answers; near-equal ones
-//! take turns. A session stays with the server it is attached to unless another one is much cheaper, because changing
-//! costs it a connection and the replay of its state.
+//! Inputs: a [`View`] and an [`Ask`]; there is no I/O. Rule: a replica is eligible if its lag was measured recently and
+//! is within the bound, and it has not just failed. The cheapest eligible server wins, where cost is queued statements
+//! times latency; near-equal ones take turns. A session keeps its server unless another is much cheaper, because moving
+//! costs a connection and a replay of its state. Invariant: an ineligible replica is never chosen.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,74 +15,74 @@ use quorate_router_core::fleet_metrics::OnPrimary;
 
 use super::positions::{Server, View};
 
-/// Readings after which a lag is too old to be believed: two may be lost.
+/// Poll intervals after which a lag measurement expires; two polls may be lost.
 const LAG_BELIEVED_READINGS: u32 = 3;
-/// What is believed at least, since a busy machine delays readings.
+/// Minimum lifetime of a lag measurement, since a busy machine delays polls.
 const LAG_BELIEVED_MIN: Duration = Duration::from_millis(500);
-/// Costs within a quarter of the lowest are equal: latencies differ by less from one moment to the next.
+/// Costs within a quarter of the lowest count as equal, which absorbs latency jitter.
 const NEAR: (u64, u64) = (5, 4);
-/// How much cheaper another server must be than the attached one.
+/// The factor by which another server must be cheaper than the attached one.
 const STAY: u64 = 2;
 /// How long a session keeps a replica that it has changed to. Under load, costs swing by more than [`STAY`] between two statements,
 /// and each change costs a reset and three statements.
 const SETTLE: Duration = Duration::from_secs(1);
-/// Below this, latencies are noise of this machine and not a property of a server; also that of an unknown server.
+/// Lower latencies are noise of the router's machine. Also used for a server without measurements.
 const LATENCY_FLOOR_US: u64 = 200;
 
-/// What a read wants.
+/// The requirements of one read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ask<'a> {
     pub(crate) now: Moment,
     /// Highest sequence number that the read must see; 0 for none.
     pub(crate) token: u64,
     pub(crate) max_lag: Duration,
-    /// How often positions are read.
+    /// The monitor's poll interval.
     pub(crate) monitor: Duration,
     pub(crate) primary: ReadPrimary,
-    /// The node that the session has a reading connection to.
+    /// The node to which the session has a read connection.
     pub(crate) attached: Option<&'a NodeId>,
     /// When the session last changed from one replica to another.
     pub(crate) moved: Option<Moment>,
-    /// Grows by one with each choice of the router: whose turn it is among equals.
+    /// The router's round-robin counter, which breaks ties.
     pub(crate) turn: usize,
 }
 
-/// The outcome.
+/// The chosen server.
 #[derive(Debug, Clone)]
 pub(crate) enum Choice {
-    /// This replica; if it does not cover the token, a wait goes ahead of the read.
+    /// This replica. Unless it `covers` the token, the read must first wait for it.
     Replica { server: Arc<Server>, covers: bool },
     /// The primary.
     Primary(PrimaryBecause),
-    /// Nobody may take it now.
+    /// No server is eligible at present.
     Nobody,
 }
 
-/// Why a read goes to the primary. A closed set: it labels a metric.
+/// Why a read goes to the primary. Used as a metric label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PrimaryBecause {
-    /// The table names no replica.
+    /// The route table lists no replica.
     NoReplicas,
-    /// Every replica is too far behind, or how far is not known.
+    /// No replica is eligible, and at least one has too much or unknown lag.
     Lag,
-    /// Every replica that is not too far behind has just failed.
+    /// Every replica has just failed.
     Failed,
-    /// It shares the reads, and it was its turn.
+    /// The primary shares the reads and was chosen like a replica.
     Shared,
 }
 
-/// Why a replica is not fit.
+/// Why a replica is not eligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unfit {
-    /// Its connections or dials failed a moment ago.
+    /// A connection or connection attempt failed recently.
     Failed,
-    /// Its lag was not measured yet, or not lately.
+    /// Its lag has no recent measurement.
     LagUnknown,
-    /// It is further behind than the bound.
+    /// Its lag exceeds the bound.
     Lag { lag: Duration, bound: Duration },
 }
 
-/// What was found about one server, for `EXPLAIN ROUTE`.
+/// The evaluation of one replica, for `EXPLAIN ROUTE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) node: NodeId,
@@ -97,7 +97,7 @@ pub(crate) struct Finding {
 }
 
 impl Ask<'_> {
-    /// A read without wishes of its own.
+    /// A read with no token, no attached server and the configured limits.
     pub(crate) const fn any(now: Moment, reads: &Reads) -> Self {
         Self {
             now,
@@ -112,7 +112,7 @@ impl Ask<'_> {
     }
 }
 
-/// Whether `server` may take this read.
+/// Checks whether `server` is eligible for this read.
 pub(crate) fn judge(server: &Server, ask: &Ask<'_>) -> Result<(), Unfit> {
     if server.load.is_shunned(ask.now) {
         return Err(Unfit::Failed);
@@ -129,7 +129,7 @@ pub(crate) fn judge(server: &Server, ask: &Ask<'_>) -> Result<(), Unfit> {
     }
 }
 
-/// What it would cost to read there: statements before ours, one more if a wait goes ahead, times the time of each.
+/// The estimated time of a read: latency times (running statements + this read + a wait, if one is needed).
 fn cost(server: &Server, token: u64) -> u64 {
     let wait = u64::from(server.applied() < token);
     let statements = u64::from(server.load.outstanding())
@@ -139,7 +139,7 @@ fn cost(server: &Server, token: u64) -> u64 {
     statements.saturating_mul(latency.max(LATENCY_FLOOR_US))
 }
 
-/// Chooses. Allocates nothing.
+/// Chooses the server, without allocating.
 pub(crate) fn choose(view: &View, ask: &Ask<'_>) -> Choice {
     let shared = match ask.primary {
         ReadPrimary::Share => view
@@ -162,7 +162,7 @@ pub(crate) fn choose(view: &View, ask: &Ask<'_>) -> Choice {
     let stays = attached.filter(|server| has_just_moved || cost(server, ask.token) <= lowest.saturating_mul(STAY));
     let near = |server: &&Arc<Server>| cost(server, ask.token).saturating_mul(NEAR.1) <= lowest.saturating_mul(NEAR.0);
     let server = stays.or_else(|| {
-        // Costs move while this runs, so the lowest may be gone by now: then anyone who is fit.
+        // Costs change concurrently, so no server may be near `lowest` any more. Any eligible one is taken then.
         let equals = fit().filter(near).count();
         let turn = ask.turn.checked_rem(equals).unwrap_or_default();
         fit().filter(near).nth(turn).or_else(|| fit().next())
@@ -177,7 +177,7 @@ pub(crate) fn choose(view: &View, ask: &Ask<'_>) -> Choice {
     }
 }
 
-/// No replica is fit.
+/// The choice when no replica is eligible.
 fn fallback(view: &View, ask: &Ask<'_>) -> Choice {
     let because = if view.replicas.is_empty() {
         PrimaryBecause::NoReplicas
@@ -198,7 +198,7 @@ fn fallback(view: &View, ask: &Ask<'_>) -> Choice {
     }
 }
 
-/// What [`choose`] saw, server by server, for people.
+/// Evaluates each replica as [`choose`] does, for display.
 pub(crate) fn findings(view: &View, ask: &Ask<'_>) -> Vec<Finding> {
     view.replicas
         .iter()
@@ -215,7 +215,7 @@ pub(crate) fn findings(view: &View, ask: &Ask<'_>) -> Vec<Finding> {
 }
 
 impl PrimaryBecause {
-    /// How it is counted.
+    /// The metric label.
     pub(crate) const fn counted(self) -> OnPrimary {
         match self {
             Self::NoReplicas => OnPrimary::NoReplicas,
@@ -225,7 +225,7 @@ impl PrimaryBecause {
         }
     }
 
-    /// For people.
+    /// The reason, for display.
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::NoReplicas => "the route table names no replica",

@@ -1,4 +1,5 @@
-//! Nobody unfit is ever chosen, load spreads, sessions stay, and a fallback to the primary says why.
+//! Checks that only eligible servers are chosen, load is spread, sessions stay on their server, and a fallback has a
+//! reason.
 
 use proptest::prelude::*;
 use quorate_model::Epoch;
@@ -33,7 +34,7 @@ fn server(fleet: &Fleet, node: &str) -> Arc<Server> {
     fleet.view().server(&node.into()).unwrap().clone()
 }
 
-/// Everybody a moment behind, 300 us away.
+/// Gives every server a small lag and a latency of 300 us.
 fn healthy(fleet: &Fleet) {
     for server in fleet.view().servers() {
         server.set_lag(Some(Duration::from_millis(20)), NOW);

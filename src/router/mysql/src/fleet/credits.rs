@@ -1,29 +1,28 @@
-//! How many dials of one server may be under way: few when an epoch opens, more with each that succeeds.
+//! Limits concurrent connection attempts (dials) to one server, like TCP slow start.
 //!
-//! A dial costs the server a TLS handshake, a thread and a login. Thousands of sessions that all come back in the moment
-//! a new primary opens would make each other slow until all of them time out. As in TCP's slow start the window
-//! doubles per round trip while things go well, and halves with a failure. Who finds it full waits in the shelf's queue, where
-//! a connection that another session gives back may come first. Who is through the handshake and waits for a door to open
-//! costs nobody anything, and counts only towards the most.
+//! A dial costs the server a TLS handshake, a thread and a login. Thousands of sessions reconnecting to a new primary
+//! at once would all time out. The window starts small in each epoch, grows by one per success and halves on a failure.
+//! When it is full, sessions queue in the pool, where a released connection may serve them first. A dial that has
+//! finished its handshake and waits for the agent's proxy to open counts only towards `MAX`.
 
 use quorate_model::Epoch;
 
-/// Dials at once in the first moment of an epoch.
+/// The window at the start of an epoch.
 const START: u32 = 8;
-/// Fewest, however much fails.
+/// The smallest window.
 const MIN: u32 = 2;
-/// Most: what keeps two servers' cores busy with handshakes, and far from any listen backlog.
+/// The largest window: enough to keep two server cores busy with handshakes, and far below any listen backlog.
 const MAX: u32 = 64;
 
-/// How wide the window is.
+/// The number of concurrent handshakes allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Window(u32);
 
 impl Window {
-    /// As an epoch opens.
+    /// The window at the start of an epoch.
     const START: Self = Self(START);
 
-    /// After a success: one more, so that a whole window of successes doubles it.
+    /// Grows by one after a success, so that a full window of successes doubles it.
     const fn grown(self) -> Self {
         if self.0 < MAX {
             Self(self.0.saturating_add(1))
@@ -32,7 +31,7 @@ impl Window {
         }
     }
 
-    /// After a failure: half.
+    /// Halves after a failure.
     const fn shrunk(self) -> Self {
         if self.0 / 2 > MIN { Self(self.0 / 2) } else { Self(MIN) }
     }
@@ -41,28 +40,28 @@ impl Window {
 /// How a dial ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// It came through, login included.
+    /// It succeeded, including the login.
     Succeeded,
-    /// It did not, for a reason that more dials at once could make worse: too slow, refused, no answer.
+    /// It failed in a way that more concurrent dials could worsen: a timeout, a refusal or no reply.
     Failed,
-    /// It says nothing of how many the server bears.
+    /// It ended without indicating anything about the server's capacity.
     Abandoned,
 }
 
-/// The dials of one server.
+/// The dials in progress to one server.
 #[derive(Debug)]
 pub(super) struct Dials {
     /// The newest epoch that was dialled in.
     epoch: Epoch,
     window: Window,
-    /// In a handshake.
+    /// Dials in their handshake.
     under_way: u32,
-    /// At the door or beyond it.
+    /// Dials that have finished the handshake with the agent.
     waiting: u32,
 }
 
 impl Dials {
-    /// None under way.
+    /// No dials in progress.
     pub(super) const fn new() -> Self {
         Self {
             epoch: Epoch::ZERO,
@@ -72,7 +71,7 @@ impl Dials {
         }
     }
 
-    /// Begins one, if the window has room. A new epoch begins carefully again.
+    /// Starts a dial if the window has room. A new epoch resets the window.
     pub(super) fn begin(&mut self, epoch: Epoch) -> bool {
         if epoch > self.epoch {
             self.epoch = epoch;
@@ -85,18 +84,18 @@ impl Dials {
         has_room
     }
 
-    /// Whether one may begin.
+    /// Whether another dial may start.
     pub(super) const fn has_room(&self) -> bool {
         self.under_way < self.window.0 && self.count() < MAX
     }
 
-    /// One waits at the door.
+    /// Records that a dial has finished its handshake and waits for the proxy to open.
     pub(super) const fn wait(&mut self) {
         self.under_way = self.under_way.saturating_sub(1);
         self.waiting = self.waiting.saturating_add(1);
     }
 
-    /// Takes up how one ended that has `waited` or not.
+    /// Records the end of a dial. `waited` is whether `wait` was called for it.
     pub(super) const fn end(&mut self, how: End, waited: bool) {
         if waited {
             self.waiting = self.waiting.saturating_sub(1);
@@ -110,12 +109,12 @@ impl Dials {
         };
     }
 
-    /// Handshakes that may be under way at once.
+    /// The number of concurrent handshakes allowed.
     pub(super) const fn width(&self) -> u32 {
         self.window.0
     }
 
-    /// Dials begun and not ended.
+    /// Dials in progress, including waiting ones.
     pub(super) const fn count(&self) -> u32 {
         self.under_way.saturating_add(self.waiting)
     }

@@ -1,4 +1,4 @@
-//! The window grows with success, shrinks with failure, and bounds what is begun.
+//! Checks that the window grows on success, shrinks on failure, and limits new dials.
 
 use proptest::prelude::*;
 

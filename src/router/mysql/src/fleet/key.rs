@@ -9,27 +9,27 @@ use quorate_router_core::route::Access;
 use super::pooled::Key;
 use super::rights::Rights;
 
-/// Equal keys, equal connections: whoever has the one may be given the other. Cloned freely.
+/// Sessions with equal keys may use each other's connections. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PoolKey(pub(crate) Arc<Fit>, pub(crate) Rights);
 
-/// What must be equal.
+/// The connection properties that must match exactly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Fit {
     pub(crate) node: NodeId,
     pub(crate) epoch: Epoch,
-    /// A door admits for writing or for reading.
+    /// The agent's proxy admits a connection either for writing or for reading.
     pub(crate) access: Access,
     pub(crate) user: String,
-    /// What the session proved to know: a changed password makes another key. No secret: a hash of it.
+    /// A hash of the credential that the session proved, so that a changed password gives a different key.
     pub(crate) identity: Box<[u8]>,
-    /// Capabilities that the client asked for and that a server keeps for the connection's life.
+    /// Capability flags that the client requested and that are fixed for the connection's lifetime.
     pub(crate) bits: u64,
-    /// The collation of the login, which a reset of the connection brings back.
+    /// The login's collation, which a connection reset restores.
     pub(crate) collation: u8,
-    /// Where the server is told the client is, if it is told.
+    /// The client address passed to the server, if any.
     pub(crate) client: Option<IpAddr>,
-    /// Whether the connection has had a default database: one cannot be put back to none.
+    /// Whether the connection has had a default database, which cannot be unset.
     pub(crate) has_database: bool,
 }
 

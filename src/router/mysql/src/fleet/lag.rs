@@ -1,29 +1,29 @@
-//! How far behind a replica is, in milliseconds of this router's own clock; no two clocks need to agree. Pure.
+//! Computes a replica's lag on the router's own clock, so that no clocks need to agree. No I/O.
 //!
-//! The router remembers when it saw the primary at which sequence number. A replica that has applied number N is at least
-//! as new as the primary was when it was last seen at no more than N. Where that history does not reach, because the
-//! replica is further behind or the primary cannot be read at the moment, the heartbeat row helps: the difference
-//! between the primary's clock, which is in the row, and ours is learned whenever a new beat is first seen on the primary.
+//! The router records when it saw the primary at each sequence number. A replica that has applied N is at least as
+//! current as the primary was when last seen at or below N. The heartbeat row gives a second estimate, for when the
+//! replica is behind that history or the primary cannot be polled. It holds the primary's clock, whose offset is
+//! sampled at each new heartbeat. The smaller estimate is used.
 //!
-//! Time stands still while no primary is open: nothing is written, so nobody falls behind. (Another router may hear of
-//! the end of an epoch a moment later than this one; what it still gets through in that moment is not counted.)
+//! The clock stops while no primary is open, because nothing is written. Writes through a router that learns of the
+//! epoch's end slightly later are not counted.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_model::{Epoch, Moment};
 
-/// Readings of the primary that are remembered. When they are too many, every second of the older half is forgotten,
-/// which makes a large lag look larger by a little.
+/// Most primary positions kept. Beyond that, every second one of the older half is dropped, which slightly overstates a
+/// large lag.
 const MARKS_MAX: usize = 256;
-/// Beats from which the difference of the clocks is learned: about a minute of them, so that a clock that was set is
-/// learned anew.
+/// Heartbeats over which the clock offset is estimated: about a minute, so that the estimate recovers from a clock
+/// step.
 const BEATS_MAX: usize = 64;
 
-/// One reading of a server.
+/// The result of one poll of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Reading {
-    /// When it was asked: what is found was true then or later.
+    /// When the query was sent; the result is from that time or later.
     pub(crate) asked: Moment,
     /// Highest sequence number: logged on a primary, applied on a replica.
     pub(crate) sequence: u64,
@@ -39,51 +39,53 @@ pub(crate) struct Beat {
     pub(crate) written_ms: u64,
 }
 
-/// What was read on the primary.
+/// The history of the primary's positions and heartbeats.
 #[derive(Debug, Default)]
 pub(crate) struct Reference {
     epoch: Epoch,
     /// Ascending by sequence and by time.
     marks: VecDeque<Mark>,
     last_beat: Option<Beat>,
-    /// Our clock minus the primary's, as of each of the last beats; always too large by the beat's age at that moment.
+    /// The router's clock minus the primary's, at each recent heartbeat. Each sample is too large by the heartbeat's
+    /// age.
     differences_ms: VecDeque<i128>,
     closed_since: Option<Moment>,
     closed_total: Duration,
 }
 
-/// The primary was seen at `sequence`, the last time at `at`.
+/// A sequence number of the primary, and the last time it was seen there.
 #[derive(Debug, Clone, Copy)]
 struct Mark {
     sequence: u64,
     at: Open,
 }
 
-/// A moment on a clock that stands still while no primary is open.
+/// A time on a clock that stops while no primary is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Open(Moment);
 
 impl Reference {
-    /// No primary is open from now on.
+    /// Stops the clock: no primary is open.
     pub(crate) const fn closed(&mut self, now: Moment) {
         if self.closed_since.is_none() {
             self.closed_since = Some(now);
         }
     }
 
-    /// A primary is open from now on. What was read on the last one counts until the new one is read.
+    /// Restarts the clock. The old primary's history is used until the new one is polled.
     pub(crate) fn opened(&mut self, now: Moment) {
         if let Some(since) = self.closed_since.take() {
             self.closed_total = self.closed_total.saturating_add(now.since(since));
         }
     }
 
-    /// The primary of `epoch` was read.
+    /// Records a poll of the primary of `epoch`.
     pub(crate) fn read(&mut self, epoch: Epoch, reading: Reading) {
         let at = self.open_time(reading.asked);
         let went_back = self.marks.back().is_some_and(|mark| mark.sequence > reading.sequence);
         if epoch != self.epoch || went_back {
-            // Another server, or another state of it: positions of the two are not compared, nor are their clocks.
+            // The primary is a different server or was reset, so earlier positions and clock offsets are not
+            // comparable.
             self.epoch = epoch;
             self.marks.clear();
             self.differences_ms.clear();
@@ -113,12 +115,12 @@ impl Reference {
         }
     }
 
-    /// How far behind a replica is, as of `now`; none if that cannot be told.
+    /// A replica's lag at `now`; `None` if it is unknown.
     pub(crate) fn lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
         self.lag_at(reading, self.open_time(now))
     }
 
-    /// How far a replica is behind the last reading of a primary that has been lost since.
+    /// A replica's lag relative to the last poll of a primary that has since been lost.
     pub(crate) fn final_lag(&self, reading: Reading) -> Option<Duration> {
         self.lag_at(reading, self.marks.back()?.at)
     }

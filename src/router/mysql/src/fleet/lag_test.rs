@@ -1,4 +1,4 @@
-//! Lags as a router sees them: without common clocks, across failovers, beyond its own memory.
+//! Checks lag estimates without synchronised clocks, across failovers, and beyond the recorded history.
 
 use super::*;
 
@@ -57,7 +57,7 @@ fn the_heartbeat_tells_what_history_does_not_however_wrong_the_clocks() {
     }
     let behind = lag(&reference, 99_500, 0, Some((1, 10_000 + 7_000_000))).unwrap();
     assert!((89_400..=89_500).contains(&behind), "{behind}");
-    // The same row written by an earlier primary says nothing, since its clock is not known.
+    // The same row from an earlier primary gives no estimate, since that clock's offset is unknown.
     assert_eq!(lag(&reference, 99_500, 0, Some((0, 10_000 + 7_000_000))), None);
 }
 
@@ -85,7 +85,7 @@ fn nobody_falls_behind_while_no_primary_is_open() {
     assert_eq!(lag(&reference, 9000, S + 1, None), Some(50));
     reference.opened(ms(9000));
     assert_eq!(lag(&reference, 9030, S + 1, None), Some(80));
-    // The new primary lacks what was never acknowledged; it is its own measure from the first reading on.
+    // The new primary lacks the unacknowledged tail; lag is measured against it from its first poll.
     reference.read(Epoch(2), reading(9040, S, None));
     assert_eq!(lag(&reference, 9050, S, None), Some(10));
 }

@@ -1,10 +1,10 @@
-//! What the router knows of the servers and of its own sessions.
+//! State shared by all sessions: the servers, the connection pool and the session registry.
 //!
 //! ```text
-//!   route table ──► Fleet: one Server per node and stay ◄── monitor (position, lag)   ◄── sessions (waits, load)
-//!                      │ choose: which one reads                  pool: idle connections, places, waiters
-//!                      ▼                                          credits: dials after an epoch opened
-//!                   session ──► registry: who is here, doing what, pinned by what
+//!   route table ──► Fleet: one Server per node ◄── monitor (position, lag), sessions (waits, load)
+//!                      │ choose: the server for a read      pool: idle connections, permits, waiters
+//!                      ▼                                    slow start: limit on connection attempts
+//!                   session ──► registry: each session's user, command and pins
 //! ```
 
 mod agent_positions;

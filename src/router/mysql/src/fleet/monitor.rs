@@ -1,11 +1,11 @@
-//! Reads every server's position again and again, through a connection of the router's own.
+//! Polls every server's position over a connection of the router's service account.
 //!
 //! ```text
-//!   route table changed ──► Fleet::follow ──► one watcher per node: connect ──► read, sleep, read, …
-//!                                               ▲          │ broke, or the position went back
-//!                                               └── pause ◄┘ Fleet::doubt
+//!   route table changed ──► Fleet::follow ──► one watcher per node: connect ──► poll, sleep, poll, …
+//!                                               ▲            │ the connection broke, or the position went back
+//!                                               └── backoff ◄┘ forget the server's position
 //! ```
-//! Without an account of its own the router reads no positions; then no replica's lag is known and none is read.
+//! Without a service account no lag is known, so no reads go to replicas.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -34,11 +34,12 @@ use super::registry::Registry;
 use crate::auth::service::{Service, ServiceError, ServiceLogin};
 use crate::door::Visitor;
 
-/// First and longest pause after a failure.
+/// Initial and maximum backoff after a failure.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-/// Longest login, and longest answer: a server that takes longer is not read from, and asked on a new connection.
+/// Timeout of a login or a query. A slower server gets no reads, and the monitor reconnects.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// A node is silent once a request has been unanswered for this long. New reads avoid it from about the same time.
+/// A node counts as unresponsive once a request is unanswered for this long. New reads avoid it from about the same
+/// time.
 const OVERDUE: Duration = Duration::from_millis(400);
 /// How often an overdue request is compared with the other servers' answers.
 const OVERDUE_RECHECK: Duration = Duration::from_millis(50);
@@ -47,7 +48,7 @@ const UNLISTED_EVERY: Duration = Duration::from_secs(5);
 /// How often gauges are set.
 const GAUGES_EVERY: Duration = Duration::from_secs(1);
 
-/// Everything that watching takes.
+/// The monitor's dependencies.
 pub struct Monitor {
     /// The servers to poll.
     pub fleet: Arc<Fleet>,
@@ -57,7 +58,7 @@ pub struct Monitor {
     pub visitor: Arc<Visitor>,
     /// The client sessions.
     pub registry: Arc<Registry>,
-    /// `service` and `reads` are looked at.
+    /// The configuration, including `service` and `reads`.
     pub config: Live,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
@@ -65,7 +66,7 @@ pub struct Monitor {
     pub clock: Clock,
 }
 
-/// What one watcher watches. Another epoch, address or role is another watch.
+/// The target of one watcher. A change of epoch, address or role restarts the watcher.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Watch {
     endpoint: Endpoint,
@@ -86,7 +87,7 @@ struct Shared {
     reference: Mutex<Reference>,
 }
 
-/// Why a watcher starts again.
+/// The failure that makes a watcher reconnect.
 struct Trouble {
     cause: MonitorFailure,
     why: String,
@@ -95,7 +96,7 @@ struct Trouble {
 }
 
 impl Monitor {
-    /// Takes up every table and watches its servers until `stop`.
+    /// Applies each route table and polls its servers until `stop`.
     pub async fn run(self, mut routes: watch::Receiver<Route>, stop: CancellationToken) {
         if self.config.load().service.is_none() {
             tracing::warn!("no `service` account is configured: replicas are not read, because their lag is not known");
@@ -147,7 +148,7 @@ impl Shared {
         };
         let replicas = table.readable.iter().map(|endpoint| watch(endpoint, Role::Replica));
         let primary = table.writable.iter().map(|endpoint| watch(endpoint, Role::Primary));
-        // The primary last: a node that is named twice is watched as what it is first of all.
+        // The primary comes last, so that a node listed twice is watched as the primary.
         let wanted: BTreeMap<_, _> = replicas
             .chain(primary)
             .map(|watch| (watch.endpoint.node.clone(), watch))
@@ -202,12 +203,12 @@ impl Shared {
             self.monitor.metrics.fleet.monitor_failed(trouble.cause);
             let node = &watch.endpoint.node;
             if let Some(server) = self.server(node) {
-                // Whatever was known was known of a process that may be gone.
+                // The server process may have been replaced, so its known position is no longer valid.
                 self.monitor.fleet.doubt(&server);
                 server.load.failed(self.monitor.clock.now());
             }
-            // Once per outage, and only if it is one: the first attempt of an epoch often comes before the door opens. A good
-            // reading resets the pause.
+            // Warn once per outage, at the second failure: an epoch's first attempt often precedes the opening of the
+            // proxy. A successful poll resets the backoff.
             if pause == PAUSE.0 * 2 {
                 tracing::warn!(%node, why = trouble.why, "position cannot be read; the node is not read from meanwhile");
             } else {
@@ -221,11 +222,13 @@ impl Shared {
         }
     }
 
-    /// Where nobody can take over, the epoch of a primary that hangs goes on. Its statements are told then what new ones are told.
-    /// Without supervisors a replica that hangs stays in the table, and its reads must go elsewhere all the same.
+    /// Closes the connections to a node that stays unresponsive.
+    ///
+    /// If no failover is possible, a hung primary keeps its epoch, and its running statements get the same error as new
+    /// ones. Without supervisors a hung replica stays in the route table, but its reads must still move.
     fn give_up_silent(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
         let (monitor, node, now) = (&self.monitor, &watch.endpoint.node, self.monitor.clock.now());
-        // A good reading has reset the pause.
+        // A successful poll resets the backoff, so the initial value marks a new outage.
         let since = match *silent_since {
             Some(since) if pause != PAUSE.0 => since,
             _ => *silent_since.insert(now),
@@ -242,8 +245,8 @@ impl Shared {
         }
     }
 
-    /// A replica that has left the table may only lag, and finishes its reads. One that hangs never would, and its kernel keeps their
-    /// connections alive.
+    /// Watches a replica that has left the route table, and closes its connections if it hangs. A replica that only
+    /// lags finishes its reads; a hung one never does, and its kernel keeps the connections alive.
     async fn watch_unlisted(self: Arc<Self>, Watch { endpoint, epoch, .. }: Watch, load: Arc<Load>) {
         let (monitor, node) = (&self.monitor, &endpoint.node);
         let mut was_silent = false;
@@ -258,13 +261,13 @@ impl Shared {
                         tracing::warn!(%node, "a replica does not answer: its connections are closed");
                         return monitor.connections.end_at(epoch, node);
                     }
-                    // A dial that fails at once says too little when it is repeated at once.
+                    // Retrying an immediate connection failure at once would prove too little.
                     if !error.is_silence() {
                         sleep(ANSWER_MAX).await;
                     }
                     true
                 }
-                // One that refuses the login lives, and may still hang later.
+                // A server that refuses the login is alive, but may still hang later.
                 Ok(()) | Err(_) => {
                     sleep(UNLISTED_EVERY).await;
                     false
@@ -273,7 +276,7 @@ impl Shared {
         }
     }
 
-    /// Connects and reads until something fails.
+    /// Connects and polls until something fails.
     async fn watch(&self, watch: &Watch, pause: &mut Duration) -> Trouble {
         let monitor = &self.monitor;
         let trouble = |cause, why: String| Trouble {
@@ -308,7 +311,7 @@ impl Shared {
         };
         let mut heart = None;
         loop {
-            // Taken before the question: the answer is about this server, or there is none.
+            // Fetched before the query, so that the reply cannot be credited to a later `Server` of the same node.
             let Some(server) = self.server(&watch.endpoint.node) else {
                 return trouble(MonitorFailure::Query, "it left the route table".to_owned());
             };
@@ -338,8 +341,8 @@ impl Shared {
         }
     }
 
-    /// Runs a request to a node, and tells its reads if it is overdue. If no other server answers either, the router itself is
-    /// stalled or cut off, and the reads have nowhere to go.
+    /// Runs a request to a node, and notifies the node's reads if it is overdue. That requires a reply from another
+    /// server: otherwise the router itself is stalled or partitioned, and the reads have no alternative.
     async fn noting_silence<T>(
         &self,
         load: &Arc<Load>,
@@ -411,7 +414,8 @@ impl Shared {
         }
     }
 
-    /// Lag stops growing while the primary is lost. A router without a majority of the supervisors might not hear of the next one.
+    /// A replica's lag. It stops growing while the primary is lost, but only if the router reaches a majority of the
+    /// supervisors: otherwise it might miss the next primary.
     fn replica_lag(&self, reading: Reading, now: Moment) -> Option<Duration> {
         let fleet = &self.monitor.fleet;
         if !fleet.view().primary_lost {

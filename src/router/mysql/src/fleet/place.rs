@@ -1,5 +1,5 @@
-//! What a session holds of a server's [`Shelf`]: a place with or without a connection, or the right to dial. Whatever becomes of
-//! a session, dropping them tells the shelf. So the two files know each other: the shelf hands out what must come back to it.
+//! The guards that a [`Shelf`] hands out: a permit for one connection, and a permit to dial. Dropping a guard returns
+//! it to the pool, however the session ends. The two modules therefore refer to each other.
 
 use std::sync::Arc;
 
@@ -9,26 +9,26 @@ use super::credits::End;
 use super::pooled::{Key, Pooled};
 use super::shelf::Shelf;
 
-/// The right to one connection to a server; free for others when dropped.
+/// A permit for one connection to a server, released when dropped.
 #[derive(Debug)]
 pub(crate) struct Place<K: Key, B: Pooled> {
-    /// None once it went back with its connection.
+    /// `None` once the permit has been returned with its connection.
     shelf: Option<Arc<Shelf<K, B>>>,
 }
 
-/// What a session that needs a connection gets.
+/// The pool's response to a request for a connection.
 #[derive(Debug)]
 pub(crate) enum Grant<K: Key, B: Pooled> {
-    /// A connection that fits.
+    /// A matching idle connection.
     Idle(Place<K, B>, B),
-    /// The right to open one.
+    /// A permit to open a new connection.
     Dial(Dial<K, B>),
 }
 
-/// The right to open a connection now. Dropped, it changes nothing, and its place is free for others.
+/// A permit to open a connection now. Dropping it releases the permit and leaves the dial window unchanged.
 #[derive(Debug)]
 pub(crate) struct Dial<K: Key, B: Pooled> {
-    /// None once it was told how the dial ended.
+    /// `None` once the dial's outcome has been reported.
     shelf: Option<Arc<Shelf<K, B>>>,
     waits: bool,
 }
@@ -38,7 +38,7 @@ impl<K: Key, B: Pooled> Place<K, B> {
         Self { shelf: Some(shelf) }
     }
 
-    /// Whether somebody waits for a connection to this server: give it back after the statement.
+    /// Whether another session is waiting for a connection to this server. If so, release this one after the statement.
     pub(crate) fn is_wanted(&self) -> bool {
         self.shelf.as_ref().is_some_and(|shelf| shelf.waiting() > 0)
     }
@@ -58,7 +58,8 @@ impl<K: Key, B: Pooled> Dial<K, B> {
         }
     }
 
-    /// The handshake is done, and only the door's leave is missing: others may begin theirs.
+    /// Reports that the handshake is done and only the proxy's admission is pending, so that another handshake may
+    /// start.
     pub(crate) fn waits(&mut self) {
         if let Some(shelf) = self.shelf.as_ref().filter(|_| !self.waits) {
             self.waits = true;
@@ -66,7 +67,7 @@ impl<K: Key, B: Pooled> Dial<K, B> {
         }
     }
 
-    /// There is a connection, for this place.
+    /// Reports success, and returns the permit for the new connection.
     pub(crate) fn succeeded(mut self) -> Place<K, B> {
         let shelf = self.shelf.take();
         if let Some(shelf) = &shelf {
@@ -75,15 +76,15 @@ impl<K: Key, B: Pooled> Dial<K, B> {
         Place { shelf }
     }
 
-    /// It failed, for a reason that more dials at once could make worse.
+    /// Reports a failure that more concurrent dials could worsen.
     pub(crate) fn failed(mut self) {
         if let Some(shelf) = self.shelf.take() {
             shelf.dialled(End::Failed, self.waits, false);
         }
     }
 
-    /// The server refused it because it has too many connections, of other routers perhaps: for a moment there are no more
-    /// places than connections.
+    /// Reports that the server has too many connections, perhaps from other routers. The pool is capped at its current
+    /// size until the next sweep.
     pub(crate) fn crowded(mut self) {
         if let Some(shelf) = self.shelf.take() {
             shelf.dialled(End::Failed, self.waits, true);

@@ -1,13 +1,13 @@
-//! Connections to servers that no session needs at the moment, and the right to open more of them.
+//! The pool of idle server connections, and the limit on open ones.
 //!
-//! A connection goes with a [`Place`] of its server, in a session's hands and on the shelf alike; there are `max_backends`
-//! places. Who needs a connection gets, in this order: an idle one that fits; a free place to dial; the place of an idle
-//! one that does not fit, which is closed; or it waits, first come first served, until a session gives one back. Who may not
-//! dial yet because too many do (see [`credits`](super::credits)) waits in the same queue: after a failover the first
-//! connections serve everybody in turn while the others are still dialled.
-//! While somebody waits, [`Place::is_wanted`] tells the sessions that have one to give it back after each statement.
+//! Every connection, idle or in use, holds one of its server's `max_backends` permits ([`Place`]). A session gets, in
+//! this order: a matching idle connection; a free permit to dial; the permit of an idle connection that does not match,
+//! which is closed; or a position in a FIFO queue. Sessions held back by the dial window (see
+//! [`credits`](super::credits)) join the same queue, so after a failover the first connections serve all sessions in
+//! turn. While any session waits, [`Place::is_wanted`] makes the others release their connections after each statement.
 //!
-//! No connection outlives its epoch here: [`Pool::keep`] drops all of an epoch when it is cut, and none is taken in later.
+//! Invariant: no pooled connection outlives its epoch. [`Pool::keep`] drops them when it ends, and none is accepted
+//! later.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,10 +26,10 @@ use quorate_router_core::config::Live;
 use quorate_router_core::fleet_metrics::{Granted, NotGranted};
 use quorate_router_core::metrics::Metrics;
 
-/// How often idle connections are looked through for dead and old ones.
+/// How often dead and expired idle connections are dropped.
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
-/// The pool.
+/// The connection pool for all servers.
 #[derive(Debug)]
 pub(crate) struct Pool<K: Key, B: Pooled> {
     config: Live,
@@ -42,7 +42,7 @@ pub(crate) struct Pool<K: Key, B: Pooled> {
 }
 
 impl<K: Key, B: Pooled> Pool<K, B> {
-    /// Empty. `floor` is [`Connections::floor`](quorate_router_core::connections::Connections::floor).
+    /// An empty pool. `floor` is [`Connections::floor`](quorate_router_core::connections::Connections::floor).
     pub(crate) fn new(config: Live, floor: watch::Receiver<Epoch>, metrics: Arc<Metrics>, clock: Clock) -> Arc<Self> {
         Arc::new(Self {
             config,
@@ -54,7 +54,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         })
     }
 
-    /// An idle connection that fits or the right to open one, waiting for it if need be.
+    /// Returns a matching idle connection or a permit to open one, waiting if necessary.
     ///
     /// # Errors
     /// See [`NoPlace`].
@@ -88,23 +88,23 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         }
     }
 
-    /// Gives a connection back for others. It must be at rest, in no transaction, and free of the session's state as far
-    /// as `key` does not tell.
+    /// Returns a connection to the pool. It must be idle, outside a transaction, and free of session state that `key`
+    /// does not describe.
     pub(crate) fn put(&self, place: Place<K, B>, key: K, connection: B) {
         place.put(key, connection, self.clock.now());
     }
 
-    /// Dials of a server that may be under way at once.
+    /// The number of concurrent dials allowed to a server.
     pub(crate) fn dials(&self, node: &NodeId) -> u32 {
         self.shelf(node).dials()
     }
 
-    /// Idle, open and waited for, over all servers.
+    /// Idle connections, open connections and waiters, over all servers.
     pub(crate) fn counts(&self) -> &Counts {
         &self.counts
     }
 
-    /// Drops what an ended epoch leaves, what is dead and what is too old, until `stop`; then everything.
+    /// Drops idle connections that are dead, expired or of an ended epoch. Drops all of them at `stop`.
     pub(crate) async fn keep(self: Arc<Self>, stop: CancellationToken) {
         let mut floor = self.floor.clone();
         floor.mark_changed();
@@ -130,13 +130,13 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         self.sweep(|key, _, _| key.epoch() >= floor);
     }
 
-    /// Drops idle connections that are not to be kept, and forgets servers without any.
+    /// Drops the idle connections that fail the predicate, and forgets unused servers.
     fn sweep(&self, keep: impl Fn(&K, &B, quorate_model::Moment) -> bool) {
         let shelves: Vec<_> = self.lock().values().cloned().collect();
         for shelf in &shelves {
             shelf.sweep(&keep);
         }
-        // One reference is the map's and one is ours; a third is a place or a session that is taking one.
+        // The map holds one reference and `shelves` another. Any further one is a permit, or a session acquiring one.
         let mut map = self.lock();
         drop(shelves);
         map.retain(|_, shelf| Arc::strong_count(shelf) > 1 || !shelf.is_empty());

@@ -166,7 +166,7 @@ proptest! {
     #[test]
     fn bounds_hold_whatever_happens(steps in proptest::collection::vec(step(), 0..120), idle_max in 0..4_usize) {
         let mut play = Play { world: World::new(3, idle_max, 4), epoch: 1, held: Vec::new(), dialling: Vec::new(), waiting: Vec::new() };
-        // Places that were taken under a larger bound are not taken away.
+        // Permits granted under a higher limit are not revoked.
         let mut most = 3;
         for step in steps {
             play.step(step);

@@ -1,4 +1,4 @@
-//! Nobody gets what does not fit or has ended, and who waits is served in order.
+//! Checks that sessions get only matching connections of the current epoch, and that waiters are served in order.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -27,7 +27,7 @@ impl Key for TestKey {
     }
 }
 
-/// A connection that knows what it is and is counted while it lives.
+/// A fake connection that carries its key and is counted until dropped.
 #[derive(Debug)]
 struct Connection {
     key: TestKey,
@@ -160,7 +160,7 @@ async fn who_waits_makes_others_give_back_and_is_served_in_order() {
         panic!("handed over");
     };
     assert!(two.try_recv().is_err() && place.is_wanted());
-    // It does not fit the next one, who gets its place.
+    // The connection does not match the next session, which gets its permit instead.
     world.pool.put(place, ada, connection);
     let Ok(Grant::Dial(dial)) = two.try_recv() else {
         panic!("a place");
@@ -261,7 +261,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
     let Ok(Grant::Idle(place, _)) = waits.try_recv() else {
         panic!("handed over");
     };
-    // The next sweep lets somebody try.
+    // The next sweep allows another attempt.
     let Ok(Waiting::Queued(mut tries)) = world.try_take(&ada) else {
         panic!("still crowded");
     };
@@ -286,7 +286,7 @@ async fn idle_connections_end_with_their_epoch_their_server_and_the_router() {
     while world.living.load(Ordering::Relaxed) > 1 {
         tokio::task::yield_now().await;
     }
-    // A session that gives back late, or something dead, finds no room.
+    // A connection that is dead, or released after its epoch, is not pooled.
     let late = key("m1", 3, 1);
     let (place, connection) = world.connected(&late, granted(world.try_take(&late)));
     connection.quiet.store(false, Ordering::Relaxed);

@@ -1,35 +1,35 @@
-//! What the pool asks of connections and their keys, and what it says when it has none.
+//! The traits that the pool requires of connections and their keys, and its error type.
 
 use std::time::Duration;
 
 use quorate_model::{Epoch, NodeId};
 use thiserror::Error;
 
-/// What decides whether a connection fits a session.
+/// Decides which sessions may use a connection.
 pub(crate) trait Key: Eq + Clone + Send + Sync + 'static {
-    /// Whose connection.
+    /// The node that the connection leads to.
     fn node(&self) -> &NodeId;
-    /// Under which epoch.
+    /// The epoch in which it was opened.
     fn epoch(&self) -> Epoch;
-    /// Whether a connection of this key may go to who wants `wanted`.
+    /// Whether a connection with this key can serve a request for `wanted`.
     fn fits(&self, wanted: &Self) -> bool {
         self == wanted
     }
 }
 
-/// A connection that can lie idle.
+/// A connection that can be pooled.
 pub(crate) trait Pooled: Send + 'static {
-    /// Whether nothing was heard from the server since the last answer. Whatever is heard is an end or an error.
+    /// Whether the server has sent nothing since its last reply. Any further input is an EOF or an error.
     fn is_quiet(&self) -> bool;
 }
 
-/// Why there is no connection to be had.
+/// Why the pool could not provide a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum NoPlace {
-    /// `waiters_max`.
+    /// The queue has `waiters_max` sessions already.
     #[error("{0} sessions wait for a connection already (`pool.waiters_max`)")]
     Full(usize),
-    /// `wait_ms`.
+    /// The wait exceeded `wait_ms`.
     #[error("no connection became free or was accepted within {} ms (`pool.wait_ms`)", .0.as_millis())]
     TooLong(Duration),
     /// The epoch ended in the meantime.

@@ -1,4 +1,4 @@
-//! The question that the monitor asks, and how its answer is read. Pure.
+//! The monitor's queries, and the parsing of their results. No I/O.
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,7 @@ use quorate_model::{Epoch, Moment};
 use super::lag::{Beat, Reading};
 use crate::session::defaults::Defaults;
 
-/// One row: applied from a primary, logged, newest heartbeat, and what new sessions begin with.
+/// Returns one row: the applied position, the binlog position, the latest heartbeat, and the defaults for new sessions.
 pub(crate) static QUESTION: LazyLock<String> = LazyLock::new(|| {
     format!(
         "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos, \
@@ -19,21 +19,21 @@ pub(crate) static QUESTION: LazyLock<String> = LazyLock::new(|| {
 /// The query for the [read index](super::read_index).
 pub(crate) const INDEX_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos";
 
-/// What a node is.
+/// A node's replication role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     Primary,
     Replica,
 }
 
-/// What the answer says.
+/// The parsed result of `QUESTION`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) reading: Reading,
     pub(crate) defaults: Defaults,
 }
 
-/// The answer; none if it is not one.
+/// Parses the result of `QUESTION`; `None` if it is malformed.
 pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> Option<Answer> {
     let [row] = rows else {
         return None;
@@ -56,7 +56,7 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> O
     })
 }
 
-/// The reply to [`INDEX_QUERY`].
+/// Parses the result of [`INDEX_QUERY`].
 pub(crate) fn parse_index(rows: &[Vec<Option<Bytes>>]) -> Option<u64> {
     text(rows.first()?.first()?.as_ref()).map(sequence)
 }

@@ -1,9 +1,9 @@
-//! What is known of each server: how far it has applied, how far behind it is, how quick and how busy.
+//! The router's view of each server: applied position, lag, latency and load.
 //!
-//! A [`Server`] is a node *during one stay*: from the moment it enters the route table until it leaves it, or until there
-//! is doubt whether the process behind it is still the same. A node that comes back, perhaps restored from a backup and
-//! with less than it had, is a new `Server` about which nothing is known; what is still learned through connections of
-//! the former stay goes into the former `Server`, which nobody asks any more. So a position never needs to go back.
+//! A [`Server`] represents a node from when it enters the route table until it leaves, or until its process may have
+//! been replaced. A node that returns, perhaps restored from an older backup, is a new `Server` with no known position.
+//! Results from older connections update the old `Server`, which is no longer consulted. Invariant: a `Server`'s
+//! position never decreases.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,15 +21,15 @@ use super::read_index::ReadIndex;
 use super::silence::Silence;
 use crate::session::defaults::Defaults;
 
-/// How long a server that failed is chosen last. The supervisors take it off the table in about the same time.
+/// How long a failed server is avoided. The supervisors remove it from the route table in about the same time.
 const SHUN: Duration = Duration::from_secs(1);
-/// Weight of the newest round trip in the average: an eighth, as TCP weighs its own.
+/// The newest round trip has a weight of 1/8 in the average, as in TCP.
 const EWMA_SHIFT: u32 = 3;
-/// Longest lag that is told apart from longer ones, 4.6 hours, in milliseconds.
+/// The largest lag that can be stored, in milliseconds: 4.6 hours.
 const LAG_MAX_MS: u64 = (1 << LAG_BITS) - 1;
 const LAG_BITS: u32 = 24;
 
-/// All servers of the present route table.
+/// All servers in the current route table.
 #[derive(Debug)]
 pub struct Fleet {
     view: ArcSwap<View>,
@@ -38,17 +38,17 @@ pub struct Fleet {
     pub supervisors: watch::Sender<()>,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
-    /// Counts the tables taken up, and the replicas that became known.
+    /// Incremented when a route table is applied or a replica's lag becomes known.
     changes: watch::Sender<u64>,
 }
 
-/// One immutable list of servers; replaced as a whole, while the servers in it change by atomics.
+/// An immutable list of servers, replaced as a whole. The servers themselves are updated through atomics.
 #[derive(Debug, Default)]
 pub(crate) struct View {
     pub(crate) epoch: Epoch,
     /// The primary, if the epoch is open.
     pub(crate) primary: Option<Arc<Server>>,
-    /// Who becomes it once the epoch opens.
+    /// The node that becomes primary when the epoch opens.
     pub(crate) elected: Option<Arc<Server>>,
     /// Replicas that may be read.
     pub(crate) replicas: Vec<Arc<Server>>,
@@ -60,21 +60,21 @@ pub(crate) struct View {
     pub(crate) nodes: Vec<NodeId>,
 }
 
-/// One node during one stay.
+/// One node, for as long as it stays in the route table and its process is known to be the same.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) endpoint: Endpoint,
-    /// What outlives the stay.
+    /// Statistics that carry over to the node's next `Server`.
     pub(crate) load: Arc<Load>,
     pub(crate) agent: AgentPositions,
     applied: AtomicU64,
-    /// Lag in the low bits, the millisecond of the reading in the others; 0 means never read.
+    /// The lag in the low bits and the measurement time in the rest, both in milliseconds; 0 if unknown.
     lag: AtomicU64,
     /// Its global variable values at the last poll.
     defaults: ArcSwap<Defaults>,
 }
 
-/// How busy and how quick a node is.
+/// A node's load, latency and health.
 #[derive(Debug)]
 pub(crate) struct Load {
     outstanding: AtomicU32,
@@ -91,12 +91,12 @@ pub(crate) struct Lag {
     pub(crate) at: Moment,
 }
 
-/// A statement under way on a server; no longer when dropped.
+/// Counts a statement as running on a server until dropped.
 #[derive(Debug)]
 pub(crate) struct Outstanding(Arc<Load>);
 
 impl Fleet {
-    /// Knows no server yet.
+    /// A fleet without servers.
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
             view: ArcSwap::default(),
@@ -107,18 +107,18 @@ impl Fleet {
         })
     }
 
-    /// Changes with every table that was taken up, after [`Fleet::view`] has, and with the first reading of a replica. Who
-    /// waits for a server waits here, and not for the route snapshot, of which this list is made a moment later.
+    /// Signals after each new [`Fleet::view`] of a route table, and when a replica's lag becomes known. Wait for a
+    /// server on this rather than on the route snapshot, which changes before the view does.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
-    /// The present list; cheap enough for every statement. Not to be kept across an await.
+    /// The current servers; cheap enough for every statement. Do not hold the guard across an await.
     pub(crate) fn view(&self) -> Guard<Arc<View>> {
         self.view.load()
     }
 
-    /// Takes up a table. Only one task may call this and [`Fleet::doubt`] races with it harmlessly.
+    /// Applies a route table. Only one task may call this; a concurrent [`Fleet::doubt`] is harmless.
     pub fn follow(&self, table: &RouteTable) {
         let endpoints = table.writable.iter().chain(&table.elected).chain(&table.readable);
         let nodes: BTreeSet<&NodeId> = endpoints.chain(&table.standby).map(|it| &it.node).collect();
@@ -158,8 +158,8 @@ impl Fleet {
         self.changed();
     }
 
-    /// The process behind `server` may be another one by now: a connection broke, or its position went back. The node
-    /// goes on as a new server of which nothing is known.
+    /// Replaces `server` with a new `Server` without a known position. Call it when the process may have been replaced:
+    /// a connection broke, or its position went back.
     pub(crate) fn doubt(&self, server: &Arc<Server>) {
         if !self.view().servers().any(|known| Arc::ptr_eq(known, server)) {
             return;
@@ -183,7 +183,7 @@ impl Fleet {
         });
     }
 
-    /// Waits for a list that `fit` makes something of. When the router stops it never comes.
+    /// Waits until `fit` returns `Some` for the current view. Never resolves once the router is stopping.
     pub(crate) async fn until<T>(&self, fit: impl Fn(&View) -> Option<T>) -> T {
         let mut changes = self.changes();
         loop {
@@ -206,31 +206,30 @@ impl Fleet {
         self.until(|view| Some((view.primary.clone()?, view.epoch))).await
     }
 
-    /// Waits for a primary, or for one that is about to become it: whose door lets nobody in until the epoch is open, and where
-    /// one may wait for that.
+    /// Waits for an open or elected primary. An elected node's proxy holds connections until the epoch opens.
     pub(crate) async fn leader(&self) -> (Arc<Server>, Epoch) {
         let leader = |view: &View| view.primary.as_ref().or(view.elected.as_ref()).cloned();
         self.until(|view| Some((leader(view)?, view.epoch))).await
     }
 
-    /// A server is fit now that was not a moment ago: who waits for one looks again.
+    /// Wakes the sessions that are waiting for an eligible server.
     pub fn changed(&self) {
         self.changes.send_modify(|changes| *changes = changes.wrapping_add(1));
     }
 
-    /// A transaction with this sequence number was acknowledged to a session, or read on the primary.
+    /// Records a sequence number that was acknowledged to a session, or read on the primary.
     pub(crate) fn acknowledged(&self, sequence: u64) {
         self.acknowledged.fetch_max(sequence, Ordering::AcqRel);
     }
 
-    /// Highest sequence number that any session was told of: what `global` causal reads wait for.
+    /// The highest sequence number recorded by `acknowledged`. `global` causal reads wait for it.
     pub(crate) fn watermark(&self) -> u64 {
         self.acknowledged.load(Ordering::Acquire)
     }
 }
 
 impl View {
-    /// The primary first.
+    /// All servers, the primary first.
     pub(crate) fn servers(&self) -> impl Iterator<Item = &Arc<Server>> {
         self.primary.iter().chain(&self.elected).chain(&self.replicas)
     }
@@ -253,7 +252,7 @@ impl Server {
         })
     }
 
-    /// Which node.
+    /// The node's name.
     pub(crate) const fn node(&self) -> &NodeId {
         &self.endpoint.node
     }
@@ -263,8 +262,8 @@ impl Server {
         self.applied.load(Ordering::Acquire)
     }
 
-    /// It has applied everything up to `sequence`: a wait succeeded or its position was read, through a connection that
-    /// was opened to *this* server.
+    /// Records that the server has applied everything up to `sequence`. The evidence, a successful wait or a poll, must
+    /// come from a connection opened to *this* `Server`.
     pub(crate) fn raise(&self, sequence: u64) {
         if self.applied() < sequence {
             self.applied.fetch_max(sequence, Ordering::AcqRel);
@@ -291,7 +290,7 @@ impl Server {
         })
     }
 
-    /// A lag was measured, or could not be.
+    /// Records a measured lag; `None` if it is unknown.
     pub(crate) fn set_lag(&self, lag: Option<Duration>, at: Moment) {
         let packed = lag.map_or(0, |lag| {
             let lag_ms = u64::try_from(lag.as_millis()).unwrap_or(LAG_MAX_MS).min(LAG_MAX_MS);
@@ -312,18 +311,19 @@ impl Load {
         })
     }
 
-    /// A statement begins.
+    /// Counts a statement as running.
     pub(crate) fn begin(self: &Arc<Self>) -> Outstanding {
         self.outstanding.fetch_add(1, Ordering::Relaxed);
         Outstanding(self.clone())
     }
 
-    /// Statements under way.
+    /// The number of running statements.
     pub(crate) fn outstanding(&self) -> u32 {
         self.outstanding.load(Ordering::Relaxed)
     }
 
-    /// A statement's first answer took so long. Lost updates between threads only make the average lazier.
+    /// Records the time to a statement's first reply. An update lost in a race only makes the average adapt more
+    /// slowly.
     pub(crate) fn answered(&self, within: Duration) {
         let sample = u64::try_from(within.as_micros()).unwrap_or(u64::MAX).max(1);
         let old = self.latency_us.load(Ordering::Relaxed);
@@ -336,18 +336,18 @@ impl Load {
         self.latency_us.store(new.max(1), Ordering::Relaxed);
     }
 
-    /// Average time to an answer; zero if there was none yet.
+    /// The average reply time; zero before the first sample.
     pub(crate) fn latency(&self) -> Duration {
         Duration::from_micros(self.latency_us.load(Ordering::Relaxed))
     }
 
-    /// It could not be reached, or a connection to it broke: to be chosen last for a while.
+    /// Records a failed or broken connection, so that the server is avoided for `SHUN`.
     pub(crate) fn failed(&self, now: Moment) {
         let until = now.after(SHUN).as_micros();
         self.shunned_until_us.fetch_max(until, Ordering::Relaxed);
     }
 
-    /// Whether it failed lately.
+    /// Whether the server failed recently.
     pub(crate) fn is_shunned(&self, now: Moment) -> bool {
         self.shunned_until_us.load(Ordering::Relaxed) > now.as_micros()
     }

@@ -1,4 +1,4 @@
-//! Scenario 52 of the catalogue: a position never outlives the stay in which it was learned.
+//! Checks that a known position is discarded when its node leaves the route table or may have restarted.
 
 use super::*;
 
@@ -62,7 +62,7 @@ fn a_doubted_server_starts_afresh_and_keeps_its_load() {
     fleet.doubt(&former);
     let fresh = server(&fleet, "m2");
     assert_eq!((fresh.applied(), fresh.lag(), fresh.load.outstanding()), (0, None, 1));
-    // A second report about the former changes nothing.
+    // A second report about the old `Server` changes nothing.
     fresh.raise(60);
     fleet.doubt(&former);
     assert_eq!(server(&fleet, "m2").applied(), 60);

@@ -44,10 +44,10 @@ pub(crate) struct Listing {
     pub(crate) result: ResultSet,
 }
 
-/// Who requests the list.
+/// The user who requests the list.
 #[derive(Debug)]
 pub(crate) struct Viewer<'a> {
-    /// None with the PROCESS privilege.
+    /// Restricts the list to this user; `None` with the PROCESS privilege.
     pub(crate) only_user: Option<&'a str>,
     pub(crate) now: Moment,
 }

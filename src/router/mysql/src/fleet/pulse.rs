@@ -1,5 +1,7 @@
-//! Whether a server lives on that has closed a connection: then somebody killed that connection, and what ran on it must not be
-//! started again. The router's own connection to the server tells, which a dead or restarted one does not have any more.
+//! Distinguishes a killed connection from a server failure.
+//!
+//! If the monitor's existing connection still gets replies, the server has neither died nor restarted. The lost
+//! connection was then killed, and its statement must not be retried.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,34 +11,34 @@ use quorate_model::Moment;
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
-/// A server that is shut down closes its connections one after the other. Only an answer that was asked for later proves that it
-/// lives on.
+/// A server that is shutting down closes its connections one by one, so only a request sent after this delay proves it
+/// alive.
 const GRACE: Duration = Duration::from_millis(20);
-/// Longest wait for that answer.
+/// Timeout for the reply to that request.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// What the router's own connection to a node tells of it.
+/// A node's liveness, as seen through the monitor's connection.
 #[derive(Debug, Default)]
 pub(crate) struct Pulse {
     last: watch::Sender<Beat>,
     wanted: Notify,
 }
 
-/// The last answer.
+/// The monitor's last successful poll.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Beat {
-    /// Which connection of the router's own it came through; they are counted.
+    /// The generation of the monitor's connection.
     connection: u64,
-    /// When it was asked for; none if the connection is gone, or has not answered yet.
+    /// When the poll was sent; `None` if the connection is closed or has had no reply yet.
     asked: Option<Moment>,
 }
 
-/// The router's own connection, while it lasts.
+/// Held for the lifetime of the monitor's connection.
 #[derive(Debug)]
 pub(crate) struct Heart(Arc<Pulse>);
 
 impl Pulse {
-    /// The router has a connection of its own now.
+    /// Records that the monitor has a new connection.
     pub(crate) fn begin(self: &Arc<Self>) -> Heart {
         self.next_connection();
         Heart(self.clone())
@@ -51,12 +53,12 @@ impl Pulse {
         });
     }
 
-    /// Resolves when somebody wants to know now.
+    /// Resolves when a session needs an immediate poll.
     pub(crate) async fn wanted(&self) {
         self.wanted.notified().await;
     }
 
-    /// Whether the process that served the router a moment ago still does. False if nobody can say.
+    /// Whether the same server process is still answering the monitor. False if that is unknown.
     pub(crate) async fn lives_on(&self, clock: Clock) -> bool {
         let mut beats = self.last.subscribe();
         let before = *beats.borrow_and_update();
@@ -85,7 +87,7 @@ impl Pulse {
 }
 
 impl Heart {
-    /// The server has answered what was asked at `asked`.
+    /// Records a reply to the poll sent at `asked`.
     pub(crate) fn beats(&self, asked: Moment) {
         self.0.last.send_modify(|last| last.asked = Some(asked));
     }

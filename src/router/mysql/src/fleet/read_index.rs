@@ -17,7 +17,7 @@ pub(crate) struct ReadIndex {
     requested: Notify,
 }
 
-/// What the router knows about the primary's position.
+/// The latest sample of the primary's position.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct IndexState {
     /// When the last successful query was sent.

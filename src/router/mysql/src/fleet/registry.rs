@@ -11,7 +11,7 @@ use super::card::Snapshot;
 pub(crate) use super::card::{Backend, Kill, SessionCard};
 use super::processlist::SESSION_IDS;
 
-/// Shards, so that threads that open and close sessions seldom meet.
+/// The number of shards, which reduce lock contention as sessions open and close.
 const SHARDS: usize = 16;
 
 /// All sessions.
@@ -21,7 +21,7 @@ pub struct Registry {
     shards: [Mutex<BTreeMap<u32, Arc<SessionCard>>>; SHARDS],
 }
 
-/// A session's card; off the registry when dropped.
+/// A session's entry, removed from the registry when dropped.
 #[derive(Debug)]
 pub(crate) struct Enrolled {
     registry: Arc<Registry>,
@@ -29,7 +29,7 @@ pub(crate) struct Enrolled {
 }
 
 impl Registry {
-    /// `first` should differ between processes that run at the same time (an upgrade), so that ids seldom meet.
+    /// `first` should differ between processes that overlap in an upgrade, so that their ids rarely collide.
     pub fn new(first: u32) -> Arc<Self> {
         Arc::new(Self {
             next: AtomicU32::new(first),
@@ -54,12 +54,12 @@ impl Registry {
         }
     }
 
-    /// The card of a session.
+    /// The session with this id.
     pub(crate) fn find(&self, id: u32) -> Option<Arc<SessionCard>> {
         self.shard(id).get(&id).cloned()
     }
 
-    /// The card of the session that a server's thread works for.
+    /// The session that is using a server thread.
     pub(crate) fn owner(&self, thread: &Backend) -> Option<Arc<SessionCard>> {
         let owns = |card: &&Arc<SessionCard>| card.backends().iter().flatten().any(|it| it == thread);
         self.shards
@@ -67,12 +67,12 @@ impl Registry {
             .find_map(|shard| lock(shard).values().find(owns).cloned())
     }
 
-    /// How many there are.
+    /// The number of sessions.
     pub fn count(&self) -> usize {
         self.shards.iter().map(|shard| lock(shard).len()).sum()
     }
 
-    /// All of them, by id.
+    /// All sessions, sorted by id.
     pub(crate) fn snapshot(&self) -> Vec<Snapshot> {
         let mut all: Vec<_> = self
             .shards

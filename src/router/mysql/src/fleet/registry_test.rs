@@ -1,4 +1,4 @@
-//! Ids, kills and what people see.
+//! Checks session ids, kills and snapshots.
 
 use super::*;
 use crate::fleet::card::CAUSE_CHARS;
@@ -58,7 +58,7 @@ async fn what_a_kill_has_done_is_known_when_it_is_answered() {
         tokio::join!(session.killed_by_order(), carried_out).0,
         Some(Kill::Query)
     );
-    // What comes after its command is not for the next one.
+    // A `KILL QUERY` that arrives after its command does not affect the next one.
     session.kill(Kill::Query);
     session.begin(3, NOW);
     assert_eq!(session.take_kill(), None);

@@ -1,5 +1,5 @@
-//! Who goes first at a new primary: transactions that were open. Rows that they have inserted shall keep the ids that their clients
-//! know, which the new primary would otherwise give to new rows.
+//! Gives transaction replays priority on a new primary. Their inserts must reuse the auto-increment ids that their
+//! clients already know, which the primary would otherwise assign to new rows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Longest wait for them. Most take a few milliseconds.
+/// The longest that other sessions wait for replays. Most take a few milliseconds.
 const FIRST_WITHIN: Duration = Duration::from_millis(50);
 
-/// How many sessions wait for a primary with an open transaction, or replay it.
+/// Counts the sessions with an open transaction that are waiting for a primary or replaying.
 #[derive(Debug)]
 pub(crate) struct Replays(Arc<watch::Sender<usize>>);
 
-/// One of them, until it is dropped.
+/// Counts one such session until dropped.
 #[derive(Debug)]
 pub(crate) struct Replaying(Arc<watch::Sender<usize>>);
 
@@ -31,11 +31,11 @@ impl Replays {
         Replaying(self.0.clone())
     }
 
-    /// Waits until no transaction is to be replayed, or for long enough.
+    /// Waits until no replay is pending, for at most `FIRST_WITHIN`.
     pub(crate) async fn settled(&self) {
         if *self.0.borrow() > 0 {
             let mut count = self.0.subscribe();
-            // Whoever takes longer finds its ids taken perhaps, and is told to start again.
+            // A slower replay may find its ids taken; its client then has to retry the transaction.
             let _late = timeout(FIRST_WITHIN, count.wait_for(|count| *count == 0)).await;
         }
     }
@@ -57,7 +57,7 @@ mod tests {
         let (first, second) = (replays.enter(), replays.enter());
         drop(first);
         assert_eq!(*replays.0.borrow(), 1);
-        // It is never done, and this ends.
+        // The replay never finishes, so this wait must time out.
         replays.settled().await;
         drop(second);
         assert_eq!(*replays.0.borrow(), 0);

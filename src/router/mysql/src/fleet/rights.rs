@@ -1,35 +1,36 @@
-//! What a login may do, as far as a server remembers it for the connection's life.
+//! Tracks the privileges that a server caches for a connection's lifetime.
 //!
-//! Servers look up global rights, those in the default database, and the default role when somebody logs in, and neither `REVOKE` nor a
-//! reset of the connection changes them. So connections are shared only by logins between which nothing of that has changed: each
-//! session asks the primary for its account's grants as it begins. Whoever changed them, and however, they are others then.
+//! A server loads global privileges, those on the default database, and the default role at login. Neither `REVOKE` nor
+//! a connection reset changes them. Sessions therefore share a connection only if their account's grants were the same
+//! at both logins. Each session queries its grants on the primary when it starts, which detects a change however it was
+//! made.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
-/// Accounts that are told apart. Beyond them all are forgotten, which costs each a few new connections.
+/// Most accounts tracked. Beyond that all are forgotten, which costs each a few new connections.
 const ACCOUNTS_MAX: usize = 10_000;
 
-/// As of which change of its account's rights a connection was logged in.
+/// The version of its account's privileges with which a connection logged in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rights {
-    /// Not asked for yet, or the session is about to log in anew.
+    /// Not queried yet, or the session is about to log in again.
     Unasked,
-    /// The servers let it do nothing before it has set a password: only the primary can tell when that is over.
+    /// The account can do nothing until it sets a password. Only the primary can report when it has.
     Nothing,
-    /// These.
+    /// The grants are known.
     Known {
-        /// They are what this transaction left, or an earlier one.
+        /// The grants were last changed at or before this sequence number.
         since: u64,
         /// A hash of the grants.
         grants: u128,
-        /// A role is on, which outlives another login on the same connection.
+        /// A role is active. It would survive another login on the same connection.
         role: bool,
     },
 }
 
-/// Who logs in: a user, and the address if servers are told it.
+/// A user name, with the client's address if that is passed to the servers.
 pub(crate) type Who = (String, Option<IpAddr>);
 
 /// The grants of each account, and the position at which this router first saw them.
@@ -37,7 +38,7 @@ pub(crate) type Who = (String, Option<IpAddr>);
 pub(crate) struct Grants(Mutex<HashMap<Who, (u128, u64)>>);
 
 impl Rights {
-    /// What a server must have applied before a login there gives these rights.
+    /// The sequence number that a server must have applied for a login there to get these privileges.
     pub(crate) const fn since(self) -> u64 {
         match self {
             Self::Known { since, .. } => since,
@@ -45,12 +46,13 @@ impl Rights {
         }
     }
 
-    /// Whether an account that has these grants now has these rights.
+    /// Whether these privileges match the current hash of the account's grants.
     pub(crate) const fn are(self, now: u128) -> bool {
         matches!(self, Self::Known { grants, .. } if grants == now)
     }
 
-    /// Whether a connection with these rights may go to a session that wants `wanted`. Who logs in anew takes any but one with a role.
+    /// Whether a connection with these privileges can serve a session that needs `wanted`. A new login accepts any
+    /// known privileges without a role.
     pub(crate) fn fit(self, wanted: Self) -> bool {
         match wanted {
             Self::Unasked => matches!(self, Self::Known { role: false, .. }),
@@ -60,14 +62,14 @@ impl Rights {
 }
 
 impl Grants {
-    /// An account has these grants at `position`: since when, as far as this router has seen.
+    /// Records an account's grants at `position`, and returns the position at which this router first saw them.
     pub(crate) fn since(&self, who: Who, grants: u128, position: u64) -> u64 {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if seen.len() >= ACCOUNTS_MAX && !seen.contains_key(&who) {
             seen.clear();
         }
         let (known, since) = seen.entry(who).or_insert((grants, position));
-        // An answer that was overtaken by a newer one changes nothing.
+        // A reply that was overtaken by a newer one is not recorded.
         if *known != grants && *since <= position {
             (*known, *since) = (grants, position);
         }

@@ -1,8 +1,9 @@
-//! One server's places, idle connections, dials and waiters: the pool's bookkeeping.
+//! The pool's state for one server: permits, idle connections, dials and waiters.
 //!
-//! Invariant after each change, with the lock held: if somebody waits, every place is taken or the window of dials is full, and
-//! nothing is idle that fits one of the first [`LOOKED_AT`] who wait.
-//! Connections are dropped and waiters told after the lock is released, since both may come back here.
+//! Invariant after each change, with the lock held: if a session waits, then all permits are taken or the dial window
+//! is full, and no idle connection matches one of the first [`LOOKED_AT`] waiters.
+//!
+//! Connections are dropped and waiters notified after the lock is released, because both can re-enter this module.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,11 +17,11 @@ use super::credits::{Dials, End};
 use super::place::{Dial, Grant, Place};
 use super::pooled::{Key, NoPlace, Pooled};
 
-/// Waiters that are compared with idle connections while no dial may begin, so that a queue of thousands does not cost a look
-/// at each of them for every connection that is given back.
+/// Waiters compared with the idle connections while no dial may start. This bounds the cost of a release when thousands
+/// are queued.
 const LOOKED_AT: usize = 64;
 
-/// Connections of all servers.
+/// Totals over all servers.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) idle: AtomicUsize,
@@ -28,26 +29,26 @@ pub(crate) struct Counts {
     pub(crate) waiting: AtomicUsize,
 }
 
-/// One server's.
+/// Pooled connections to one server.
 #[derive(Debug)]
 pub(crate) struct Shelf<K: Key, B: Pooled> {
     config: Live,
     floor: watch::Receiver<Epoch>,
     state: Mutex<State<K, B>>,
-    /// Readable without the lock.
+    /// The queue's length, readable without the lock.
     waiting: AtomicUsize,
     counts: Arc<Counts>,
 }
 
 #[derive(Debug)]
 struct State<K: Key, B: Pooled> {
-    /// Places taken: by sessions and by idle connections.
+    /// Permits in use, by sessions and by idle connections.
     open: usize,
-    /// The one that was given back last is at the end.
+    /// The most recently released connection is last.
     idle: Vec<Idle<K, B>>,
     queue: VecDeque<Waiter<K, B>>,
     dials: Dials,
-    /// What the server bore when it last had too many connections, until the next sweep.
+    /// A lower limit on `open`, set when the server reports too many connections and cleared by the next sweep.
     crowded: Option<usize>,
 }
 
@@ -64,33 +65,33 @@ struct Waiter<K: Key, B: Pooled> {
     tell: oneshot::Sender<Grant<K, B>>,
 }
 
-/// A grant now or later.
+/// An immediate or a pending grant.
 #[derive(Debug)]
 pub(super) enum Waiting<K: Key, B: Pooled> {
     Granted(Grant<K, B>),
     Queued(oneshot::Receiver<Grant<K, B>>),
 }
 
-/// The bookkeeping, as tests see it.
+/// The pool's counters, for tests.
 #[cfg(test)]
 #[derive(Debug)]
 pub(super) struct Figures {
     pub(super) open: usize,
     pub(super) idle: usize,
     pub(super) queued: usize,
-    /// Who waits although something idle fits.
+    /// Waiters that match an idle connection.
     pub(super) fitting: usize,
     pub(super) may_dial: bool,
     pub(super) dialling: usize,
 }
 
-/// What is done after the lock is released.
+/// Work deferred until the lock is released.
 struct After<K: Key, B: Pooled> {
     served: Vec<Served<K, B>>,
     dropped: Vec<Idle<K, B>>,
 }
 
-/// A waiter and what it gets.
+/// A waiter and its grant.
 struct Served<K: Key, B: Pooled> {
     tell: oneshot::Sender<Grant<K, B>>,
     grant: Grant<K, B>,
@@ -124,7 +125,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         }
     }
 
-    /// A grant, or a place in the queue.
+    /// Grants a connection or a dial, or queues the request.
     pub(super) fn take(self: &Arc<Self>, key: &K) -> Result<Waiting<K, B>, NoPlace> {
         let config = self.config.load();
         let settings = &config.pool;
@@ -149,23 +150,23 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         })
     }
 
-    /// Sessions that wait.
+    /// The number of waiting sessions.
     pub(super) fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Neither places nor waiters.
+    /// Whether there are no open connections, dials or waiters.
     pub(super) fn is_empty(&self) -> bool {
         let state = self.lock();
         state.open == 0 && state.queue.is_empty()
     }
 
-    /// Dials that may be under way at once.
+    /// The number of concurrent dials allowed.
     pub(super) fn dials(&self) -> u32 {
         self.lock().dials.width()
     }
 
-    /// Looks at the bookkeeping.
+    /// The current counters.
     #[cfg(test)]
     pub(super) fn figures(&self) -> Figures {
         let state = self.lock();
@@ -184,7 +185,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         }
     }
 
-    /// Drops idle connections that are not to be kept, and takes up changed settings.
+    /// Drops the idle connections that fail `keep`, and applies changed settings.
     pub(super) fn sweep(self: &Arc<Self>, keep: impl Fn(&K, &B, Moment) -> bool) {
         let idle_max = self.config.load().pool.idle_max;
         let mut after = After::new();
@@ -233,7 +234,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         after.finish();
     }
 
-    /// A dial waits at the door.
+    /// Records that a dial is waiting for the agent's proxy to open.
     pub(super) fn dial_waits(self: &Arc<Self>) {
         let mut after = After::new();
         {
@@ -244,7 +245,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         after.finish();
     }
 
-    /// A dial has ended, and `how`; without a connection its place is free.
+    /// Records the end of a dial, and releases its permit unless it succeeded.
     pub(super) fn dialled(self: &Arc<Self>, how: End, waited: bool, is_crowded: bool) {
         let mut after = After::new();
         {
@@ -254,7 +255,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
                 self.left(&mut state, 1);
             }
             if is_crowded {
-                // One at least, or nobody would ever try again.
+                // Allow at least one, or no session would try again.
                 state.crowded = Some(state.open.max(1));
             }
             self.settle(&mut state, &mut after);
@@ -272,7 +273,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         after.finish();
     }
 
-    /// Serves waiters in their order as long as there is something to give.
+    /// Serves waiters in order while connections or permits are available.
     fn settle(self: &Arc<Self>, state: &mut State<K, B>, after: &mut After<K, B>) {
         let max = self.config.load().pool.max_backends;
         let max = state.crowded.map_or(max, |crowded| crowded.min(max));
@@ -293,7 +294,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
             } else if state.idle.is_empty() || at >= LOOKED_AT {
                 break;
             } else {
-                // No dial may begin, and what is idle may fit somebody else.
+                // No dial may start, but an idle connection may match a later waiter.
                 at += 1;
             }
         }
@@ -364,8 +365,8 @@ impl<K: Key, B: Pooled> After<K, B> {
         }
     }
 
-    /// Tells the waiters, and drops what is to be dropped. A waiter that has just gone leaves its grant to the next, by
-    /// the way of every place that is dropped.
+    /// Notifies the waiters and drops the closed connections. If a waiter has just left, dropping its grant passes the
+    /// permit to the next.
     fn finish(self) {
         for Served { tell, grant } in self.served {
             drop(tell.send(grant));

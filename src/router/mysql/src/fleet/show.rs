@@ -14,7 +14,7 @@ use super::registry::Registry;
 /// Columns and rows.
 pub(crate) type Shown = (Vec<&'static str>, Vec<Vec<String>>);
 
-/// The router at a glance: a name and a value a row.
+/// A summary of the router, as rows of name and value.
 pub(crate) fn status<K: Key, B: Pooled>(
     fleet: &Fleet,
     registry: &Registry,
@@ -52,7 +52,7 @@ pub(crate) fn status<K: Key, B: Pooled>(
     (vec!["name", "value"], rows.to_vec())
 }
 
-/// Every server of the table, whether it is read, and how many `dials` of it may be under way at once.
+/// Every server in the route table, whether it serves reads, and its limit on concurrent `dials`.
 pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Reads, now: Moment) -> Shown {
     let view = fleet.view();
     let columns = vec![
@@ -106,9 +106,9 @@ fn route(view: &View, server: &Server, reads: &Reads, now: Moment) -> Vec<String
     ]
 }
 
-/// Every session and what holds it in place.
+/// Every session and its pins.
 ///
-/// As in a server's process list, who may not see everything sees the sessions of one user, `only`.
+/// As in a server's process list, a user without the PROCESS privilege sees only its own sessions: those of `only`.
 pub(crate) fn sessions(registry: &Registry, only: Option<&str>, now: Moment) -> Shown {
     let columns = vec![
         "id",
@@ -166,7 +166,7 @@ fn pin_text(pin: &Pin, now: Moment) -> String {
     format!("{} for {} s: {}", pin.reason, now.since(pin.since).as_secs(), pin.cause)
 }
 
-/// As the server's process list names them.
+/// The command's name in a server's process list.
 const fn command_name(command: u8) -> &'static str {
     match command {
         0x01 => "Quit",

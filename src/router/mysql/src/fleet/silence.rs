@@ -1,6 +1,7 @@
-//! Tells waiting reads that their replica has stopped answering.
+//! Notifies waiting reads that their replica is unresponsive.
 //!
-//! A machine that loses power closes no connection, and a long query sends nothing either. Only the monitor's requests tell the two apart.
+//! A machine that loses power closes no connections, and a long query sends nothing either. Only the monitor's requests
+//! can distinguish the two.
 
 use std::future::pending;
 use std::time::Duration;
@@ -23,7 +24,7 @@ struct State {
 }
 
 impl Silence {
-    /// The monitor sends a request. Returns when the oldest unanswered one was sent.
+    /// Records a request by the monitor. Returns when the oldest unanswered one was sent.
     pub(crate) fn requested(&self, now: Moment) -> Moment {
         let mut oldest = now;
         self.0.send_if_modified(|state| {
@@ -33,17 +34,17 @@ impl Silence {
         oldest
     }
 
-    /// The request is overdue.
+    /// Marks the request as overdue.
     pub(crate) fn confirm(&self) {
         self.0.send_modify(|state| state.is_confirmed = true);
     }
 
-    /// The node has answered. Waiting reads are woken only if that changes anything for them.
+    /// Records a reply. Waiting reads are woken only if the node was marked unresponsive.
     pub(crate) fn answered(&self) {
         self.0.send_if_modified(|state| std::mem::take(state).is_confirmed);
     }
 
-    /// Resolves when work that begins now should be given up on this node.
+    /// Resolves when a read that starts now should be abandoned on this node.
     pub(crate) async fn outlasts(&self, clock: Clock) {
         let (began, mut states) = (clock.now(), self.0.subscribe());
         loop {
@@ -65,7 +66,8 @@ impl Silence {
 }
 
 impl State {
-    /// How much longer a read waits. It waits as long as it had run before the silence, so a short stall restarts no long report.
+    /// How much longer a read waits. In total it waits as long as it had run before the stall, so that a short stall
+    /// does not restart a long query.
     fn wait(self, began: Moment, now: Moment) -> Option<Duration> {
         let since = self.since.filter(|_| self.is_confirmed)?;
         Some(since.since(began).saturating_sub(now.since(since)))

@@ -1,4 +1,4 @@
-//! What the primary is asked beside its binlog, by ordinary queries.
+//! The resolver's SQL queries to the primary: running threads, the binlog position and table definitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,25 +13,26 @@ use super::one_row::{KeyColumn, Kind};
 use super::verdict::Question;
 use crate::auth::rows::{QueryError, Row, query};
 
-/// What the primary says of its binlog.
+/// The primary's binlog position.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     /// The last transaction's sequence number.
     pub(super) last: u64,
-    /// The last one of each server, in the one replication domain.
+    /// Each server id's last sequence number in domain 0.
     servers: Vec<(u32, u64)>,
 }
 
-/// Columns of tables, as far as they were looked up in this round, or why they are not known.
+/// The table definitions looked up in this round, or why each is unavailable.
 pub(super) type Columns = BTreeMap<Key, Result<Known, &'static str>>;
-/// Schema, name, number of columns.
+/// A table's schema, name and column count.
 pub(super) type Key = (Vec<u8>, Vec<u8>, usize);
 
-/// If the columns are not those of the rows.
+/// The reason given when the visible columns do not match the logged rows.
 pub(super) const INVISIBLE: &str =
     "the table was changed since, or the router's account does not see all of its columns (it needs REFERENCES on *.*)";
 
-/// Which of the lost connections the server still has; nothing if the account may not see those of others.
+/// The `threads` that still exist on the server; `None` if the account lacks the PROCESS privilege. The query reports
+/// that privilege as an extra id of 0.
 pub(super) async fn running<S: AsyncRead + AsyncWrite + Unpin>(
     control: &mut S,
     threads: &[u32],
@@ -48,7 +49,7 @@ pub(super) async fn running<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(ids.contains(&0).then_some(ids))
 }
 
-/// Where the binlog ends, and who has written it.
+/// The end of the binlog, and the last sequence number of each server that wrote to it.
 pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S) -> Result<Position, QueryError> {
     let rows = query(control, "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_binlog_state").await?;
     let gtids = |column| {
@@ -62,8 +63,8 @@ pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S)
     })
 }
 
-/// Whether the last sequence number is higher than those of the epoch that is open, which is `epoch` or a later one. Then no number tells its
-/// epoch any more.
+/// Whether the last sequence number is beyond the range of the newest epoch, which is `epoch` or later. Sequence
+/// numbers then do not identify their epoch.
 pub(super) async fn numbers_are_foreign<S: AsyncRead + AsyncWrite + Unpin>(
     control: &mut S,
     position: &Position,
@@ -77,7 +78,7 @@ pub(super) async fn numbers_are_foreign<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(newest.is_some_and(|newest| position.last >= newest.next().first_seq()))
 }
 
-/// Looks up the columns of the tables whose results are asked for.
+/// Looks up the definitions of the tables that are needed to reconstruct results.
 pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
     control: &mut S,
     hunt: &Hunt,
@@ -108,7 +109,7 @@ pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(columns)
 }
 
-/// What matters of a table's columns.
+/// Extracts the auto-increment column and the unique keys from a table's column list.
 fn known(rows: &[Row], count: usize) -> Result<Known, &'static str> {
     if rows.len() != count {
         return Err(INVISIBLE);
@@ -120,7 +121,7 @@ fn known(rows: &[Row], count: usize) -> Result<Known, &'static str> {
         kind: Kind::of(text(row, 2).unwrap_or_default()),
     };
     let of = |kind| rows.iter().filter(move |row| text(row, 3) == Some(kind)).map(key);
-    // Of unique keys with several columns no column tells.
+    // `COLUMN_KEY` does not identify multi-column unique keys, so they are not used.
     let unique = of("UNI").map(|column| vec![column]);
     let primary: Vec<KeyColumn> = of("PRI").collect();
     Ok(Known {
@@ -133,7 +134,7 @@ fn known(rows: &[Row], count: usize) -> Result<Known, &'static str> {
     })
 }
 
-/// Bits of the values of an integer type without a sign, such as `int(10) unsigned`.
+/// The width in bits of an unsigned integer type, such as `int(10) unsigned`; `None` if it is signed.
 fn unsigned(column_type: &str) -> Option<u32> {
     let name = column_type.split(['(', ' ']).next()?;
     let bits = match name.to_ascii_lowercase().as_str() {
@@ -147,9 +148,11 @@ fn unsigned(column_type: &str) -> Option<u32> {
 }
 
 impl Position {
-    /// GTIDs to begin after, the best first. Sequence numbers are unique, so that at most one server has written this
-    /// one, and a strict server refuses the others. If it is gone, since it was never acknowledged, an older one will do:
-    /// another server's last, or `first`, the epoch's own.
+    /// Candidate GTIDs after which to start the dump, best first.
+    ///
+    /// Only one server id can have written sequence number `after`, and a strict server refuses the others. If that
+    /// transaction is gone because it was never acknowledged, an older one will do: another server's last, or `first`,
+    /// the start of the epoch.
     pub(super) fn beginnings(&self, after: u64, first: u64) -> Vec<Gtid> {
         let mut servers: Vec<_> = self.servers.iter().filter(|(_, seq)| *seq >= after).collect();
         servers.sort_unstable_by_key(|(_, seq)| *seq);
@@ -164,7 +167,7 @@ impl Position {
     }
 }
 
-/// Server and sequence number of each GTID in the one domain.
+/// The server id and sequence number of each GTID in domain 0.
 fn gtids(list: &str) -> Vec<(u32, u64)> {
     let parse = |gtid: &str| {
         let (server, seq) = gtid.trim().strip_prefix("0-")?.split_once('-')?;
@@ -181,13 +184,13 @@ pub(super) fn owned((schema, name, count): (&[u8], &[u8], usize)) -> Key {
     (schema.to_vec(), name.to_vec(), count)
 }
 
-/// As a hexadecimal literal: nothing has to be escaped.
+/// Formats a name as a hexadecimal literal, which needs no escaping.
 fn literal(name: &[u8]) -> String {
     let digits: String = name.iter().map(|byte| format!("{byte:02x}")).collect();
     format!("X'{digits}'")
 }
 
-/// Names of tables, and of what only looks like one.
+/// The names of all base tables, and of views and other objects that resemble tables.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     tables: BTreeSet<Target>,
@@ -195,7 +198,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Reads them all; seldom needed.
+    /// Reads all names. Needed only if the search found an ambiguous group.
     pub(super) async fn read<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S) -> Result<Self, QueryError> {
         let sql = "SELECT TABLE_NAME, TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') FROM information_schema.TABLES";
         let mut names = Self::default();
@@ -210,7 +213,8 @@ impl Names {
         Ok(names)
     }
 
-    /// A name that is a table's and no view's; a view stands for tables of other names.
+    /// Keeps `target` if it names a base table and no view. Otherwise returns `Target::ANY`, since a view writes tables
+    /// with other names.
     pub(super) fn certain(&self, target: Target) -> Target {
         if self.tables.contains(&target) && !self.views.contains(&target) {
             target

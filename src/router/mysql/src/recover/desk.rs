@@ -1,4 +1,10 @@
-//! One round of the resolver: what can be answered now is answered, the rest stays.
+//! One round of the resolver: decides the pending questions that can be decided, and keeps the rest.
+//!
+//! Inputs: the primary's thread list, binlog position and binlog, and the replicas' position. Rule: a write's outcome
+//! is final once the binlog has reached the next epoch or, in the same epoch, its server thread is gone. It is
+//! committed if its marker is in that epoch and on a replica, and not committed if the binlog has neither its marker
+//! nor an ambiguous group. Invariant: `Committed` implies durable, and `NotCommitted` implies that the write can never
+//! commit.
 
 use std::io;
 
@@ -18,13 +24,13 @@ use super::primary::{Binlog, Limits, Primary};
 use super::verdict::{Question, Subject, Verdict};
 use crate::auth::rows::QueryError;
 
-/// A question that waits.
+/// A question that has no verdict yet.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) question: Question,
     pub(super) answer: oneshot::Sender<Verdict>,
     pub(super) until: Instant,
-    /// What the last round lacked.
+    /// Why the last round reached no verdict.
     pub(super) why: String,
 }
 
@@ -36,10 +42,10 @@ const FOREIGN: &str =
     "another cluster's binlog was imported, and its sequence numbers hide to which epoch a transaction belongs";
 const OTHER_FORM: &str = "it is logged in another form than expected";
 
-/// Asks the primary, which is open under `epoch` or a later one, once and answers what it can.
+/// Runs one round against the primary, which is open in `epoch` or a later one.
 ///
 /// # Errors
-/// What kept it from asking; everything stays.
+/// The primary could not be queried. All questions stay pending.
 pub(super) async fn round<P: Primary>(
     primary: &P,
     epoch: Epoch,
@@ -47,7 +53,7 @@ pub(super) async fn round<P: Primary>(
     pending: &mut Vec<Pending>,
 ) -> Result<(), String> {
     let failed = |error: QueryError| format!("the current primary cannot be queried ({error})");
-    // In a later epoch the server is another one, and the connection's number means nothing.
+    // In a later epoch the primary is another server, where the thread id is meaningless.
     let is_within = |question: &Question| question.epoch >= epoch;
     let is_later = pending.iter().any(|pending| !is_within(&pending.question));
     let (mut control, ahead) = reach(primary, is_later).await?;
@@ -61,7 +67,7 @@ pub(super) async fn round<P: Primary>(
         [] => Some(Vec::new()),
         threads => running(&mut control, threads).await.map_err(failed)?,
     };
-    // Read after the list of connections: what a connection committed before it was gone is at or below it.
+    // Read after the thread list, so that the position includes every commit of a thread that was already gone.
     let position = position(&mut control).await.map_err(failed)?;
     if numbers_are_foreign(&mut control, &position, epoch)
         .await
@@ -98,12 +104,13 @@ pub(super) async fn round<P: Primary>(
         Some(_) => Names::read(&mut control).await.map_err(failed)?,
         None => Names::default(),
     };
-    // From here on nothing waits: no question is lost if the round is given up.
+    // There is no await below, so cancelling the round cannot lose a question.
     for mut asked in std::mem::take(pending) {
         let question = &asked.question;
         let verdict = match &scanned {
             _ if !is_ready(question) => Err(if running.is_some() { AT_WORK } else { BLIND }.to_owned()),
-            // Only those for which it began so early.
+            // A failed scan is final only for the questions that needed its start position. The others can retry from a
+            // later one.
             Err(why) if question.after == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
             Err(why) => Err(why.clone()),
             Ok(()) => judge(&hunt, question, &position, primary.replicated(), (&columns, &names)),
@@ -119,14 +126,15 @@ pub(super) async fn round<P: Primary>(
     Ok(())
 }
 
-/// Nothing can be proven to anybody.
+/// Answers every question with `Unprovable`.
 fn give_up(pending: &mut Vec<Pending>, why: &str) {
     for asked in std::mem::take(pending) {
         drop(asked.answer.send(Verdict::Unprovable { why: why.to_owned() }));
     }
 }
 
-/// A connection to ask, and one to read from if there was a failover: then there is something to read for sure, and everybody waits for it.
+/// Opens the control connection. After a failover a scan is certain and clients are waiting, so the binlog connection
+/// is opened in parallel.
 async fn reach<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Stream, Option<Binlog<P::Stream>>), String> {
     if !failed_over {
         return Ok((dial(primary).await?, None));
@@ -135,7 +143,7 @@ async fn reach<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Stream,
     Ok((control, Some(dump)))
 }
 
-/// A verdict, or what is still missing for one.
+/// The verdict for one question, or the reason why there is none yet.
 fn judge(
     hunt: &Hunt,
     question: &Question,
@@ -146,7 +154,7 @@ fn judge(
     let until = until(question);
     let is_over = hunt.last() >= until;
     if let Some(found) = hunt.found(question.marker()).filter(|found| found.seq < until) {
-        // The later epoch's first transaction was acknowledged, and with it everything before it.
+        // The next epoch's first transaction was acknowledged, which makes everything before it durable.
         return if is_over || replicated >= found.seq {
             Ok(confirm(found, question, columns))
         } else {
@@ -168,7 +176,7 @@ fn judge(
     )
 }
 
-/// It was committed: with which result?
+/// The verdict for a write whose marker was found, with its result if that can be reconstructed.
 fn confirm(found: &Found, question: &Question, columns: &Columns) -> Verdict {
     let seq = found.seq;
     let is_array = matches!(&found.logged, Some(Logged::Rows(tally)) if tally.may_be_several());
@@ -202,7 +210,7 @@ fn confirm(found: &Found, question: &Question, columns: &Columns) -> Verdict {
     }
 }
 
-/// Reads the binlog into the hunt, to its end. `ahead` is a connection that was opened for this already.
+/// Feeds the binlog to the search, up to its end. `ahead` is a connection opened in advance.
 async fn scan<P: Primary>(
     primary: &P,
     mut ahead: Option<Binlog<P::Stream>>,
@@ -222,7 +230,7 @@ async fn scan<P: Primary>(
         };
         match read(from, search, limits.scan_bytes_max, hunt).await {
             Ok(()) => return Ok(()),
-            // Not this server's: perhaps the next one's. Nothing was read yet.
+            // The primary does not have this GTID, and nothing has been read: try the next candidate.
             Err(DumpError::Refused(server)) if hunt.last() == 0 => why = server,
             Err(error) => return Err(error.to_string()),
         }
@@ -258,7 +266,7 @@ fn unreachable(error: &io::Error) -> String {
     format!("the present primary cannot be reached ({error})")
 }
 
-/// The lowest sequence number that the statement cannot have.
+/// The first sequence number of the next epoch, an exclusive upper bound for the write.
 const fn until(question: &Question) -> u64 {
     question.epoch.next().first_seq()
 }

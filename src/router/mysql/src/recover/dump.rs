@@ -1,4 +1,4 @@
-//! Reads a binlog over a connection, to its end and not beyond: what a replica would read, without becoming one.
+//! Reads a binlog over a connection up to its current end, without registering as a replica.
 
 use std::io;
 
@@ -14,33 +14,33 @@ use crate::auth::rows::{QueryError, query};
 use crate::auth::server_error::ServerError;
 use crate::wire::packet::{HEADER_BYTES, Malformed, PACKET_MAX, header};
 
-/// Read at a time.
+/// The size of one read.
 const READ_BYTES: usize = 64 * 1024;
-/// What is kept of one event: all but its largest rows and texts.
+/// The most bytes kept of one event. Larger events are truncated.
 const EVENT_MAX: usize = 1024 * 1024;
 
-/// Why there is no event.
+/// Why the binlog could not be read.
 #[derive(Debug, Error)]
 pub(super) enum DumpError {
     /// The connection is broken.
     #[error("the connection broke while the binlog was read ({0})")]
     Broken(#[from] io::Error),
-    /// Before the dump began.
+    /// The query that sets up the dump failed.
     #[error("the binlog could not be requested ({0})")]
     Ask(#[from] QueryError),
-    /// The agent was not asked.
+    /// The search request could not be sent to the agent.
     #[error("the primary's agent could not be queried ({0})")]
     Search(#[from] LinkError),
-    /// The command was not sent.
+    /// The dump command could not be sent.
     #[error("the binlog could not be requested ({0})")]
     Send(#[from] PacketError),
     /// The server has no such position, or the account may not read it.
     #[error("the primary does not show its binlog ({0})")]
     Refused(String),
-    /// Not a binlog.
+    /// The stream is not a valid binlog.
     #[error("the primary's binlog cannot be read ({0})")]
     Malformed(#[from] Malformed),
-    /// Longer than the limit.
+    /// The scan exceeded its byte limit.
     #[error("more than {bytes_max} bytes of binlog were written since")]
     TooLong {
         /// The limit.
@@ -48,7 +48,7 @@ pub(super) enum DumpError {
     },
 }
 
-/// A binlog as it comes.
+/// A stream of binlog events.
 #[derive(Debug)]
 pub(super) struct Dump<S> {
     stream: S,
@@ -61,12 +61,12 @@ pub(super) struct Dump<S> {
 #[derive(Debug)]
 pub(super) struct Piece<'a> {
     pub(super) event: &'a [u8],
-    /// Only its beginning is there.
+    /// Whether the event is truncated.
     pub(super) cut: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
-    /// Asks for everything after a transaction that the server must have.
+    /// Requests all events after a GTID, which the server must have.
     pub(super) async fn of(binlog: Binlog<S>, search: Search) -> Result<Self, DumpError> {
         let stream = match binlog {
             Binlog::Shown(mut stream) => {
@@ -88,7 +88,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
         })
     }
 
-    /// How much was read so far.
+    /// The number of bytes read so far.
     pub(super) const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -109,7 +109,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
         }
     }
 
-    /// Reads one packet with its continuations, keeps its beginning and returns its whole length.
+    /// Reads one packet with its continuations, keeps at most `EVENT_MAX` bytes, and returns its full length.
     async fn packet(&mut self) -> Result<usize, DumpError> {
         self.event.clear();
         let mut whole = 0_usize;

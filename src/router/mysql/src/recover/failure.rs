@@ -1,35 +1,35 @@
-//! What a client is told when its statement cannot be saved.
+//! The errors returned to a client whose statement or session could not be recovered.
 
 use std::fmt;
 
 /// An error for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// The transaction is rolled back; doing it again is safe.
+    /// The transaction was rolled back, and is safe to retry.
     Retry {
         /// Why it could not be continued.
         why: String,
     },
-    /// The statement has changed nothing; doing it again is safe.
+    /// The statement changed nothing, and is safe to retry.
     Interrupted {
-        /// What became of it.
+        /// Why it was interrupted.
         why: &'static str,
     },
-    /// Nobody can say whether it was carried out, or how much of it.
+    /// It is unknown whether the statement took effect, or how much of it.
     Unknown {
-        /// What is missing.
+        /// Why the outcome could not be determined.
         why: String,
     },
-    /// It was carried out; its result is lost.
+    /// The statement committed, but its result is lost.
     ResultLost {
         /// Its sequence number.
         seq: u64,
-        /// What cannot be told.
+        /// Why the result could not be reconstructed.
         why: &'static str,
     },
-    /// State of the session is lost, with everything that was not committed.
+    /// Session state is lost, along with all uncommitted work.
     StateLost {
-        /// Which.
+        /// The state that was lost.
         why: String,
     },
     /// Stored code had taken user locks on a connection that the session could not keep.
@@ -39,7 +39,7 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    /// Error number and SQL state. Frameworks repeat 40001 by themselves, and never 08007 or HY000.
+    /// The error number and SQLSTATE. Frameworks retry 40001 automatically, and never 08007 or HY000.
     pub(crate) const fn code(&self) -> (u16, &'static str) {
         match self {
             Self::Retry { .. } => (1213, "40001"),

@@ -1,4 +1,4 @@
-//! The comment by which a statement is found in a binlog, and which statements carry it.
+//! The marker comment that identifies a session's writes in the binlog, and which statements can carry it.
 
 use std::fmt;
 
@@ -7,20 +7,20 @@ use quorate_api::binlog::{Key, MARKER_BYTES, leading_marker};
 use super::shape::Shape;
 use super::words::{Word, Words};
 
-/// Longest statement that gets a marker: with it, it still fits into one packet.
+/// The longest statement that still fits in one packet with a marker. Longer ones get none.
 pub(crate) const MARKED_BYTES_MAX: usize = 0xff_ffff - 1 - MARKER_BYTES;
 
-/// Names one incarnation of one session: made of its key, which is drawn at random when the session begins and never used again.
+/// Identifies one session. It is derived from the session's key, which is random and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Marker(u64);
 
-/// The table that a statement names, as far as it must be known to tell its rows from others'. Different tables may
-/// pass for the same one, but not the other way round.
+/// The table that a statement writes, as a hash of its name. Different tables may compare equal, but a table never
+/// differs from itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Target(Option<u32>);
 
 impl Target {
-    /// Of several tables, of a view, or of none that is known: may be any.
+    /// Matches every table. Used for several tables, a view, or an unknown table.
     pub(crate) const ANY: Self = Self(None);
 
     /// A table's name without its schema.
@@ -39,19 +39,19 @@ impl Target {
     }
 }
 
-/// How a statement shows in the binlog.
+/// How a marked statement appears in the binlog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mark {
-    /// Rows, with the text and its marker as annotation.
+    /// As rows, annotated with the text and its marker.
     Rows,
-    /// The text itself, marker included.
+    /// As text, including the marker.
     Text,
-    /// The marker would not be found: the statement is rewritten by the server, or its text never gets there.
+    /// Without its marker: the server rewrites the statement, or does not log its text.
     None,
 }
 
 impl Marker {
-    /// What everybody may see of a session's key.
+    /// The public value derived from a session's secret key.
     pub(crate) fn of(key: Key) -> Self {
         Self(key.marker())
     }
@@ -61,7 +61,7 @@ impl Marker {
         Self(id)
     }
 
-    /// What is put in front of the statement.
+    /// The comment to prepend to a statement.
     pub(crate) fn prefix(self) -> [u8; MARKER_BYTES] {
         let mut bytes = *b"/*q:0000000000000000*/";
         let digits = bytes.iter_mut().skip(4).take(16);
@@ -92,8 +92,8 @@ impl fmt::Debug for Marker {
     }
 }
 
-/// How one statement shows in the binlog; for a text that holds several it says nothing. Measured statement by
-/// statement, see docs/decisions/statement-outcome.md; whatever was not measured is [`Mark::None`].
+/// How a single statement appears in the binlog; not valid for a multi-statement. Each kind was measured (see
+/// docs/decisions/statement-outcome.md); all others are [`Mark::None`].
 pub(crate) fn mark_of(sql: &[u8]) -> Mark {
     let mut words = Words::of(sql);
     let (Some(verb), Some(object)) = (words.next(), words.next()) else {
@@ -101,7 +101,7 @@ pub(crate) fn mark_of(sql: &[u8]) -> Mark {
     };
     let is_one_of = |word: Word<'_>, list: &[&str]| list.iter().any(|keyword| word.is(keyword));
     if is_one_of(verb, &["INSERT", "REPLACE", "UPDATE", "DELETE"]) {
-        // Delayed rows are written by another thread, under a text of its own.
+        // Delayed rows are written by another thread, with its own text.
         return if object.is("DELAYED") { Mark::None } else { Mark::Rows };
     }
     if verb.is("LOAD") && is_one_of(object, &["DATA", "XML"]) {
@@ -112,12 +112,12 @@ pub(crate) fn mark_of(sql: &[u8]) -> Mark {
         || verb.is("RENAME") && object.is("TABLE")
         || verb.is("DROP") && is_one_of(object, &["DATABASE", "SCHEMA", "VIEW", "USER"])
         || verb.is("CREATE") && is_one_of(object, &["DATABASE", "SCHEMA", "USER", "INDEX", "SEQUENCE"])
-        // A table from a query is logged as rows, a table like another one in the server's words.
+        // `CREATE TABLE … SELECT` is logged as rows, and the server may rewrite `CREATE TABLE … LIKE`.
         || verb.is("CREATE") && object.is("TABLE") && !words.any(|word| is_one_of(word, &REWRITTEN));
     if kept { Mark::Text } else { Mark::None }
 }
 
-/// Words in a `CREATE TABLE` that may make the server log something else than its text.
+/// Keywords that may make the server rewrite a `CREATE TABLE` for the binlog.
 const REWRITTEN: [&str; 4] = ["SELECT", "LIKE", "VALUES", "WITH"];
 
 #[cfg(test)]

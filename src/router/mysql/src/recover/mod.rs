@@ -1,4 +1,5 @@
-//! What becomes of a statement whose server was lost: found in the binlog, sent again, replayed, or reported honestly.
+//! Recovery of a statement whose server was lost: it is found in the binlog, retried, replayed, or reported as an
+//! error.
 //!
 //! ```text
 //!   in flight, transaction, pins ─► plan::at_loss ─► Reattach | Repeat | Replay | Fail | Close
@@ -6,9 +7,9 @@
 //!                                        └► Resolve ─► Resolver ── one scan of the binlog ──► Verdict ─► plan::after
 //! ```
 //!
-//! The promise: a write is never carried out twice, and never confirmed unless it is durable. Every DML text carries the
-//! session's [`marker`] as a leading comment, so that the new primary's binlog answers whether it committed. Why that
-//! proves it, step by step, is docs/decisions/statement-outcome.md.
+//! Invariant: a write is never executed twice, and never confirmed unless it is durable. Each DML statement carries the
+//! session's [`marker`] as a leading comment, so the new primary's binlog shows whether it committed.
+//! docs/decisions/statement-outcome.md has the proof.
 
 pub(crate) mod failure;
 pub(crate) mod marker;

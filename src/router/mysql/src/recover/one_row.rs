@@ -1,9 +1,9 @@
-//! Whether a statement's `WHERE` can only be true of one row: then as many rows match as are changed, and a client that counts those that match
-//! can be told.
+//! Decides whether a `WHERE` clause matches at most one row. If so, a logged update's matched and changed counts are
+//! equal, and the result can be reconstructed for a client with `CLIENT_FOUND_ROWS`.
 
 use super::words::{Word, Words};
 
-/// A column of a key of which no two rows have the same.
+/// A column of a unique key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct KeyColumn {
     pub(crate) name: Vec<u8>,
@@ -15,12 +15,12 @@ pub(crate) struct KeyColumn {
 pub(crate) enum Kind {
     Integer,
     Text,
-    /// Two of its values may be equal to one constant.
+    /// Two distinct values may compare equal to one constant.
     Other,
 }
 
 impl Kind {
-    /// By the type as `information_schema.COLUMNS` names it.
+    /// Classifies a type as written in `information_schema.COLUMNS`.
     pub(super) fn of(column_type: &str) -> Self {
         let name = column_type.split(['(', ' ']).next().unwrap_or_default();
         match name.to_ascii_lowercase().as_str() {
@@ -31,7 +31,8 @@ impl Kind {
     }
 }
 
-/// Whether the text compares every column of the key with a constant, and all else in its `WHERE` only narrows that down.
+/// Whether the `WHERE` clause equates every column of `key` with a constant, and its other conditions only narrow the
+/// match.
 pub(super) fn meets_one_row(text: &[u8], key: &[KeyColumn]) -> bool {
     let Some(conditions) = conditions(text) else {
         return false;
@@ -40,7 +41,7 @@ pub(super) fn meets_one_row(text: &[u8], key: &[KeyColumn]) -> bool {
     !key.is_empty() && key.iter().all(is_fixed)
 }
 
-/// What `AND` connects at the top of the `WHERE`; nothing if there is more than that.
+/// The top-level `AND` operands of the `WHERE` clause; `None` unless it is a plain conjunction.
 fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     let mut depth = 0_u32;
     let mut words = Words::of(text).skip_while(|word| {
@@ -75,7 +76,7 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     Some(conditions)
 }
 
-/// Whether a condition is `column = constant`. One in parentheses is read as well.
+/// Whether a condition is `column = constant`, optionally in parentheses.
 fn fixes(condition: &[Word<'_>], column: &KeyColumn) -> bool {
     if let [Word::Sign(b'('), inside @ .., Word::Sign(b')')] = condition {
         return fixes(inside, column);

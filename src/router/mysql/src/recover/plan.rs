@@ -1,26 +1,32 @@
-//! What to do about a session whose server was lost, from what was under way and what holds it. No IO, no clock.
+//! Decides how a session continues after losing its primary. No I/O and no clock.
+//!
+//! Inputs: the command in flight, how much of its reply the client has, the open transaction and the session's pins.
+//! Rule: a command without lasting effects is retried, and an open transaction is replayed. A write or commit that may
+//! have taken effect is first looked up in the binlog, or reported as unknown if it has no marker. A pinned session is
+//! closed afterwards. Invariant: an interrupted write runs again only after the verdict `NotCommitted`, and is
+//! confirmed only after `Committed`.
 
 use super::failure::Failure;
 use super::marker::Mark;
 use super::transaction::{Obstacle, TransactionLog};
 use super::verdict::{Subject, Verdict};
 
-/// What was under way when the server was lost.
+/// The command in flight when the server was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InFlight {
     /// Nothing: the last reply was complete.
     Idle,
-    /// A read that calls no stored function, `PREPARE`, `SET` of the session's own state, `SAVEPOINT`, `BEGIN`, ping:
-    /// doing it again changes nothing.
+    /// A command that is safe to repeat: a read that calls no stored function, `PREPARE`, `SET` of session state,
+    /// `SAVEPOINT`, `BEGIN`, or a ping.
     Harmless,
     /// One statement that writes.
     Write {
-        /// How it shows in the binlog.
+        /// How it appears in the binlog.
         mark: Mark,
-        /// Whether the router still has all of it: not once `LOAD DATA LOCAL` has consumed the client's file.
+        /// Whether the router can send it again in full. False once `LOAD DATA LOCAL` has consumed the client's file.
         repeatable: bool,
     },
-    /// Commits an open transaction and then does something harmless: `BEGIN`, `SET autocommit=1`.
+    /// Implicitly commits an open transaction, and is otherwise safe to repeat: `BEGIN`, `SET autocommit=1`.
     Ends,
     /// `COMMIT` without `AND CHAIN`.
     Commit,
@@ -28,105 +34,108 @@ pub(crate) enum InFlight {
     Rollback,
     /// `FETCH` from a cursor.
     Fetch,
-    /// Anything else: `CALL`, several statements in one, `COMMIT AND CHAIN`, `XA`, `SET GLOBAL`, …
+    /// Anything else, such as `CALL`, a multi-statement, `COMMIT AND CHAIN`, `XA` or `SET GLOBAL`.
     Other,
 }
 
-/// What the client has of the reply.
+/// How much of the reply the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answered {
-    /// Nothing of it.
+    /// No bytes.
     Nothing,
-    /// Some whole packets: an error may still follow.
+    /// Some complete packets; an error packet can still follow.
     Packets,
-    /// A part of a packet: nothing sensible can follow.
+    /// Part of a packet; nothing valid can follow.
     TornPacket,
 }
 
-/// Where the session stood.
+/// The session's state when its server was lost.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Standing<'a> {
-    /// What was under way.
+    /// The command in flight.
     pub(crate) in_flight: InFlight,
-    /// What the client has of its reply.
+    /// How much of its reply the client has received.
     pub(crate) answered: Answered,
     /// The open transaction; also an empty one, while `autocommit` is off.
     pub(crate) transaction: Option<&'a TransactionLog>,
-    /// Why the session's state cannot be brought to another server.
+    /// The pin that prevents moving the session to another server, if any.
     pub(crate) pinned: Option<&'a str>,
     /// Whether the session has `CLIENT_FOUND_ROWS`.
     pub(crate) found_rows: bool,
 }
 
-/// What to do.
+/// The recovery action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Bring the session's state to a new server; there is nothing to answer.
+    /// Restore the session's state on a new server. No command awaits a reply.
     Reattach,
-    /// Bring the session's state to a new server and send the command again. The transaction, if any, is over.
+    /// Restore the session's state on a new server and send the command again. Any transaction has ended.
     Repeat,
-    /// The transaction is over. Send the command again, to a new server, without it.
+    /// The command ended its transaction. Send it again to a new server, outside that transaction.
     RepeatOutside {
-        /// What the session has now seen; 0 if nothing was committed.
+        /// The commit's sequence number, for causal reads; 0 if nothing was committed.
         seq: u64,
     },
     /// Replay the transaction (see [`TransactionLog::replay`] and [`TransactionLog::verify`]), then send the command in
     /// flight, if any.
     Replay,
-    /// The answer is known without asking: OK, nothing affected. The transaction is over.
+    /// Reply OK with no affected rows; no lookup is needed. The transaction has ended.
     AnswerOk,
-    /// Ask the binlog, then see [`after`].
+    /// Search the binlog, then call [`after`].
     Resolve(Then),
-    /// Answer with the error, the command in flight or else the next one; the transaction is over, the session goes on.
+    /// Return the error to the command in flight, or else to the next one. The transaction ends and the session
+    /// continues.
     Fail(Failure),
-    /// The same, and then close. After a torn packet close at once.
+    /// Like `Fail`, then close the session. After a partial packet, close it at once.
     Close(Failure),
 }
 
-/// What is asked, and what follows from the verdict.
+/// A binlog lookup, and the action for each verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Then {
-    /// What is asked.
+    /// The kind of write to look up.
     pub(crate) subject: Subject,
     committed: Committed,
+    /// The action if the write did not commit.
     not: Box<Action>,
-    /// Why the session cannot go on after the answer.
+    /// The reason why the session must end after the reply, if any.
     doom: Option<Failure>,
 }
 
+/// The action if the write committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Committed {
-    /// The verdict's result is the answer.
+    /// Reply with the result from the verdict.
     Answer,
-    /// The command is carried out again, without the transaction that it has ended.
+    /// Run the command again, outside the transaction that it committed.
     RepeatOutside,
-    /// The client has a part of the answer already; the rest is lost.
+    /// The client has part of the reply, and the rest is lost.
     ResultLost,
-    /// A statement of a transaction is durable without it.
+    /// A statement is durable although its transaction did not commit: it wrote a non-transactional table.
     PartDurable,
 }
 
-/// What to do after the verdict.
+/// The step that follows a verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Answer OK with this.
+    /// Reply OK with this result.
     Answer {
         /// Affected rows.
         affected: u64,
         /// Last insert id.
         last_insert_id: u64,
-        /// Whether the server made it itself.
+        /// Whether the server generated that id.
         is_generated: bool,
-        /// What the session has now seen.
+        /// The commit's sequence number, for causal reads.
         seq: u64,
         /// If set, the next command gets this error and the session is closed.
         doom: Option<Failure>,
     },
-    /// Go on with this; never [`Action::Resolve`].
+    /// Continue with this action, which is never [`Action::Resolve`].
     Do(Action),
 }
 
-/// Decides at the loss of a server.
+/// Chooses the action when the server is lost.
 pub(crate) fn at_loss(standing: Standing<'_>) -> Action {
     let Standing {
         pinned, transaction, ..
@@ -145,7 +154,7 @@ pub(crate) fn at_loss(standing: Standing<'_>) -> Action {
     }
 }
 
-/// Decides after the verdict.
+/// Chooses the step that follows a verdict.
 pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
     let Then {
         committed, not, doom, ..
@@ -187,7 +196,7 @@ pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
     Next::Do(give_up(failure, doom.as_ref()))
 }
 
-/// Autocommit, nothing holds the session.
+/// Recovery of an unpinned session outside a transaction.
 fn alone(standing: Standing<'_>) -> Action {
     let whole = standing.answered == Answered::Nothing;
     match standing.in_flight {
@@ -211,7 +220,7 @@ fn alone(standing: Standing<'_>) -> Action {
     }
 }
 
-/// In a transaction, nothing else holds the session.
+/// Recovery of an unpinned session in a transaction.
 fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
     let whole = standing.answered == Answered::Nothing;
     let go_on = || match log.replay() {
@@ -223,6 +232,7 @@ fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
         InFlight::Idle => go_on(),
         InFlight::Harmless if whole => go_on(),
         InFlight::Harmless => Action::Fail(restart("a result was cut off")),
+        // The transaction is uncommitted, but a write to a non-transactional table may be in the binlog already.
         InFlight::Write {
             mark: Mark::Rows,
             repeatable,
@@ -238,7 +248,7 @@ fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
             }),
             doom: None,
         }),
-        // A definition commits what came before it, and only itself can be found.
+        // DDL commits the preceding statements, and the lookup covers only the DDL itself.
         InFlight::Write { mark: Mark::Text, .. } if !log.wrote() => alone(standing),
         InFlight::Write { .. } | InFlight::Other => Action::Fail(untraceable()),
         InFlight::Ends if log.is_empty() => Action::Repeat,
@@ -250,7 +260,7 @@ fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
     }
 }
 
-/// State is lost that no other server can be given: what was under way is settled, then the session ends.
+/// Recovery of a pinned session: the command in flight is settled, and then the session ends.
 fn held(standing: Standing<'_>, pin: &str) -> Action {
     let lost = Failure::StateLost { why: pin.to_owned() };
     let close = Action::Close(lost.clone());
@@ -282,7 +292,7 @@ fn commit(log: &TransactionLog, committed: Committed, not: Action, doom: Option<
     if !log.wrote_marked() {
         return untraceable;
     }
-    // Rows without the marker may be all that there is: then finding nothing proves nothing.
+    // If only unmarked statements changed rows, a missing marker proves nothing.
     let not = if log.wrote_unmarked() { untraceable } else { not };
     Action::Resolve(Then {
         subject: Subject::Transaction,
@@ -311,7 +321,7 @@ fn resolve_write(standing: Standing<'_>, mark: Mark, not: Action, doom: Option<F
     })
 }
 
-/// The session goes on, unless something of it is lost.
+/// Returns the error, and also closes the session if it has lost state.
 fn give_up(failure: Failure, doom: Option<&Failure>) -> Action {
     if doom.is_some() {
         Action::Close(failure)

@@ -62,7 +62,7 @@ fn log(writes: &[Option<Mark>]) -> TransactionLog {
     log
 }
 
-/// In words: what happens, and after each verdict.
+/// Describes the action, and the step after each verdict.
 fn told(standing: Standing<'_>) -> String {
     let action = |action: &Action| match action {
         Action::Fail(Failure::Retry { .. }) => "restart".to_owned(),
@@ -97,7 +97,7 @@ fn told(standing: Standing<'_>) -> String {
     )
 }
 
-/// Scenarios 68 and 69: a statement by itself.
+/// A single statement outside a transaction.
 #[test]
 fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
     let mut partly = standing(InFlight::Harmless, None);
@@ -126,7 +126,7 @@ fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
     assert_eq!(told(returning), "close, unknown");
 }
 
-/// Scenario 66: before the first write, after writes, during COMMIT and ROLLBACK, with a definition inside.
+/// A transaction: before the first write, after writes, during COMMIT and ROLLBACK, and with DDL.
 #[test]
 fn a_transaction_is_replayed_and_its_commit_resolved() {
     let (fresh, wrote) = (log(&[]), log(&[Some(Mark::Rows)]));
@@ -188,7 +188,7 @@ fn what_cannot_be_replayed_is_restarted_by_the_client() {
     }
 }
 
-/// Scenario 58: a user lock is never lost in silence, and what was under way is still settled.
+/// A lost user lock is always reported, and the command in flight is still resolved.
 #[test]
 fn lost_state_ends_the_session_after_what_was_under_way() {
     let wrote = log(&[Some(Mark::Rows)]);
@@ -211,8 +211,8 @@ fn lost_state_ends_the_session_after_what_was_under_way() {
     }
 }
 
-/// The promise, over every combination: nothing that may have happened is sent again without a verdict, and nothing is
-/// confirmed without one unless there was nothing to do.
+/// The invariant, over all combinations: a command that may have taken effect is never resent without a verdict, and is
+/// confirmed without one only if it had nothing to do.
 #[test]
 fn never_twice_and_never_a_wrong_ok() {
     let mut logs = vec![None, Some(TransactionLog::new(TRANSACTION_BYTES))];
@@ -348,6 +348,6 @@ fn errors_say_what_to_do_next() {
     assert_eq!(retry.code(), (1213, "40001"));
     assert!(retry.to_string().ends_with("try restarting transaction"));
     let unknown = Failure::Unknown { why: "x".to_owned() };
-    // Not of class 40: no framework may repeat it by itself.
+    // Not SQLSTATE class 40, so that no framework retries it automatically.
     assert_eq!(unknown.code(), (1180, "08007"));
 }

@@ -1,4 +1,4 @@
-//! Where the answers are: the present primary and its binlog.
+//! The resolver's interface to the current primary and its binlog.
 
 use std::future::Future;
 use std::io;
@@ -7,34 +7,35 @@ use std::time::Duration;
 use quorate_model::Epoch;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Where the binlog is.
+/// Access to the current primary.
 pub(crate) trait Primary: Send + Sync + 'static {
-    /// A connection after its login, which has agreed on `DEPRECATE_EOF` and on no multi-statements.
+    /// A logged-in connection with `DEPRECATE_EOF` and without multi-statements.
     type Stream: AsyncRead + AsyncWrite + Send + Unpin;
 
-    /// Waits until a primary is open; its epoch.
+    /// Waits until a primary is open, and returns its epoch.
     fn open(&self) -> impl Future<Output = Epoch> + Send;
 
-    /// A fresh connection of the service account to the open primary of the present epoch.
+    /// Opens a connection to the current primary with the service account.
     fn dial(&self) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
-    /// A fresh way to its binlog.
+    /// Opens a connection from which its binlog can be read.
     fn binlog(&self) -> impl Future<Output = io::Result<Binlog<Self::Stream>>> + Send;
 
-    /// The highest sequence number that a replica is known to have applied: what is at or below it is durable.
+    /// The highest sequence number that a replica is known to have applied. Transactions up to it are durable.
     fn replicated(&self) -> u64;
 }
 
-/// Who gives the binlog.
+/// The source of the binlog.
 #[derive(Debug)]
 pub(crate) enum Binlog<S> {
-    /// The server's agent, which waits for a search and shows what concerns it.
+    /// The server's agent, which expects a search request and returns the binlog filtered for it.
     Shown(S),
-    /// The server, to the router's account: a connection as from [`Primary::dial`]. Its agent is of a version before that.
+    /// The server itself, on a connection like that of [`Primary::dial`]. Used if the agent's release has no search
+    /// requests.
     Whole(S),
 }
 
-/// How far a resolution goes.
+/// The limits of a resolution.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     /// How long a question may wait for its verdict.

@@ -1,4 +1,5 @@
-//! Answers questions from the present primary's binlog: one scan at a time, shared by all sessions that wait.
+//! The resolver task, which determines from the current primary's binlog whether interrupted writes committed. It runs
+//! one scan at a time for all waiting sessions, and answers `Unprovable` when a question times out.
 
 use std::time::Duration;
 
@@ -11,15 +12,15 @@ use super::desk::{Pending, round};
 use super::primary::{Limits, Primary};
 use super::verdict::{Question, Verdict};
 
-/// Questions of one scan; more wait at their senders.
+/// The most questions in one scan. Further senders wait.
 const QUESTIONS_MAX: usize = 1024;
-/// Between two looks at a binlog that has no verdict yet.
+/// The interval between rounds while questions are pending.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The first pause after a primary that could not be asked, doubled up to [`PAUSE`]: a door opens a few milliseconds after
-/// the table says so, and everybody whose write was lost waits for this.
+/// The initial backoff after the primary could not be queried; it doubles up to [`PAUSE`]. It is short because the
+/// agent's proxy opens a few milliseconds after the route table changes, and clients are waiting.
 const RETRY: Duration = Duration::from_millis(2);
 
-/// Asks; cheap to clone.
+/// A handle to the resolver task; cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Resolver {
     questions: mpsc::Sender<Asked>,
@@ -39,7 +40,7 @@ impl Resolver {
         Self { questions }
     }
 
-    /// The verdict. Dropping this withdraws the question.
+    /// Waits for the verdict. Dropping the future withdraws the question.
     pub(crate) async fn ask(&self, question: Question) -> Verdict {
         let (answer, heard) = oneshot::channel();
         let gone = || Verdict::Unprovable {
@@ -52,7 +53,7 @@ impl Resolver {
     }
 }
 
-/// Rounds until nobody waits; then sleeps until somebody does.
+/// Runs rounds while questions are pending, and otherwise sleeps.
 async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver<Asked>) {
     let mut pending: Vec<Pending> = Vec::new();
     let pend = |Asked { question, answer }| Pending {
@@ -90,7 +91,7 @@ async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver
         }
         let mut rest = PAUSE;
         if let Some(epoch) = epoch {
-            // A connection that hangs takes a part of the time, so that another one can be tried.
+            // Use only a third of the timeout, so that a hung connection leaves time for another attempt.
             let asked = timeout(limits.patience / 3, round(&primary, epoch, limits, &mut pending)).await;
             if let Err(why) = asked.unwrap_or_else(|_| Err("reading the binlog took too long".to_owned())) {
                 (rest, pause) = (pause, (pause * 2).min(PAUSE));

@@ -1,10 +1,11 @@
-//! What kind of change a statement is and of which table, from its text: the binlog holds the rows of triggers, too.
+//! Parses a DML statement's kind and target table, which distinguish its rows in the binlog from those written by
+//! triggers.
 
 use std::iter::Peekable;
 
 use super::words::{Word, Words};
 
-/// How rows become affected rows.
+/// The kind of statement, which determines how affected rows are counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Insert,
@@ -25,11 +26,11 @@ pub(super) struct Shape<'a> {
     pub(super) rows: Option<u64>,
     /// The columns that the text lists.
     pub(super) columns: Option<Vec<&'a [u8]>>,
-    /// The only column that it returns.
+    /// The column of a single-column `RETURNING` clause.
     pub(super) returns: Option<&'a [u8]>,
 }
 
-/// Why a result cannot be told from text and rows.
+/// A reason why the result cannot be reconstructed from the text and the rows.
 pub(super) const UNCLEAR: &str = "the statement's form is not understood";
 const SEVERAL: &str = "it changes several tables";
 const ARRAY: &str = "it has an array of parameters";
@@ -39,10 +40,10 @@ const LAST_INSERT_ID: &str = "it uses LAST_INSERT_ID";
 type Text<'a> = Peekable<Words<'a>>;
 
 impl<'a> Shape<'a> {
-    /// Reads a statement.
+    /// Parses a statement whose result is to be reconstructed.
     ///
     /// # Errors
-    /// Why its result cannot be told.
+    /// The reason why it cannot be.
     pub(super) fn of(text: &'a [u8]) -> Result<Self, &'static str> {
         if let Some(why) = Words::of(text).find_map(obstacle) {
             return Err(why);
@@ -55,10 +56,10 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// The same without looking for what spoils the result: the table is sure.
+    /// Like `of`, but accepts constructs that obscure only the result. The table is still reliable.
     ///
     /// # Errors
-    /// Why even that cannot be told.
+    /// The reason why the table cannot be determined.
     pub(super) fn of_table(text: &'a [u8]) -> Result<Self, &'static str> {
         let mut words = Words::of(text).peekable();
         let verb = words.next().ok_or(UNCLEAR)?;
@@ -116,8 +117,8 @@ pub(crate) fn returned_column(text: &[u8]) -> Option<&[u8]> {
     Shape::of(text).ok()?.returns
 }
 
-/// Whether a text may have been executed in several transactions: the server carries out an array of parameters as one
-/// statement for lists of rows only, else row by row. `whole`: all of the text is there.
+/// Whether a statement may have run as several transactions. With an array of parameters, the server runs only an
+/// insert with a row list as one statement, and anything else row by row. `whole` is whether `text` is complete.
 pub(super) fn may_be_several(text: &[u8], whole: bool) -> bool {
     let is_array = !whole || Words::of(text).any(|word| word == Word::Sign(b'?'));
     is_array && Shape::of_table(text).map_or(true, |shape| shape.rows.is_none())
@@ -177,14 +178,14 @@ fn insert<'a>(verb: Verb, mut words: Text<'a>) -> Result<Shape<'a>, &'static str
     })
 }
 
-/// The column behind `RETURNING`, if it is one, with its own name.
+/// The column after `RETURNING`, if it is a single column without an alias.
 fn returned<'a>(mut words: Text<'a>) -> Option<&'a [u8]> {
     words.find(|word| word.is("RETURNING"))?;
     let column = name(&mut words).ok()?;
     matches!(words.next(), None | Some(Word::Sign(b';'))).then_some(column)
 }
 
-/// The rest of a list of columns; nothing if it was a query in parentheses.
+/// Parses the rest of a column list; `None` if the parentheses hold a query.
 fn columns<'a>(words: &mut Text<'a>) -> Option<Vec<&'a [u8]>> {
     let mut columns = Vec::new();
     for word in words {
@@ -198,7 +199,7 @@ fn columns<'a>(words: &mut Text<'a>) -> Option<Vec<&'a [u8]>> {
     None
 }
 
-/// How many lists of values follow.
+/// Counts the row lists after `VALUES`.
 fn lists(words: &mut Text<'_>) -> u64 {
     let (mut lists, mut depth) = (0_u64, 0_u32);
     while let Some(word) = words.next_if(|word| depth > 0 || matches!(word, Word::Sign(b'(' | b','))) {

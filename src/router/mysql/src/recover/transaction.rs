@@ -1,7 +1,9 @@
-//! An open transaction as it was sent, so that it can be replayed on another server, and what forbids it.
+//! The log of an open transaction, from which it can be replayed on another server.
 //!
-//! A replay is only as good as its proof: each statement's reply must have the checksum that the client has seen. Then
-//! the client cannot tell the difference, whatever `NOW()` or `RAND()` did in between; else it is told to start again.
+//! Inputs: each completed command and the checksum of its reply. Rule: a transaction cannot be replayed if it is too
+//! long, partly committed or unrepeatable. Invariant: a replay continues only if every reply has the checksum that the
+//! client saw, so the client cannot observe a difference, even with `NOW()` or `RAND()`. Otherwise the client gets a
+//! retryable error.
 
 use std::fmt;
 
@@ -11,13 +13,13 @@ use super::failure::Failure;
 use super::marker::Mark;
 use super::words::Words;
 
-/// Default for the bytes of one transaction that are kept.
+/// The default limit on one transaction's log, in bytes.
 pub(crate) const TRANSACTION_BYTES: usize = 1024 * 1024;
 
-/// What a kept statement costs beside its text.
+/// The bytes charged for a logged statement in addition to its text.
 const STATEMENT_OVERHEAD: usize = 64;
 
-/// Longer commands are not searched.
+/// The longest command that `mentions` searches. Longer ones are assumed to contain the id.
 const SEARCHED_MAX: usize = 4096;
 
 /// One transaction's statements, in order. Also an empty one, while `autocommit` is off and nothing was sent yet.
@@ -38,9 +40,9 @@ pub(crate) struct TransactionLog {
 pub(crate) struct Logged {
     /// The command's payload as the client sent it, with the router's own statement ids.
     pub(crate) command: Bytes,
-    /// Its reply; none for commands without one, such as `COM_STMT_SEND_LONG_DATA`.
+    /// The checksum of its reply; `None` for commands without one, such as `COM_STMT_SEND_LONG_DATA`.
     pub(crate) reply: Option<u128>,
-    /// The id of the row that it has inserted, or 0.
+    /// The id of the row that it inserted, or 0.
     pub(crate) last_insert_id: u64,
 }
 
@@ -53,36 +55,36 @@ pub(crate) struct Completed<'a> {
     pub(crate) reply: Option<u128>,
     /// As in [`Logged::last_insert_id`].
     pub(crate) last_insert_id: u64,
-    /// What `LAST_INSERT_ID()` gave before it.
+    /// The value of `LAST_INSERT_ID()` before the command.
     pub(crate) last_before: u64,
-    /// How it shows in the binlog, if it may write.
+    /// How it appears in the binlog, if it may write.
     pub(crate) write: Option<Mark>,
-    /// Whether its text has user variables in it, perhaps.
+    /// Whether its text may refer to user variables.
     pub(crate) variables: bool,
     /// Whether it begins a transaction, and ends one that was open.
     pub(crate) begins: bool,
-    /// Whether its reply carried a GTID: something is committed.
+    /// Whether its reply carried a GTID, which means that something was committed.
     pub(crate) committed: bool,
-    /// Whether the server says that a transaction is open now.
+    /// Whether the server reports an open transaction afterwards.
     pub(crate) open: bool,
 }
 
 /// Why a transaction cannot be replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// Longer than what is kept.
+    /// It exceeds the log's size limit.
     TooLong {
-        /// How much that is.
+        /// The limit.
         bytes_max: usize,
     },
-    /// A part was committed by itself: a table without transactions, or a procedure with its own COMMIT.
+    /// Part of it is already committed, by a non-transactional table or a procedure with its own COMMIT.
     PartCommitted,
-    /// Something in it cannot be done twice.
+    /// It contains something that cannot be executed twice.
     Unrepeatable(&'static str),
 }
 
 impl TransactionLog {
-    /// An empty log that keeps so many bytes.
+    /// An empty log that keeps at most `bytes_max` bytes.
     pub(crate) const fn new(bytes_max: usize) -> Self {
         Self {
             bytes_max,
@@ -96,7 +98,7 @@ impl TransactionLog {
         }
     }
 
-    /// Takes a command whose reply is complete. Commands outside a transaction leave the log empty.
+    /// Records a completed command. Commands outside a transaction leave the log empty.
     pub(crate) fn completed(&mut self, done: Completed<'_>) {
         if done.begins || !done.open {
             self.reset();
@@ -118,14 +120,14 @@ impl TransactionLog {
         self.keep(done);
     }
 
-    /// The last statement gave a row this id, which its reply did not say.
+    /// Sets the insert id of the last statement, whose reply did not contain it.
     pub(crate) fn told_last_id(&mut self, id: u64) {
         if let Some(last) = self.statements.last_mut() {
             last.last_insert_id = id;
         }
     }
 
-    /// Something in the open transaction forbids its replay. The first reason stays.
+    /// Marks the transaction as not replayable and frees its statements. The first reason is kept.
     pub(crate) fn obstruct(&mut self, obstacle: Obstacle) {
         self.obstacle.get_or_insert(obstacle);
         self.statements = Vec::new();
@@ -137,31 +139,31 @@ impl TransactionLog {
         *self = Self::new(self.bytes_max);
     }
 
-    /// The session's settings have changed, or the user variable that `variable` says. A replay begins with those of now, and what was
-    /// written under others would come out differently without any reply that says so.
+    /// Records a change of a session setting, or of a user variable if `variable` is set. A replay starts with the
+    /// current values, so an earlier write could silently produce different rows.
     pub(crate) fn settings_changed(&mut self, variable: bool) {
         if self.wrote() && (!variable || self.used_variables) {
             self.obstruct(Obstacle::Unrepeatable("a write before a change of the settings"));
         }
     }
 
-    /// What has to be sent again before the command in flight.
+    /// The statements to replay before the command in flight.
     ///
     /// # Errors
-    /// Why it cannot be.
+    /// The reason why the transaction cannot be replayed.
     pub(crate) fn replay(&self) -> Result<&[Logged], Obstacle> {
         self.obstacle.map_or(Ok(&self.statements), Err)
     }
 
-    /// What `LAST_INSERT_ID()` gave before the first statement.
+    /// The value of `LAST_INSERT_ID()` before the first statement.
     pub(crate) const fn last_insert_id(&self) -> u64 {
         self.last_insert_id
     }
 
-    /// Compares the reply of a replayed statement.
+    /// Checks a replayed statement's reply against the original checksum.
     ///
     /// # Errors
-    /// What the client is told if it is another one.
+    /// The client's error if they differ.
     pub(crate) fn verify(&self, index: usize, reply: u128) -> Result<(), Failure> {
         match self.statements.get(index).map(|logged| logged.reply) {
             Some(Some(seen)) if seen == reply => Ok(()),
@@ -175,7 +177,7 @@ impl TransactionLog {
         }
     }
 
-    /// A statement that was logged as a read may have written, without a marker.
+    /// Records that a statement logged as a read may have written without a marker.
     pub(crate) const fn may_have_written(&mut self) {
         self.wrote_unmarked = true;
     }
@@ -218,13 +220,13 @@ impl TransactionLog {
     }
 }
 
-/// Whether a text inserts rows, which may get ids from the server.
+/// Whether a statement is an INSERT or REPLACE, which may generate ids.
 pub(crate) fn inserts(sql: &[u8]) -> bool {
     let verb = Words::of(sql).next();
     verb.is_some_and(|verb| verb.is("INSERT") || verb.is("REPLACE"))
 }
 
-/// Whether a command may have a number in it, as text or as a parameter: then the client has perhaps named the id of its row itself.
+/// Whether a command may contain `id`, as text or as a parameter. If so, the client may have supplied that id itself.
 pub(crate) fn mentions(command: &[u8], id: u64) -> bool {
     let digits = id.to_string();
     let bytes = id.to_le_bytes();
@@ -233,7 +235,7 @@ pub(crate) fn mentions(command: &[u8], id: u64) -> bool {
         .get(..if id > u64::from(u32::MAX) { 8 } else { 4 })
         .unwrap_or(&bytes);
     let has = |piece: &[u8]| command.windows(piece.len()).any(|window| window == piece);
-    // A negative one is told as a very large one.
+    // A negative id is reported as a very large one.
     let is_negative = id > i64::MAX.cast_unsigned();
     is_negative || command.len() > SEARCHED_MAX || has(digits.as_bytes()) || has(bytes)
 }
@@ -284,7 +286,7 @@ mod tests {
         log.replay().unwrap().iter().map(|logged| &logged.command[..]).collect()
     }
 
-    /// Scenario 67: `NOW()`, `RAND()`, `UUID()`, `@@server_id` are told by their results.
+    /// Differences in `NOW()`, `RAND()`, `UUID()` and `@@server_id` are detected by their results.
     #[test]
     fn a_replay_goes_on_only_with_the_same_results() {
         let log = log(&[BEGIN, READ, WRITE]);
@@ -310,7 +312,7 @@ mod tests {
         assert_eq!(log.verify(1, 0), Ok(()));
     }
 
-    /// Scenario 66: COMMIT, ROLLBACK and what commits by itself leave nothing behind.
+    /// COMMIT, ROLLBACK and implicit commits clear the log.
     #[test]
     fn the_end_of_a_transaction_empties_the_log() {
         let end = Completed {

@@ -1,81 +1,80 @@
-//! The question that is put to a binlog, and its answers.
+//! The resolver's request and response types: did this write commit, and with which result?
 
 use quorate_api::binlog::Key;
 use quorate_model::Epoch;
 
 use super::marker::{Marker, Target};
 
-/// What is asked for.
+/// The kind of write to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
-    /// A statement in autocommit mode; its result is wanted, too.
+    /// A statement whose result is also needed, as in autocommit mode.
     Statement {
-        /// Whether the session has `CLIENT_FOUND_ROWS`, with which the number of affected rows is not in the binlog.
+        /// Whether the session has `CLIENT_FOUND_ROWS`. It then counts matched rows, which the binlog does not record.
         found_rows: bool,
     },
-    /// Any statement of a transaction: whether its COMMIT took place.
+    /// A transaction's COMMIT, which any of its marked statements proves.
     Transaction,
-    /// A definition, which is logged as text and not as rows.
+    /// DDL, which is logged as text instead of rows.
     Definition,
 }
 
-/// One question.
+/// A request for the outcome of one interrupted write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Question {
-    /// Whose statement: the key of the session's marker.
+    /// The key from which the session's marker is derived.
     pub(crate) key: Key,
     /// The highest sequence number that the router had seen, from any session, when it sent the statement.
     pub(crate) after: u64,
-    /// What was sent.
+    /// The kind of write.
     pub(crate) subject: Subject,
-    /// The table that the statement names, [`Target::of`] its text; [`Target::ANY`] for a transaction, or if the text
-    /// is not at hand: then triggers of any table may make it unprovable.
+    /// The statement's table, from [`Target::of`]. For a transaction or an unavailable text it is [`Target::ANY`], and
+    /// a trigger on any table may then make the outcome unprovable.
     pub(crate) target: Target,
     /// The epoch in which it was sent.
     pub(crate) epoch: Epoch,
-    /// The server's id of the connection that it was sent on: as long as the same primary is open, that connection must
-    /// be gone before anything is final.
+    /// The server thread id of its connection. Within the same epoch, no verdict is final until that thread is gone.
     pub(crate) thread: u32,
 }
 
 impl Question {
-    /// Whether its client is told how many rows match, not how many were changed.
+    /// Whether the client counts matched rows instead of changed rows.
     pub(crate) const fn counts_matches(&self) -> bool {
         matches!(self.subject, Subject::Statement { found_rows: true })
     }
 
-    /// What the statement begins with.
+    /// The marker that the statement starts with.
     pub(crate) fn marker(&self) -> Marker {
         Marker::of(self.key)
     }
 }
 
-/// What the binlog says.
+/// The outcome of a write, according to the binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Committed and durable, and this was its result.
+    /// Committed and durable, with this result.
     Committed {
         /// As the server would have reported it.
         affected: u64,
         /// As the server would have reported it.
         last_insert_id: u64,
-        /// Whether the server surely made that id itself: then `LAST_INSERT_ID()` gives it, too.
+        /// Whether the server is known to have generated that id, in which case `LAST_INSERT_ID()` returns it too.
         is_generated: bool,
         /// Its sequence number.
         seq: u64,
     },
-    /// Committed and durable, but its result cannot be told from the binlog.
+    /// Committed and durable, but the result cannot be reconstructed from the binlog.
     CommittedUnknownResult {
         /// Its sequence number.
         seq: u64,
-        /// What cannot be told.
+        /// Why the result cannot be reconstructed.
         why: &'static str,
     },
-    /// Not committed, or without any effect; and it never will be.
+    /// The write did not commit, or changed nothing, and it cannot commit later.
     NotCommitted,
-    /// Neither can be proven.
+    /// The outcome cannot be proven.
     Unprovable {
-        /// What is missing.
+        /// The reason.
         why: String,
     },
 }

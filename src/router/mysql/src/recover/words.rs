@@ -1,19 +1,19 @@
-//! The lexer's tokens, reduced to what finds verbs, table names and row lists.
+//! A simplified token stream for finding a statement's verb, table name and row lists.
 
 use crate::sql::lex::{Dialect, Kind, Lexer};
 
-/// One piece of a statement. Whitespace and comments are skipped.
+/// One token. Whitespace and comments are skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Word<'a> {
     /// A keyword, a name or a number, as written.
     Bare(&'a [u8]),
     /// A name in backticks, without them; one that contains a backtick is left doubled.
     Quoted(&'a [u8]),
-    /// A string in single or double quotes; what it says does not matter here.
+    /// A string in single or double quotes; its contents are not needed.
     Text,
     /// Any other byte.
     Sign(u8),
-    /// A comment whose contents the server executes, or text that ends within quotes: reading on would be guessing.
+    /// An executable comment or an unterminated string, after which parsing is unreliable.
     Unreadable,
 }
 
@@ -24,7 +24,7 @@ impl Word<'_> {
     }
 }
 
-/// Reads a text word by word.
+/// Iterates over a statement's tokens.
 #[derive(Debug, Clone)]
 pub(super) struct Words<'a> {
     /// None after [`Word::Unreadable`].
@@ -32,7 +32,7 @@ pub(super) struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    /// Of the statement itself: what `SET STATEMENT … FOR` sets for it is passed over.
+    /// The statement's tokens, without any `SET STATEMENT … FOR` prefix.
     pub(super) fn of(text: &'a [u8]) -> Self {
         let words = Self {
             lexer: Some(Lexer::new(text, Dialect::default())),

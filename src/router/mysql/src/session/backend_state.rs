@@ -1,4 +1,4 @@
-//! How much of a session's state one backend connection has, and the commands that give it the rest.
+//! Tracks how much of a session's state a backend connection has, and queues the commands that restore the rest.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ pub(crate) struct BackendState {
     pub(crate) caches_metadata: bool,
     /// The variable values that it has after a reset.
     pub(crate) defaults: Arc<Defaults>,
-    /// The version of the session's journal that it has.
+    /// The journal version applied to this connection.
     pub(crate) journal_version: u64,
     pub(crate) database: Option<Box<str>>,
     /// The session's prepared statements, by the router's id.
@@ -51,7 +51,7 @@ pub(crate) struct BackendState {
     pub(crate) internal: VecDeque<InternalReply>,
 }
 
-/// What a connection needs before its next command.
+/// The setup that a connection needs before its next command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Setup {
     Done,
@@ -65,7 +65,7 @@ enum Setup {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Role {
     No,
-    /// A procedure or a multi-statement may have.
+    /// A procedure or a multi-statement may have enabled one.
     Perhaps,
     Yes,
 }
@@ -73,14 +73,14 @@ pub(crate) enum Role {
 /// A reply that the client does not get.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InternalReply {
-    /// To a command that must succeed.
+    /// The reply to a command that must succeed.
     Setup,
-    /// To a wait for a GTID position; 0 if it was reached.
+    /// The reply to a wait for a GTID position; 0 if it was reached.
     Wait,
 }
 
 impl BackendState {
-    /// After a login.
+    /// The state after a login.
     pub(crate) fn new(side: Side, status: Status, caches_metadata: bool, defaults: Arc<Defaults>) -> Self {
         Self {
             side,
@@ -125,7 +125,7 @@ impl BackendState {
         perhaps
     }
 
-    /// Queues what the connection lacks of the session's state. False if the server may refuse some of it.
+    /// Queues the session state that the connection lacks. Returns false if the server may refuse some of it.
     pub(crate) fn restore(&mut self, session: &SessionState) -> bool {
         let setup = std::mem::replace(&mut self.setup, Setup::Done);
         let mut is_sure = setup == Setup::Done || self.initialise(setup, session);
@@ -133,7 +133,8 @@ impl BackendState {
             && (setup == Setup::Reused || self.database.as_ref() != Some(database))
         {
             is_sure &= self.database.as_ref() == Some(database);
-            // Also if it is selected already: a reset forgets its character set, in which files are read.
+            // Select it even if it is already selected: a reset forgets the database's character set, which is used to
+            // read files.
             self.select_database(database);
             self.database = Some(database.clone());
         }
@@ -202,7 +203,7 @@ impl BackendState {
         self.internal.push_back(InternalReply::Setup);
     }
 
-    /// Queues a wait for a position, which ends by itself.
+    /// Queues a wait for a position, with a server-side timeout.
     pub(crate) fn queue_wait(&mut self, sequence: u64, timeout: Duration) {
         use std::io::Write as _;
         let mut text = std::io::Cursor::new([0_u8; 96]);

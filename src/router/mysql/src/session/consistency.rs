@@ -1,4 +1,9 @@
-//! What a read must see before a replica may answer it. Pure; `split/consistent_read.rs` has the IO.
+//! Decides which position a replica must have applied before it answers a read. `split/consistent_read.rs` has the I/O.
+//!
+//! Inputs: the causal level, when the session last saw data on another server, and the read index. Rule: the read needs
+//! an index requested after it began (`cluster`, `strict`) or after that observation (`session`, `global`). If an
+//! outage outlasts the grace period, the read falls back to level `session`. Invariant: a `strict` read never falls
+//! back.
 
 use std::time::Duration;
 
@@ -29,8 +34,8 @@ pub(crate) enum Step {
     Wait,
     /// There is no primary: run it at level `session`.
     Fallback,
-    /// Likewise, but on the replica that has received the most as of this moment. Whatever the old primary showed had reached a
-    /// replica first, so that one has everything the session observed.
+    /// Like `Fallback`, but on the replica that has received the most as of this moment. Everything visible on the old
+    /// primary had reached a replica first, so that replica has all that the session observed.
     FallbackToNewest(Moment),
 }
 

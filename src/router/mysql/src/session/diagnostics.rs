@@ -10,13 +10,13 @@ pub(crate) const COUNTERS: &str = "SELECT ROW_COUNT(),FOUND_ROWS(),@@warning_cou
 /// Four times what a server keeps by default.
 pub(crate) const CONDITIONS: &str = "SHOW WARNINGS LIMIT 256";
 
-/// Where the previous statement's diagnostics are.
+/// The location of the previous statement's diagnostics.
 #[derive(Debug, Default)]
 pub(crate) enum Diagnostics {
     /// On its connection, or nowhere if that was released.
     #[default]
     Clean,
-    /// On its connection, with a warning or an error that the client may ask for.
+    /// On its connection, with a warning or an error that the client may request.
     Conditions,
     Saved(Box<SavedDiagnostics>),
 }
@@ -25,7 +25,7 @@ pub(crate) enum Diagnostics {
 #[derive(Debug)]
 pub(crate) struct SavedDiagnostics {
     pub(crate) counters: Row,
-    /// None if there were none.
+    /// `None` if there were no warnings or errors.
     pub(crate) conditions: Option<ResultSet>,
 }
 
@@ -34,7 +34,7 @@ impl SavedDiagnostics {
         self.counters.get(counter as usize).cloned().flatten()
     }
 
-    /// The router has answered a question with a result set, which sets `ROW_COUNT()` like any other.
+    /// Records that the router returned a result set, which sets `ROW_COUNT()` to -1.
     pub(crate) fn answered(&mut self) {
         if let Some(row_count) = self.counters.get_mut(Counter::RowCount as usize) {
             *row_count = Some(Bytes::from_static(b"-1"));

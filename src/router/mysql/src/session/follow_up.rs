@@ -10,14 +10,14 @@ use crate::wire::command::Command;
 use crate::wire::ok::Status;
 use crate::wire::reply::{End, Outcome};
 
-/// What to query.
+/// The state to query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FollowUp {
     /// The GTID of a bulk write, which servers up to at least 10.11 omit from its reply.
     Position,
-    /// What a statement did before it failed. An ERR has neither a GTID nor status flags.
+    /// The effects of a statement that failed. An ERR packet has neither a GTID nor status flags.
     Failure,
-    /// The client has changed what the server reports, as MariaDB Connector/J does when it connects.
+    /// The client has changed session tracking, as MariaDB Connector/J does when it connects.
     Tracking,
     /// Variables that were set without a scope, whose values are not reported.
     Unscoped,
@@ -72,7 +72,7 @@ pub(crate) fn required(
     }
 }
 
-/// Whether a text may change what servers report.
+/// Whether a statement may change session tracking.
 pub(crate) fn names_tracking(text: &[u8]) -> bool {
     find(text, b"session_track_").is_some()
 }

@@ -1,27 +1,28 @@
-//! What a session holds of its connection's own, counted, so that a pin ends when nothing is left.
+//! Counts a session's connection-scoped resources (user locks, handlers, text-prepared statements), so that a pin can
+//! end when the last one is released.
 //!
-//! Only what is proven counts: each success of a statement that takes or gives back exactly one, as its answer says. Where
-//! a statement may have taken something that no text tells of, the count proves nothing and the pin stays.
+//! Only a successful statement that provably acquires or releases one resource is counted. If a statement may have
+//! acquired one invisibly, the count is unreliable and the pin stays.
 
 use super::needs::{Effect, Needs};
 use super::pins::Pin;
 use crate::sql::verdict::Facts;
 
-/// Most statements prepared as text that are told apart; beyond them their pin stays.
+/// The most text-prepared statements tracked by name. Beyond that, their pin stays.
 const TEXTS_MAX: usize = 64;
 
-/// What a statement takes, or gives back, if it succeeds.
+/// The resource that a statement acquires or releases if it succeeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Hold {
-    /// Nothing.
+    /// No resource.
     None,
-    /// A user lock, if its only value is 1. False: it may take some, and does not say.
+    /// With `true`, acquires one user lock if the result is 1. With `false`, may acquire an unknown number.
     TakeLock(bool),
-    /// Gives one user lock back if its only value is 1.
+    /// Releases one user lock if the result is 1.
     ReleaseLock,
-    /// Gives all user locks back.
+    /// Releases all user locks.
     ReleaseLocks,
-    /// `LOCK TABLES` ends.
+    /// Ends `LOCK TABLES`.
     UnlockTables,
     /// `HANDLER … OPEN`.
     OpenHandler,
@@ -33,13 +34,13 @@ pub(crate) enum Hold {
     ExecuteText,
     /// `DEALLOCATE PREPARE name`.
     ForgetText,
-    /// The session's XA transaction is over: another one's could not be ended while it has its own.
+    /// Ends the session's XA transaction. A session that has one cannot end another session's.
     EndXa,
-    /// May take what no text tells of.
+    /// May acquire resources that its text does not show.
     Opaque,
 }
 
-/// The counts of one session.
+/// One session's resource counts.
 #[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
 #[derive(Debug, Default)]
 pub(crate) struct Holdings {
@@ -50,7 +51,7 @@ pub(crate) struct Holdings {
     handlers_unsure: bool,
     texts: Vec<Text>,
     texts_unsure: bool,
-    /// Rows were changed since the server was last asked whether triggers ran.
+    /// Rows were changed since the last check for fired triggers.
     triggers_unchecked: bool,
     /// The connection has a value for `LASTVAL()`.
     used_sequence: bool,
@@ -60,12 +61,12 @@ pub(crate) struct Holdings {
 #[derive(Debug)]
 struct Text {
     name: Box<[u8]>,
-    /// Executing it may take what no text tells of.
+    /// Executing it may acquire resources that its text does not show.
     opaque: bool,
 }
 
 impl Hold {
-    /// Whether the first value of the answer must be known.
+    /// Whether the first value of the result is needed.
     pub(crate) const fn asks_for_value(self) -> bool {
         matches!(self, Self::TakeLock(true) | Self::ReleaseLock)
     }
@@ -99,13 +100,13 @@ impl Holdings {
         self.used_sequence
     }
 
-    /// Forgets what the next connection will not have.
+    /// Forgets the state that was lost with the connection.
     pub(crate) const fn connection_lost(&mut self) {
         (self.locks_unsure, self.handlers_unsure) = (false, false);
         (self.triggers_unchecked, self.used_sequence) = (false, false);
     }
 
-    /// A statement has succeeded, with this first value. The pin that ends with it.
+    /// Records a successful statement and the first value of its result. Returns the pin that ends, if any.
     pub(crate) fn done(&mut self, hold: Hold, value: Option<i64>) -> Option<Pin> {
         match hold {
             Hold::TakeLock(true) if value.is_some() => {
@@ -146,7 +147,7 @@ impl Holdings {
         }
     }
 
-    /// One was executed.
+    /// Records an `EXECUTE`.
     pub(crate) fn executed(&mut self, name: &[u8]) {
         let known = self.texts.iter().find(|text| text.name.eq_ignore_ascii_case(name));
         if known.is_none_or(|text| text.opaque) {
@@ -154,7 +155,7 @@ impl Holdings {
         }
     }
 
-    /// One was forgotten. The pin that ends with it.
+    /// Records a `DEALLOCATE PREPARE`. Returns the pin that ends, if any.
     pub(crate) fn forgot(&mut self, name: &[u8]) -> Option<Pin> {
         self.texts.retain(|text| !text.name.eq_ignore_ascii_case(name));
         (self.texts.is_empty() && !self.texts_unsure).then_some(Pin::PreparedText)

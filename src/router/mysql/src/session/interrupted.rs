@@ -1,4 +1,7 @@
-//! What follows from the loss of a connection. The rules for the primary are in `recover/plan.rs`.
+//! Classifies the command that a lost connection interrupted, and chooses the recovery action.
+//!
+//! For the primary, `recover/plan.rs` has the rules. On a replica, a read is retried only outside a transaction, if it
+//! is fully buffered and the client has received none of its reply.
 
 use super::needs::Effect;
 use super::request::{ClientCommand, Request};
@@ -9,7 +12,7 @@ use crate::recover::marker::Target;
 use crate::recover::plan::{Action, Answered, InFlight, Standing, at_loss};
 use crate::wire::command::Command;
 
-/// For a fetch outside a transaction, from a replica.
+/// The error for a fetch, outside a transaction, from a replica that was lost.
 pub(crate) const CURSOR_LOST: Failure = Failure::Interrupted {
     why: "the cursor was lost with its server",
 };

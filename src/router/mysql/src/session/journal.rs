@@ -1,13 +1,13 @@
-//! What a session has set, in the order in which it counts, so that another connection can be brought to the same state.
+//! An ordered log of a session's settings, which is replayed to give another connection the same state.
 
 use thiserror::Error;
 
-/// Most settings that are kept. Applications set a handful; beyond it a session stays where it is.
+/// The most settings kept. Applications use a handful; a session with more is pinned.
 const ENTRIES_MAX: usize = 256;
-/// Most bytes of all settings together, so that a session's memory is bounded.
+/// The most bytes of all settings, which bounds a session's memory.
 const BYTES_MAX: usize = 64 * 1024;
 
-/// Settings that no server refuses which had their values from another: those that most applications make.
+/// Common settings whose values every server accepts if another server did.
 const SURE: [&str; 22] = [
     "names",
     "charset",
@@ -33,7 +33,7 @@ const SURE: [&str; 22] = [
     "var:wait_timeout",
 ];
 
-/// Settings that change how long something may take, or what is done next, but not what it gives.
+/// Settings that affect timeouts or later transactions, but not a statement's result.
 const WITHOUT_EFFECT: [&str; 11] = [
     "var:autocommit",
     "var:innodb_lock_wait_timeout",
@@ -48,17 +48,17 @@ const WITHOUT_EFFECT: [&str; 11] = [
     "var:wait_timeout",
 ];
 
-/// How a statement begins that says something of the next transaction alone.
+/// The prefix of a statement that applies only to the next transaction.
 const ANNOUNCEMENT: &str = "SET TRANSACTION ";
 
-/// The settings of one session. A later setting of the same thing replaces the earlier one and moves to the end, since
-/// what came in between may depend on the old value no more.
+/// One session's settings. A new value replaces the old entry and moves to the end, so that it is replayed after any
+/// setting that could override it.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     entries: Vec<Entry>,
     bytes: usize,
     version: u64,
-    /// What `SET TRANSACTION` has said of the next transaction, or of the one that is open; in the server's words.
+    /// The `SET TRANSACTION` statements for the next or the open transaction, as the server reports them.
     announced: Vec<Box<str>>,
 }
 
@@ -66,19 +66,19 @@ pub(crate) struct Journal {
 #[derive(Debug)]
 pub(crate) struct Entry {
     key: Box<str>,
-    /// When it was recorded; connections remember up to which version they have everything.
+    /// The journal version that added it. Each connection records the version that it has applied.
     pub(crate) version: u64,
-    /// The statement that brings it about.
+    /// The statement that applies it.
     pub(crate) sql: Box<str>,
 }
 
-/// The journal takes no more: the session cannot be moved to another connection any longer.
+/// The journal is full, so the session cannot be moved to another connection.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("more than {ENTRIES_MAX} settings or {BYTES_MAX} bytes of them")]
 pub(crate) struct Full;
 
 impl Journal {
-    /// Records a setting and returns the version that has it.
+    /// Records a setting and returns the new version.
     pub(crate) fn record(&mut self, key: &str, sql: &str) -> Result<u64, Full> {
         if let Some(at) = self.entries.iter().position(|entry| &*entry.key == key) {
             let old = self.entries.remove(at);
@@ -99,7 +99,7 @@ impl Journal {
         Ok(self.version)
     }
 
-    /// The statement of a setting.
+    /// The statement that applies a setting.
     pub(crate) fn sql(&self, key: &str) -> Option<&str> {
         self.entries.iter().find(|entry| entry.is(key)).map(|entry| &*entry.sql)
     }
@@ -109,29 +109,31 @@ impl Journal {
         self.version
     }
 
-    /// What a connection lacks that has everything up to `applied`.
+    /// The entries newer than version `applied`.
     pub(crate) fn since(&self, applied: u64) -> impl Iterator<Item = &Entry> {
         let from = self.entries.partition_point(|entry| entry.version <= applied);
         self.entries.iter().skip(from)
     }
 
-    /// Takes up what a server says of the next or the present transaction: statements that begin one like it. Only a server knows
-    /// when it is over, since a read of a table is a transaction too.
+    /// Records the transaction characteristics that the server reports, as statements that would recreate them. Only
+    /// the server knows when they expire, since even a table read is a transaction.
     pub(crate) fn announce(&mut self, characteristics: &[u8]) {
         let text = String::from_utf8_lossy(characteristics);
         let mut statements = text.split(';').map(str::trim).filter(|sql| !sql.is_empty());
-        // It has begun, and its beginning is the client's own statement.
+        // Any other statement means that the transaction has begun. That statement is the client's own and is not
+        // journaled.
         if statements.clone().all(|sql| sql.starts_with(ANNOUNCEMENT)) {
             self.announced = statements.by_ref().map(Box::from).collect();
         }
     }
 
-    /// What another primary must be told before the next transaction, or before the open one is done again there.
+    /// The statements to run on another primary before the next transaction, or before replaying the open one.
     pub(crate) fn announced(&self) -> &[Box<str>] {
         &self.announced
     }
 
-    /// Forgets everything, as COM_RESET_CONNECTION does. Versions go on, so that no connection seems up to date.
+    /// Forgets everything, as COM_RESET_CONNECTION does. The version still increases, so that no connection appears up
+    /// to date.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
         self.announced.clear();
@@ -141,13 +143,14 @@ impl Journal {
 }
 
 impl Entry {
-    /// Whether a server that knows the user takes it. Others may lack a right, a time zone, or a role that was revoked.
+    /// Whether every server accepts this setting. Others can fail on a missing privilege, a missing time zone or a
+    /// revoked role.
     pub(crate) fn is_sure(&self) -> bool {
         let offset = self.is("var:time_zone") && self.sql.contains(['+', '-']);
         offset || self.key.starts_with("user:") || SURE.contains(&&*self.key)
     }
 
-    /// Whether it is the setting of this key.
+    /// Whether this entry has the given key.
     pub(crate) fn is(&self, key: &str) -> bool {
         &*self.key == key
     }
@@ -157,7 +160,7 @@ impl Entry {
     }
 }
 
-/// Whether a statement may come out differently under another value of this setting.
+/// Whether this setting can change a statement's result.
 pub(crate) fn changes_results(key: &str) -> bool {
     !WITHOUT_EFFECT.contains(&key)
 }
@@ -171,7 +174,7 @@ pub(crate) fn set_variable(name: &str, value: Option<&str>) -> String {
     }
 }
 
-/// A literal that means the text whatever `sql_mode` says about backslashes.
+/// A string literal that is correct whether or not `sql_mode` has `NO_BACKSLASH_ESCAPES`.
 fn quoted(text: &str) -> String {
     if text.contains('\\') {
         let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();

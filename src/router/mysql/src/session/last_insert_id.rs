@@ -33,7 +33,7 @@ impl LastInsertId {
         }
     }
 
-    /// Follows a statement on the primary whose reply has this id.
+    /// Updates the value after a statement on the primary whose reply has this id.
     pub(crate) fn replied(&mut self, command: &ClientCommand<'_>, id: u64) {
         let text = command.text();
         let is_current = match command.request.needs.effect {
@@ -53,7 +53,8 @@ impl LastInsertId {
         }
     }
 
-    /// Follows a committed statement whose reply was lost. `logged` is the id in the binlog, and whether the server generated it.
+    /// Updates the value after a committed statement whose reply was lost. `logged` is the id in the binlog, and
+    /// whether the server generated it.
     pub(crate) fn recovered(&mut self, command: &ClientCommand<'_>, logged: Option<(u64, bool)>) {
         let text = command.text();
         match (command.request.needs.effect, logged) {
@@ -92,7 +93,7 @@ fn is_generated(command: &ClientCommand<'_>, id: u64) -> bool {
     !mentions(command.payload(), id) && !command.mentions(b"DUPLICATE")
 }
 
-/// For each time that a text names the function, whether it calls it with a value, which only sets it.
+/// For each occurrence of the function, whether it has an argument, which sets the value instead of reading it.
 fn calls(text: &[u8]) -> impl Iterator<Item = bool> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -102,12 +103,12 @@ fn calls(text: &[u8]) -> impl Iterator<Item = bool> {
     })
 }
 
-/// Whether a text asks for the last id, perhaps.
+/// Whether a statement may read the last insert id.
 fn asks(text: &[u8]) -> bool {
     calls(text).any(|gives| !gives) || find(text, b"IDENTITY").is_some()
 }
 
-/// Whether a text calls the function with a value, which it gives from then on.
+/// Whether a statement calls `LAST_INSERT_ID(expr)`, which sets the value.
 fn gives_value(text: &[u8]) -> bool {
     calls(text).any(|gives| gives)
 }

@@ -1,4 +1,4 @@
-//! What a statement needs and does, without its text; kept with prepared statements.
+//! A statement's routing requirements and effects, summarised without its text. Prepared statements keep this summary.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
@@ -16,108 +16,108 @@ use crate::sql::verdict::{Class, Completion, Facts, Verdict, WriteKind, Xa};
 pub(crate) enum Place {
     /// On a replica, or the primary.
     Anywhere,
-    /// Where the last statement ran.
+    /// On the server that ran the previous statement.
     WhereLast,
     /// On the primary.
     Primary,
 }
 
-/// What it does, as far as the router must care.
+/// The statement's effect, as far as it matters to the router.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Nothing: a read.
+    /// A read.
     Read,
-    /// Changes rows, and a marker in the binlog tells whether it did.
+    /// Changes rows; its marker in the binlog shows whether it committed.
     Dml,
-    /// The same, but its answer has rows that cannot be had again.
+    /// Like `Dml`, but its reply has rows that cannot be fetched again.
     DmlReturning,
     /// `LOAD DATA`; `true` if the client sends the file.
     Load(bool),
-    /// Schema, accounts: commits by itself.
+    /// Changes the schema or accounts, and commits implicitly.
     Ddl,
     /// Starts a transaction.
     Begin,
-    /// Ends one.
+    /// Commits a transaction.
     Commit,
-    /// Ends one.
+    /// Rolls back a transaction.
     Rollback,
-    /// Within one.
+    /// Sets, releases or rolls back to a savepoint.
     Savepoint,
     /// Session state only.
     Session,
-    /// Anything else: may do anything.
+    /// Any other statement; it may do anything.
     Unknown,
 }
 
-/// What becomes of it while a read-only transaction is open on a replica.
+/// How a statement is handled while a read-only transaction is open on a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Within {
     /// It belongs to the transaction.
     Part,
-    /// It ends the transaction, as it does at a server, and then changes something: there is nothing to keep.
+    /// It ends the transaction implicitly and may then write, so the replica's transaction can be dropped.
     End,
-    /// It is none of the transaction's business, but the primary's: settings, accounts, the server itself.
+    /// It runs on the primary, outside the transaction: global settings, accounts, server administration.
     Beside,
-    /// Several statements, which may be any of these.
+    /// A multi-statement, whose parts may be any of these.
     Several,
 }
 
-/// A comment's wish.
+/// The routing hints from a statement's comment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Wish {
-    /// Where to.
+    /// The requested server.
     pub(crate) place: Option<WishPlace>,
-    /// Most lag of a replica.
+    /// The maximum replica lag.
     pub(crate) max_lag: Option<Duration>,
-    /// How much must be seen.
+    /// The causal level.
     pub(crate) causal: Option<Causal>,
-    /// What must be seen.
+    /// A sequence number that the read must see.
     pub(crate) token: Option<u64>,
 }
 
-/// Where a comment wants a statement.
+/// The server that a hint requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WishPlace {
     /// On the primary.
     Primary,
     /// On a replica.
     Replica,
-    /// Where the last one ran.
+    /// On the server that ran the previous statement.
     Last,
-    /// On a node: a hash of its name, since this is kept by value.
+    /// On a named node. The name is hashed so that the type is `Copy`.
     Node(u64),
 }
 
-/// The hash by which a wish names a node.
+/// The hash by which a hint identifies a node.
 pub(crate) fn node_hash(name: &[u8]) -> u64 {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);
     hasher.finish()
 }
 
-/// What a statement needs and does.
+/// A statement's routing requirements and effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Needs {
     pub(crate) place: Place,
     pub(crate) effect: Effect,
-    /// How it will show in the binlog if its marker is put before it.
+    /// How it appears in the binlog when it has a marker.
     pub(crate) mark: Mark,
     pub(crate) facts: Facts,
     /// See [`Verdict::sees_data`].
     pub(crate) sees_data: bool,
-    /// Says something of the next transaction.
+    /// Sets characteristics of the next transaction.
     pub(crate) next_transaction: bool,
-    /// Starts a transaction that only reads.
+    /// Starts a read-only transaction.
     pub(crate) read_only: bool,
-    /// In such a transaction.
+    /// Its handling inside a read-only transaction on a replica.
     pub(crate) within: Within,
     /// `KILL` by the router's ids.
     pub(crate) kills: bool,
-    /// What it takes or gives back of the connection's own.
+    /// The connection-scoped resource that it acquires or releases.
     pub(crate) hold: Hold,
-    /// Holds the session where it is, from now on.
+    /// The pin that it sets.
     pub(crate) pin: Option<Pin>,
-    /// For people.
+    /// The reason for `place`, for display.
     pub(crate) why: &'static str,
     /// Hash of the statement's shape.
     pub(crate) shape: u64,
@@ -125,12 +125,12 @@ pub(crate) struct Needs {
 }
 
 impl Needs {
-    /// Whether its text calls a routine, or could not be read.
+    /// Whether it calls a routine, or could not be parsed.
     pub(crate) fn may_run_stored_code(&self) -> bool {
         self.hold == Hold::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
     }
 
-    /// A statement of which nothing is known.
+    /// The needs of an unclassified statement.
     pub(crate) const UNKNOWN: Self = Self {
         place: Place::Primary,
         effect: Effect::Unknown,
@@ -153,7 +153,7 @@ impl Needs {
         },
     };
 
-    /// Of a classified text.
+    /// The needs of a classified statement.
     pub(crate) fn of(text: &[u8], verdict: &Verdict<'_>) -> Self {
         let place = match verdict.class {
             Class::Read => Place::Anywhere,
@@ -184,7 +184,7 @@ impl Needs {
         }
     }
 
-    /// Without a marker, for a session in which it would prove nothing.
+    /// Drops the marker, for a session in which it would prove nothing.
     pub(crate) fn unmarked(self) -> Self {
         Self {
             mark: Mark::None,
@@ -197,7 +197,7 @@ impl Needs {
         !matches!(self.mark, Mark::None)
     }
 
-    /// Whether nothing of it is left once its connection is closed.
+    /// Whether closing the connection undoes all its effects.
     pub(crate) const fn is_undone_by_leaving(&self) -> bool {
         match self.effect {
             Effect::Read | Effect::Session => !self.facts.has(Facts::MAY_WRITE),
@@ -206,7 +206,7 @@ impl Needs {
         }
     }
 
-    /// Whether it calls what may write, and leaves no trace that could be found: `SET @x = f()`.
+    /// Whether it calls a function that may write without leaving a marker, as in `SET @x = f()`.
     pub(crate) const fn may_hide_writes(&self) -> bool {
         matches!(self.effect, Effect::Read | Effect::Session)
             && self.facts.has(Facts::MAY_WRITE)
@@ -236,7 +236,7 @@ fn effect(class: &Class<'_>) -> Effect {
 }
 
 fn within(verdict: &Verdict<'_>) -> Within {
-    // Temporary tables are not the schema's.
+    // DDL on temporary tables does not commit implicitly.
     let temporary = [Facts::CREATES_TEMPORARY, Facts::DROPS_TEMPORARY];
     match verdict.class {
         Class::Begin(begin) if begin.read_only != Some(true) => Within::End,
@@ -247,7 +247,7 @@ fn within(verdict: &Verdict<'_>) -> Within {
     }
 }
 
-/// Whether it does nothing but end the transaction: neither another one begins nor the connection ends.
+/// Whether it only ends the transaction, without `AND CHAIN` or `RELEASE`.
 fn is_plain(completion: &Completion) -> bool {
     completion.chain != Some(true) && completion.release != Some(true)
 }
@@ -262,7 +262,8 @@ fn pin(verdict: &Verdict<'_>) -> Option<Pin> {
         _ if facts.has(Facts::TAKES_USER_LOCK) => Some(Pin::UserLock),
         _ if facts.has(Facts::OPENS_HANDLER) => Some(Pin::Handler),
         _ if facts.has(Facts::FLUSHES_STATUS) => Some(Pin::Measurements),
-        // What a SET gives a user variable is looked at literally; see `effects`. What GET DIAGNOSTICS gives it is asked for.
+        // User variables assigned by SET are read from the text (see `effects`); those assigned by GET DIAGNOSTICS are
+        // queried.
         Class::Session | Class::ReadLast => None,
         _ if facts.has(Facts::SETS_USER_VARIABLES) => Some(Pin::UserVariable),
         _ => None,

@@ -8,14 +8,15 @@ use quorate_model::Moment;
 
 use crate::fleet::positions::Server;
 
-/// What the session has seen beyond its own commits.
+/// Tracks the data that a session has read, beyond its own commits.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
     /// The last time it saw data.
     at: Option<Moment>,
-    /// The replica that is known to have all of that.
+    /// The replica known to have all data that the session has seen.
     replica: Option<Arc<Server>>,
-    /// The last read on a replica, until the primary is known to have committed what that read could see.
+    /// The time of the last read on a replica, until the primary is known to have committed everything that it could
+    /// see.
     pub(crate) ahead_of_primary: Option<Moment>,
 }
 

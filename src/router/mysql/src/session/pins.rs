@@ -1,8 +1,8 @@
-//! What holds a session on its server, and which statement did it.
+//! Pins: the state that ties a session to its connection, and the statement that created each.
 
 use std::fmt;
 
-/// Longest shape of a statement that is kept for people.
+/// The longest statement digest kept as a pin's cause.
 const SHAPE_MAX: usize = 120;
 
 /// Why a session cannot share its connection, or cannot be moved to another one.
@@ -14,21 +14,22 @@ pub(crate) enum Pin {
     UserLock,
     /// `LOCK TABLES`.
     LockedTables,
-    /// A user variable whose value cannot be repeated, because it came from an expression.
+    /// A user variable whose value cannot be replayed, because it came from an expression.
     UserVariable,
     /// A statement prepared as text.
     PreparedText,
-    /// An open cursor, or parameters sent in pieces.
+    /// An open cursor, or parameters sent as long data.
     Cursor,
     /// `XA START`.
     XaTransaction,
     /// `HANDLER … OPEN`.
     Handler,
-    /// `SET insert_id`: for the next row with an id of its own, and for no other.
+    /// `SET insert_id`, which applies only to the next generated id.
     NextId,
-    /// `FLUSH STATUS`, `profiling`, `optimizer_trace`: the connection counts or records what its statements do, for whoever asks later.
+    /// `FLUSH STATUS`, `profiling`, `optimizer_trace`: the connection collects statistics that the client will read
+    /// later.
     Measurements,
-    /// Settings that are too many to be repeated, or whose values change by themselves.
+    /// Too many settings to replay, or settings whose values change by themselves.
     Settings,
     /// State that the server reported and that no statement explains.
     Unexplained,
@@ -50,7 +51,7 @@ impl Pin {
         Self::Unexplained,
     ];
 
-    /// As it is shown.
+    /// The name shown to users.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::TemporaryTable => "temporary table",
@@ -68,7 +69,7 @@ impl Pin {
         }
     }
 
-    /// Whether reads must go where the pin is. A user lock does not change what a read sees.
+    /// Whether all reads must use the pinned connection. A user lock, for example, does not change what a read sees.
     pub(crate) const fn holds_reads(self) -> bool {
         match self {
             Self::LockedTables
@@ -77,7 +78,7 @@ impl Pin {
             | Self::Measurements
             | Self::Settings
             | Self::Unexplained => true,
-            // Reads that mention a temporary table, a prepared text or a variable go to the primary one by one.
+            // Only the reads that mention the temporary table, prepared statement or variable go to the primary.
             Self::TemporaryTable
             | Self::PreparedText
             | Self::UserLock
@@ -107,7 +108,7 @@ pub(crate) struct Pins {
 }
 
 impl Pins {
-    /// Sets a pin. `shape` is the statement without its literals. The first cause stays.
+    /// Sets a pin. `shape` is the statement without its literals. The first cause is kept.
     pub(crate) fn set(&mut self, pin: Pin, shape: &str) {
         if self.has(pin) {
             return;
@@ -120,13 +121,13 @@ impl Pins {
         self.causes.push((pin, shape.get(..end).unwrap_or_default().into()));
     }
 
-    /// Takes a pin off.
+    /// Clears a pin.
     pub(crate) fn clear(&mut self, pin: Pin) {
         self.set &= !pin.bit();
         self.causes.retain(|(cause, _)| *cause != pin);
     }
 
-    /// Takes all off, as a reset of the connection does.
+    /// Clears all pins, as a connection reset does.
     pub(crate) fn clear_all(&mut self) {
         self.set = 0;
         self.causes.clear();
@@ -137,7 +138,7 @@ impl Pins {
         self.set & pin.bit() != 0
     }
 
-    /// Whether none is set: then the connection may serve others between two statements.
+    /// Whether no pin is set, so that the connection can be shared between statements.
     pub(crate) const fn none(&self) -> bool {
         self.set == 0
     }
@@ -150,13 +151,13 @@ impl Pins {
         Pin::ALL.into_iter().find(|pin| self.has(*pin) && pin.holds_reads())
     }
 
-    /// The first of them.
+    /// The first pin that is set.
     pub(crate) fn first(&self) -> Option<Pin> {
         Pin::ALL.into_iter().find(|pin| self.has(*pin))
     }
 
-    /// The first of what the session cannot go on without if the server is lost. Counters begin anew, as at a server that was
-    /// restarted.
+    /// The first pin whose state the session cannot continue without. Statistics just start again, as after a server
+    /// restart.
     pub(crate) fn vital(&self) -> Option<Pin> {
         Pin::ALL
             .into_iter()

@@ -1,4 +1,5 @@
-//! What a read-only transaction on a replica cannot do. State created there would be lost when the transaction ends.
+//! Decides which commands may run in a read-only transaction on a replica. A command that would create session state
+//! there is refused, because that state would be lost when the transaction ends.
 
 use super::needs::{Effect, Within};
 use super::pins::Pin;

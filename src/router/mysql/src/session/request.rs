@@ -55,7 +55,7 @@ impl Request {
         }
     }
 
-    /// A complete text, marked if it changes rows.
+    /// The encoding of a text query: marked if it is a traceable write, fully buffered and short enough.
     pub(crate) const fn text_encoding(&self, needs: &Needs) -> Encoding {
         if self.whole && needs.is_marked() && self.len < MARKED_BYTES_MAX {
             Encoding::Marked

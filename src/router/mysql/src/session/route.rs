@@ -1,46 +1,48 @@
-//! Where a statement goes, and why. One function for the decision and for `EXPLAIN ROUTE`.
+//! Decides whether a statement runs on the primary or a replica; `EXPLAIN ROUTE` uses the same function.
+//!
+//! Inputs: the statement's `Needs`, and the session's transaction state and pins. Rule: transaction state outranks
+//! hints, and hints outrank the classifier. Invariant: no hint sends a write to a replica.
 
 use super::needs::{Effect, Needs, Place, WishPlace, Within};
 use super::pins::{Pin, Pins};
 use crate::sql::verdict::Facts;
 
-/// One of the two servers of a session.
+/// One of a session's two server connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     /// The primary.
     Primary,
-    /// A replica; the primary if none is fit.
+    /// A replica, or the primary if none is eligible.
     Replica,
 }
 
-/// What holds of a session between two commands.
+/// The session state that affects routing.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Standing<'a> {
     /// A transaction is open on the primary.
     pub(crate) writing: bool,
     /// A read-only transaction is open on a replica.
     pub(crate) reading: bool,
-    /// Without it every statement is in a transaction.
+    /// When off, every statement is in a transaction.
     pub(crate) autocommit: bool,
-    /// `SET TRANSACTION` was said on the primary, and the transaction that it is for is not over.
+    /// `SET TRANSACTION` ran on the primary, and the transaction that it applies to has not ended.
     pub(crate) announced: bool,
     pub(crate) pins: &'a Pins,
     /// Where the last statement ran.
     pub(crate) last: Side,
 }
 
-/// The decision.
+/// A routing decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Decision {
     pub(crate) side: Side,
     /// A node by the hash of its name, if a hint named one.
     pub(crate) node: Option<u64>,
-    /// For people.
+    /// The reason, for display.
     pub(crate) why: &'static str,
 }
 
-/// Decides. The state that the servers report outranks hints, and hints outrank the classifier; but no hint sends a
-/// write to a replica.
+/// Routes one statement by the rule in the module documentation.
 pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
     let primary = |why| Decision {
         side: Side::Primary,
@@ -76,7 +78,7 @@ pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
             primary(Pin::UserVariable.name())
         }
         Place::Primary if needs.effect == Effect::Begin && needs.read_only => match standing.pins.first() {
-            // What is pinned may be asked for, or given back, by any statement of the transaction.
+            // Any statement of the transaction may use or release the pinned state.
             Some(pin) => primary(pin.name()),
             None => replica("a read-only transaction"),
         },
@@ -102,7 +104,7 @@ fn held(needs: &Needs, pins: &Pins) -> Option<Pin> {
         .or_else(|| asks_for_variable(needs, pins).then_some(Pin::UserVariable))
 }
 
-/// Whether it may read a variable whose value is known on the primary alone: elsewhere that is NULL.
+/// Whether it may read a user variable that exists only on the primary; elsewhere it would be NULL.
 fn asks_for_variable(needs: &Needs, pins: &Pins) -> bool {
     pins.has(Pin::UserVariable) && needs.facts.has(Facts::READS_USER_VARIABLES)
 }

@@ -1,11 +1,11 @@
-//! Texts through the classifier to the side that they go to.
+//! Checks the routing of statement texts, including their classification.
 
 use super::*;
 use crate::session::needs::node_hash;
 use crate::sql::classify::classify;
 use crate::sql::lex::Dialect;
 
-/// What a session is like in which nothing has happened.
+/// The state of a new session.
 fn rested(pins: &Pins) -> Standing<'_> {
     Standing {
         writing: false,
@@ -84,7 +84,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
         reading: true,
         ..rested(&pins)
     };
-    // The server refuses the write, in its own words.
+    // The server refuses the write with its own error.
     for text in [
         "SELECT 1",
         "INSERT INTO t VALUES (1)",
@@ -93,7 +93,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
     ] {
         assert_eq!(side(text, &inside), Side::Replica, "{text}");
     }
-    // None of its business, or its end.
+    // These run outside the transaction, or end it.
     for text in [
         "SET GLOBAL max_connections = 5",
         "SET PASSWORD = ''",

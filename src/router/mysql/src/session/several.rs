@@ -1,22 +1,22 @@
-//! Several statements in one text, while a read-only transaction is open on a replica.
+//! Classifies a multi-statement sent while a read-only transaction is open on a replica.
 
 use super::needs::{Effect, Needs, Within};
 use crate::sql::classify::classify;
 use crate::sql::lex::{Dialect, Kind, Lexer};
 
-/// What they come to.
+/// The classification of the whole text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Several {
-    /// All of them read, and leave nothing behind.
+    /// All statements are reads that create no session state.
     Read,
-    /// The first one ends the transaction: all of them run after it.
+    /// The first statement ends the transaction, so the others run outside it.
     EndFirst,
     /// Some belong to the transaction, others do not.
     Mixed,
 }
 
-/// Looks at each. Of a text with a body in it (`BEGIN NOT ATOMIC … END`) the pieces are not statements, but then neither do all
-/// of them read. `chained` is whether each COMMIT begins another transaction.
+/// Classifies each statement. A compound statement (`BEGIN NOT ATOMIC … END`) is split into fragments, but is then
+/// never classified as `Read`. `chained` is whether each COMMIT begins another transaction.
 pub(crate) fn several(text: &[u8], dialect: Dialect, chained: bool) -> Several {
     let mut needs = pieces(text, dialect).map(|piece| Needs::of(piece, &classify(piece, dialect)));
     let Some(first) = needs.next() else {

@@ -1,4 +1,4 @@
-//! What outlives a command.
+//! The session state that persists between commands.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub(crate) struct SessionState {
     pub(crate) statements: Statements,
     /// The default database.
     pub(crate) database: Option<Box<str>>,
-    /// The pins or the database have changed since `SHOW QUORATE SESSIONS` got them.
+    /// The pins or the database have changed since they were published for `SHOW QUORATE SESSIONS`.
     pub(crate) is_unpublished: bool,
     pub(crate) dialect: Dialect,
     pub(crate) causal: Causal,
@@ -57,11 +57,11 @@ pub(crate) struct SessionState {
     pub(crate) status: Status,
     /// Where the last statement ran.
     pub(crate) last: Side,
-    /// When it last changed from one replica to another.
+    /// When the session last moved from one replica to another.
     pub(crate) moved: Option<Moment>,
     /// Where a cursor is open, or long data waits for its execution.
     pub(crate) cursor: Option<Side>,
-    /// Precedes every text that changes rows.
+    /// Prepended to every traceable write.
     pub(crate) marker: Marker,
     /// Proves that a marker is this session's.
     pub(crate) key: Key,
@@ -77,14 +77,14 @@ pub(crate) struct SessionState {
     pub(crate) auto_is_null: bool,
     /// Session tracking that a client without DEPRECATE_EOF gets with its next OK.
     pub(crate) carried: Vec<u8>,
-    /// The session has changed what is written to the binlog, so a missing marker proves nothing.
+    /// The session has changed its binlog settings, so a missing marker proves nothing.
     pub(crate) unmarked: bool,
     /// `completion_type` makes every COMMIT begin another transaction, or end the session.
     pub(crate) chains: bool,
     /// The next statement depends on the connection of the last one, as after `SQL_CALC_FOUND_ROWS`.
     pub(crate) awaits_follow_up: bool,
     pub(crate) diagnostics: Diagnostics,
-    /// The reply to the next command, because something was lost between two commands.
+    /// The error for the next command, set when something is lost between commands.
     pub(crate) deferred: Option<DeferredError>,
 }
 
@@ -168,7 +168,7 @@ impl SessionState {
         self.defaults = defaults;
     }
 
-    /// Follows the variables that change how the router treats statements.
+    /// Tracks the variables that change how the router treats statements.
     pub(crate) fn variable_changed(&mut self, name: &str, value: &[u8]) {
         match name {
             "sql_mode" => self.dialect = self.dialect.with_sql_mode(value),
@@ -200,7 +200,7 @@ impl SessionState {
         digest::text(command.text(), self.dialect).into()
     }
 
-    /// What a text needs in this session.
+    /// A statement's needs in this session.
     pub(crate) fn needs(&self, text: &[u8], verdict: &Verdict<'_>) -> Needs {
         let needs = Needs::of(text, verdict);
         match self.required_place(&needs, text) {
@@ -302,7 +302,7 @@ impl SessionState {
         self.pins.clear(pin);
     }
 
-    /// Frees the session unless another statement has a cursor or long data.
+    /// Clears the cursor pin unless another statement has a cursor or long data.
     pub(crate) fn cursor_closed(&mut self) {
         if !self.statements.any_held() {
             self.cursor = None;
@@ -327,14 +327,14 @@ impl SessionState {
         self.transaction.as_ref().is_some_and(|log| !log.is_empty())
     }
 
-    /// The transaction on the primary has ended without a reply that says so.
+    /// Records that the transaction on the primary ended without a reply that reports it.
     pub(crate) fn end_transaction(&mut self) {
         self.transaction = None;
         self.statements.forget_closed();
         self.journal.announce(&[]);
     }
 
-    /// A checksum of nothing, for the next reply, if that may be part of a transaction on the primary.
+    /// A fresh checksum for the next reply, if the command may be part of a transaction on the primary.
     pub(crate) fn checksum_for(&mut self, request: &Request) -> Option<Box<Checksum>> {
         let autocommit = self.status.any(Status::AUTOCOMMIT);
         if request.needs.effect != Effect::Begin && self.transaction.is_none() && autocommit {

@@ -1,4 +1,4 @@
-//! The statements that a session has prepared, under ids of the router, so that any server can run them.
+//! A session's prepared statements. The router assigns their ids, so that any server can run them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,20 +10,20 @@ use super::journal::Journal;
 use super::needs::Needs;
 use crate::wire::checksum::Checksum;
 
-/// What clients send to mean "the one that I prepared last".
+/// The id by which clients refer to the most recently prepared statement.
 const LAST: u32 = u32::MAX;
-/// Most that are kept; a server's own default for all its sessions together is 16,382.
+/// The most statements per session. This is a server's default limit for all its sessions together.
 const STATEMENTS_MAX: usize = 16_382;
-/// Most bytes of all texts together, so that a session's memory is bounded: a kilobyte for each of that many. The types of
-/// parameters take no more than the texts again, since each `?` stands in one.
+/// The most bytes of statement text per session, about 1 KiB per statement. Parameter types add at most the same again,
+/// since each needs a `?` in the text.
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Most bytes of texts that are kept of statements after they were closed.
+/// The most bytes kept for closed statements.
 const CLOSED_BYTES_MAX: usize = 1024 * 1024;
-/// What a closed statement costs beside its text.
+/// The bytes charged for a closed statement in addition to its text.
 const CLOSED_OVERHEAD: usize = 256;
 
-/// What a text means depends on these settings; keys of the journal.
+/// The journal keys of the settings that affect how a statement is parsed.
 const MEANING: [&str; 4] = [
     "var:sql_mode",
     "var:character_set_client",
@@ -31,7 +31,8 @@ const MEANING: [&str; 4] = [
     "var:collation_connection",
 ];
 
-/// What a text is read under: servers keep that with the statement, and whoever prepares it again must bring it about.
+/// The settings under which a statement was prepared. Servers bind them to the statement, so they must be restored to
+/// prepare it again.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Context {
     /// The default database.
@@ -40,7 +41,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// As the session stands.
+    /// The session's current context.
     pub(crate) fn of(database: Option<&str>, journal: &Journal) -> Self {
         Self {
             database: database.map(Box::from),
@@ -48,7 +49,7 @@ impl Context {
         }
     }
 
-    /// The statements that lead from `self` to `other`, but for the default database.
+    /// The statements that change the settings from `self` to `other`, except for the default database.
     pub(crate) fn settings_for<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
         let pairs = self.settings.iter().zip(&other.settings).zip(MEANING);
         pairs
@@ -56,7 +57,7 @@ impl Context {
             .filter_map(|((_, to), key)| match to {
                 Some(sql) => Some(&**sql),
                 None if key == "var:sql_mode" => Some("SET SESSION sql_mode=DEFAULT"),
-                // It came with the login, and is the new connection's as well.
+                // The value came from the login, so the new connection has it too.
                 None => None,
             })
     }
@@ -67,27 +68,27 @@ impl Context {
 pub(crate) struct Statement {
     /// As the client sent it.
     pub(crate) text: Bytes,
-    /// What it was prepared under; most statements of a session share it.
+    /// The context of its preparation, shared by most statements of a session.
     pub(crate) context: Arc<Context>,
     /// Where it may run.
     pub(crate) needs: Needs,
     /// Number of parameters.
     pub(crate) parameters: u16,
-    /// Types of the parameters, as the client has last sent them; it sends them again only when they change.
+    /// The parameter types that the client last sent. It sends them again only when they change.
     pub(crate) types: Option<Box<[u8]>>,
     /// Grows with each change of `types`.
     pub(crate) types_version: u32,
-    /// Checksum of the definitions of its columns that the client was told last; only of clients that servers do not tell again
-    /// (`CACHE_METADATA`), and of statements with columns.
+    /// The checksum of the column definitions that the client last received. Set only if the statement has columns and
+    /// the client caches them (`CACHE_METADATA`).
     pub(crate) columns: Option<u128>,
-    /// Parameters were sent in pieces, or a cursor is open: the next command for it must go to the same server.
+    /// It has long data or an open cursor, so its next command must go to the same server.
     pub(crate) held: bool,
-    /// That server was lost, and the client does not know it yet.
+    /// That server was lost, and the client has not been notified yet.
     pub(crate) cut_off: bool,
 }
 
 impl Statement {
-    /// Takes up the types that a client has sent.
+    /// Records the parameter types that the client sent.
     pub(crate) fn bind(&mut self, types: &[u8]) {
         if self.types.as_deref() != Some(types) {
             self.types = Some(types.into());
@@ -96,12 +97,12 @@ impl Statement {
     }
 }
 
-/// All of a session.
+/// All prepared statements of a session.
 #[derive(Debug, Default)]
 pub(crate) struct Statements {
     by_id: BTreeMap<u32, Statement>,
     context: Arc<Context>,
-    /// Closed by the client, but perhaps executed in the open transaction: another primary needs them to replay it.
+    /// Statements that the client has closed, but that a replay of the open transaction may need.
     closed: BTreeMap<u32, Statement>,
     closed_bytes: usize,
     bytes: usize,
@@ -118,21 +119,22 @@ pub(crate) enum Full {
     Bytes,
 }
 
-/// What a server knows of one of them.
+/// A prepared statement's state on one connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct OnServer {
     /// The server's id.
     pub(crate) id: u32,
-    /// Version of the types that it was told; 0 for none.
+    /// The version of the parameter types sent to the server; 0 for none.
     pub(crate) types_version: u32,
-    /// Checksum of the definitions of columns that it has told last, as it thinks to the client.
+    /// The checksum of the column definitions that the server last sent, and assumes the client has.
     pub(crate) columns: Option<u128>,
     /// Those definitions, if the client lacks them.
     pub(crate) owed: Box<[u8]>,
 }
 
 impl OnServer {
-    /// Just prepared, with these definitions of columns, for a client that was told `told`.
+    /// A statement just prepared with these column definitions. `told` is the checksum of those that the client has
+    /// cached.
     pub(crate) fn new(id: u32, definitions: Vec<u8>, told: Option<u128>) -> Self {
         let columns = columns(&definitions);
         let lacks = told.is_some() && told != columns;
@@ -144,19 +146,19 @@ impl OnServer {
         }
     }
 
-    /// Whether the server would leave out, of what it has told, what the client has heard otherwise since.
+    /// Whether the server would omit column definitions although the client has since cached different ones.
     pub(crate) fn misleads(&self, told: Option<u128>) -> bool {
         self.owed.is_empty() && told.is_some() && told != self.columns
     }
 }
 
-/// Checksum of definitions of columns; of none without any.
+/// The checksum of column definitions; `None` if there are none.
 pub(crate) fn columns(definitions: &[u8]) -> Option<u128> {
     (!definitions.is_empty()).then(|| Checksum::of(definitions))
 }
 
 impl Statements {
-    /// The id that the next one will get.
+    /// Allocates the id for the next statement.
     pub(crate) fn reserve(&mut self) -> u32 {
         loop {
             self.next = self.next.wrapping_add(1);
@@ -170,7 +172,7 @@ impl Statements {
         self.by_id.contains_key(&id) || self.closed.contains_key(&id)
     }
 
-    /// Whether another one of so many bytes may be kept.
+    /// Checks that another statement of this size fits within the limits.
     pub(crate) fn room(&self, bytes: usize) -> Result<(), Full> {
         if self.by_id.len() >= STATEMENTS_MAX {
             Err(Full::Statements)
@@ -181,7 +183,7 @@ impl Statements {
         }
     }
 
-    /// One allocation for all that are prepared in a row under the same.
+    /// Shares one allocation among consecutive statements with the same context.
     pub(crate) fn share(&mut self, context: Context) -> Arc<Context> {
         if *self.context != context {
             self.context = Arc::new(context);
@@ -189,42 +191,42 @@ impl Statements {
         self.context.clone()
     }
 
-    /// Keeps one under a reserved id.
+    /// Stores a statement under a reserved id.
     pub(crate) fn insert(&mut self, id: u32, statement: Statement) {
         self.last = id;
         self.bytes = self.bytes.saturating_add(statement.text.len());
         self.by_id.insert(id, statement);
     }
 
-    /// Whether one must stay where it is.
+    /// Whether any statement has long data or an open cursor.
     pub(crate) fn any_held(&self) -> bool {
         self.by_id.values().any(|statement| statement.held)
     }
 
-    /// The server is lost that held some.
+    /// Records the loss of the server that had the long data and cursors.
     pub(crate) fn cut_off(&mut self) {
         for statement in self.by_id.values_mut().filter(|statement| statement.held) {
             (statement.held, statement.cut_off) = (false, true);
         }
     }
 
-    /// The id that a client means.
+    /// Resolves the `LAST` placeholder to an id.
     pub(crate) const fn resolve(&self, id: u32) -> u32 {
         if id == LAST { self.last } else { id }
     }
 
-    /// By id, as the client gave it.
+    /// Looks up a statement by the client's id.
     pub(crate) fn get(&self, id: u32) -> Option<&Statement> {
         self.by_id.get(&self.resolve(id))
     }
 
-    /// By id, as the client gave it.
+    /// Looks up a statement by the client's id.
     pub(crate) fn get_mut(&mut self, id: u32) -> Option<&mut Statement> {
         let id = self.resolve(id);
         self.by_id.get_mut(&id)
     }
 
-    /// Forgets one.
+    /// Removes a statement.
     pub(crate) fn remove(&mut self, id: u32) -> Option<Statement> {
         let id = self.resolve(id);
         let removed = self.by_id.remove(&id)?;
@@ -232,7 +234,7 @@ impl Statements {
         Some(removed)
     }
 
-    /// Keeps one that was removed until the open transaction ends. False if that would be too much.
+    /// Keeps a removed statement until the open transaction ends. Returns false if that exceeds the limit.
     pub(crate) fn keep_closed(&mut self, id: u32, statement: Statement) -> bool {
         let cost = statement.text.len().saturating_add(CLOSED_OVERHEAD);
         self.closed_bytes = self.closed_bytes.saturating_add(cost);
@@ -244,13 +246,13 @@ impl Statements {
         true
     }
 
-    /// The transaction has ended.
+    /// Drops the closed statements when the transaction ends.
     pub(crate) fn forget_closed(&mut self) {
         self.closed.clear();
         self.closed_bytes = 0;
     }
 
-    /// Opens the closed ones again, for a replay; [`Self::close_again`] wants their ids.
+    /// Reopens the closed statements for a replay, and returns their ids for [`Self::close_again`].
     pub(crate) fn open_again(&mut self) -> Vec<u32> {
         let closed = std::mem::take(&mut self.closed);
         let ids = closed.keys().copied().collect();
@@ -264,7 +266,7 @@ impl Statements {
         self.closed.extend(statements);
     }
 
-    /// Forgets all.
+    /// Removes all statements.
     pub(crate) fn clear(&mut self) {
         self.by_id.clear();
         self.forget_closed();

@@ -37,7 +37,7 @@ pub(super) fn record(
         // An ERR has no flags: a transaction stays open unless the error rolls it back.
         End::Err { code, .. } => state.transaction.is_some() && !matches!(code, DEADLOCK | CHECK_READ),
     };
-    // A sequence value stays taken, whatever becomes of the transaction.
+    // A sequence value stays allocated even if the transaction is lost, so it is not replayed.
     let only_takes_number = request.needs.facts.only_takes_numbers() && !text.is_empty() && !command.mentions(b"FROM");
     if !open && state.transaction.is_none() || open && only_takes_number {
         return;
@@ -157,7 +157,7 @@ fn with_types(statement: &Statement, command: &ClientCommand<'_>) -> Option<Byte
     Some(out)
 }
 
-/// What in a transaction cannot be executed twice.
+/// The reason why a command cannot be replayed, if any.
 fn unrepeatable(needs: &Needs, command: Command) -> Option<&'static str> {
     match (needs.effect, command) {
         (Effect::Load(true), _) => Some("LOAD DATA LOCAL"),

@@ -82,7 +82,7 @@ impl Update<'_> {
         }
     }
 
-    /// State that exists only on the primary's connection.
+    /// Updates the state that exists only on the primary's connection.
     fn connection_state(&mut self, outcome: &Outcome) {
         let request = self.command.request;
         let needs = &request.needs;
@@ -139,7 +139,7 @@ impl Update<'_> {
     }
 }
 
-/// Follows `PREPARE`, `EXECUTE` and `DEALLOCATE`. Returns the pin that ends.
+/// Tracks `PREPARE`, `EXECUTE` and `DEALLOCATE`. Returns the pin that ends, if any.
 fn named_statement(holdings: &mut Holdings, text: &[u8], dialect: Dialect) -> Option<Pin> {
     match classify(text, dialect).class {
         Class::TextPrepare { name, literal } => {

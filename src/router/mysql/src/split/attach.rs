@@ -135,7 +135,7 @@ impl Session {
             tokio::select! {
                 biased;
                 kill = self.card.killed() => break Err(Some(kill)),
-                // The statement must not run after whatever the client has done since.
+                // Drop the statement: it must not run after anything that the client has done since it disconnected.
                 () = self.client.hung_up() => return Err(SessionEnd::Client(None)),
                 connected = connecting => break Ok(connected),
                 () = ticket.expired() => break Err(None),

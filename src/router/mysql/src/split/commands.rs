@@ -89,7 +89,7 @@ impl Session {
         request.needs.why = "only the primary answers it";
         let reply = self.dispatch(&request).await?;
         let name = self.client.body(request.len);
-        // Other names are taken from the server's report, which is UTF-8 whatever the client sent.
+        // Non-ASCII names are taken from the server's report, which is UTF-8 whatever the client's character set.
         if let Some((side, outcome)) = reply
             && (command, request.whole, outcome.end) == (Command::InitDb, true, End::Ok)
             && name.is_ascii()

@@ -22,7 +22,8 @@ use crate::sql::hint::Causal;
 use crate::sql::verdict::Facts;
 use crate::wire::reply::Outcome;
 
-/// A read that waits longer for the read index is held like any statement without a server, where `KILL` reaches it.
+/// A read that waits longer for the read index is held like any statement without a server, so that `KILL` can
+/// interrupt it.
 const INDEX_TIMEOUT: Duration = Duration::from_millis(50);
 /// A read that gets no connection to the primary in this time uses a replica.
 const PRIMARY_TIMEOUT: Duration = Duration::from_millis(250);
@@ -140,7 +141,7 @@ impl ReadRouter<'_> {
         let view = Arc::clone(&self.split.fleet.view());
         // After an election, only the elected node is sure to have everything.
         view.primary.as_ref()?;
-        // A replica that is missing beside the primary may be the only one with what the session saw.
+        // If a replica is missing as well as the primary, it may be the only node with the data that the session saw.
         if view.primary_lost && view.standby > 1 {
             return None;
         }
@@ -189,7 +190,7 @@ impl ReadRouter<'_> {
         self.state.observed.ahead_of_primary = None;
     }
 
-    /// After a reply: records what the session has seen, and what the statement cost.
+    /// After a reply, records what the session has seen and how long the statement took.
     pub(super) fn observe(self, request: &Request, side: Side, outcome: &Outcome, now: Moment) {
         let needs = &request.needs;
         if outcome.gtid.is_some() && (is_write(needs) || needs.effect == Effect::Commit) {

@@ -1,4 +1,8 @@
 //! Runs a request on the server that it needs, and retries it where that is safe.
+//!
+//! Each of at most `ATTEMPTS_MAX` attempts routes the request, attaches a server and runs the exchange. A read that a
+//! replica cannot serve normally moves to the primary. After a lost connection, `Session::recover` decides whether to
+//! retry.
 
 use std::time::Duration;
 
@@ -44,7 +48,7 @@ impl Session {
             if only_primary {
                 decision.side = Side::Primary;
             }
-            // Only once, so that slow replicas cannot use up the attempts.
+            // Leave an unresponsive replica only once, so that slow replicas cannot use up the attempts.
             let is_movable = !left_silent && self.reads().is_movable(&decision, &request.needs);
             let began = self.split.clock.now();
             let Some((side, wait)) = self.attach(&decision, &request).await? else {
@@ -52,6 +56,7 @@ impl Session {
             };
             self.reads().await_primary(side, &request).await;
             let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
+            // Read before the command is sent: it is the lower bound of a later binlog search for this write.
             let seen = self.split.fleet.watermark();
             match self.exchange(side, &request, wait, is_movable).await {
                 Ok(Response::Delivered {
@@ -102,7 +107,7 @@ impl Session {
         self.give_up(behind).await.map(|()| None)
     }
 
-    /// After the last attempt. `behind` if replicas were reached, but had not caught up.
+    /// Sends the error after the last attempt. `behind` if replicas were reached, but had not caught up.
     async fn give_up(&mut self, behind: bool) -> Result<(), SessionEnd> {
         if behind {
             return self.send_unavailable(NONE_CAUGHT_UP).await;
@@ -145,7 +150,8 @@ impl Session {
         };
         match (&response, wait) {
             (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => backend.server.raise(sequence),
-            // A `START TRANSACTION` behind the wait has run, and would keep the session's reads on this replica.
+            // A `START TRANSACTION` pipelined after the wait has run and would keep the session on this replica, so
+            // that case closes below.
             (Response::Behind, _) if !backend.connection.state.in_transaction() => {}
             (Response::Behind | Response::Killed | Response::Locked(_) | Response::StateRefused(_), _) => {
                 self.backends.close(side, &mut self.state);
@@ -225,7 +231,7 @@ impl Session {
         }
     }
 
-    /// While a read-only transaction is open on a replica. False if the client has received an error.
+    /// Checks a command while a read-only transaction is open on a replica. False if the client has received an error.
     async fn admit_to_read_only(&mut self, request: &Request) -> Result<bool, SessionEnd> {
         match admit(&self.state, &self.state.command(request, &self.client.inbound)) {
             Admission::Run => {}

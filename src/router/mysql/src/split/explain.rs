@@ -1,4 +1,4 @@
-//! `EXPLAIN ROUTE`.
+//! Builds the result of `EXPLAIN ROUTE`.
 
 use quorate_router_core::fleet_metrics::OnPrimary;
 
@@ -9,7 +9,7 @@ use crate::session::route::{Side, decide};
 use crate::sql::classify::classify;
 use crate::sql::verdict::Facts;
 
-/// Where a statement would go now, and why each server is or is not fit for it.
+/// Where a statement would be routed at present, and why each replica is or is not eligible.
 pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
     let verdict = classify(statement, reads.state.dialect);
     let needs = reads.state.needs(statement, &verdict);

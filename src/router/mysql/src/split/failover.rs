@@ -26,7 +26,7 @@ use crate::wire::command::Command;
 use crate::wire::ok::Status;
 use crate::wire::write::OkFields;
 
-/// Attempts for one command. Each loss of a server takes a failover or a broken network.
+/// The most attempts for one command. Each retry after a lost server implies a failover or a network failure.
 pub(super) const ATTEMPTS_MAX: u32 = 5;
 /// A server closes a killed connection a moment before it answers the KILL.
 const KILL_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub(super) enum Replayed {
     Failed,
 }
 
-/// Where a lost connection led.
+/// The server, epoch and thread of a lost connection.
 struct Origin {
     server: Arc<Server>,
     epoch: Epoch,
@@ -83,7 +83,7 @@ impl Session {
             self.split.fleet.doubt(server);
         }
         if side == Side::Primary && request.is_auxiliary() && delivered.answered == Answered::Nothing {
-            // Drivers ignore its errors, so the next statement reports what became of the transaction.
+            // Drivers ignore errors of such commands, so the next statement reports the transaction's outcome.
             interrupted::while_idle(&mut self.state);
             return Ok(Retry::Yes);
         }
@@ -136,8 +136,8 @@ impl Session {
         })
     }
 
-    /// A connection that a running server has closed was killed there or timed out, which ends the session as on a single server.
-    /// It must be closed before this wait, which would otherwise keep its epoch from ending.
+    /// Ends the session if a server that is still running closed the connection: it was killed or timed out, as on a
+    /// single server. Close the connection before this wait, or it would keep its epoch from ending.
     async fn end_if_killed(&self, origin: Option<&Origin>, lost: &ConnectionLost) -> Result<(), SessionEnd> {
         let (Some(Origin { server, epoch, .. }), ConnectionLost::Closed, split) = (origin, lost, &self.split) else {
             return Ok(());
@@ -154,12 +154,12 @@ impl Session {
         Ok(())
     }
 
-    /// The KILL through this router that may explain what a server has just done.
+    /// Any KILL through this router that may explain a lost connection or an interrupted statement.
     pub(super) async fn pending_kill(&self) -> Option<Kill> {
         timeout(KILL_REPLY_TIMEOUT, self.card.killed_by_order()).await.ok()?
     }
 
-    /// Acts on what the binlog says about an interrupted write.
+    /// Acts on the binlog's verdict about an interrupted write.
     async fn conclude(&mut self, request: &Request, next: Next, delivered: Delivered) -> Result<Retry, SessionEnd> {
         let command = self.state.command(request, &self.client.inbound);
         self.split
@@ -245,7 +245,7 @@ impl Session {
         Ok(Retry::Yes)
     }
 
-    /// `committed` is its sequence number, or 0 after a rollback.
+    /// Records the end of the transaction. `committed` is its sequence number, or 0 after a rollback.
     fn transaction_ended(&mut self, committed: u64) {
         self.state.end_transaction();
         self.state.status = self.state.status.without(Status::IN_TRANS);
@@ -282,7 +282,7 @@ impl Session {
         }
     }
 
-    /// Tells the client that its transaction was rolled back.
+    /// Reports to the client that its transaction was rolled back.
     pub(super) async fn abandon_replay(&mut self, failure: &Failure) -> Result<Replayed, SessionEnd> {
         self.split.metrics.sessions.replayed(false);
         self.backends.close(Side::Primary, &mut self.state);

@@ -1,5 +1,5 @@
-//! Runs the internal query that `session/follow_up.rs` requires. The client already has its reply. Of what it can ask about its last
-//! statement, only `FOUND_ROWS()` changes.
+//! Runs the internal query that `session/follow_up.rs` requires, after the client has its reply. Of the diagnostics of
+//! the client's last statement, only `FOUND_ROWS()` is affected.
 
 use super::session::Session;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
@@ -34,7 +34,7 @@ struct Queries<'a, S> {
 
 pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Request, side: Side, outcome: &Outcome) {
     if follow_up == FollowUp::Tracking && session.client.dialect.track == Track::Default {
-        // From now on the client gets every report, and skips what it did not ask for.
+        // The client has enabled tracking itself, so it gets every report and ignores those that it did not request.
         session.client.dialect.track = Track::Everything;
     }
     let command = session.state.command(request, &session.client.inbound);
@@ -56,7 +56,8 @@ pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Re
     };
     if result.is_ok() && matches!(follow_up, FollowUp::Position | FollowUp::Failure) {
         let position = queries.position().await;
-        // If it cannot be read: a server with anything of the next epoch has all of this one.
+        // If the position cannot be read, use the start of the next epoch: a server that has reached it has all of this
+        // one.
         let next_epoch = queries.connection.epoch.next().first_seq();
         let sequence = position.as_ref().map_or(next_epoch, |sequence| *sequence);
         session.state.token = session.state.token.max(sequence);
@@ -99,7 +100,8 @@ impl<S: Stream> Queries<'_, S> {
         Ok(())
     }
 
-    /// Variables that a failed statement has set are reported with the next `SET`, whose own state change means nothing.
+    /// Collects the variables that a failed statement has set. The server reports them with the next `SET`, whose own
+    /// state change flag is ignored.
     async fn changed_variables(&mut self) -> Result<(), ConnectionLost> {
         if let Ok(mut outcome) = self.connection.query(TRACKING.as_bytes()).await? {
             outcome.state_changed = false;
@@ -214,7 +216,7 @@ fn self_assignment(name: &[u8]) -> String {
     format!("@@SESSION.{name}=@@SESSION.{name}")
 }
 
-/// The literal for a value in hexadecimal digits. Numbers stay numbers.
+/// The SQL literal for a hex-encoded value. Short decimal numbers stay numeric.
 fn literal(hex: Option<&[u8]>) -> String {
     let Some(hex) = hex else {
         return "NULL".to_owned();

@@ -15,7 +15,7 @@ use crate::session::route::Side;
 use crate::session::state::SessionState;
 use crate::wire::ok::Status;
 
-/// A read-only transaction refuses the first clause too, although it writes nothing.
+/// A read-only transaction also refuses `FOR UPDATE`, which writes nothing, so probes use the shared form.
 const EXCLUSIVE: &[u8] = b"FOR UPDATE";
 const SHARED: &[u8] = b"LOCK IN SHARE MODE";
 

@@ -20,7 +20,7 @@ use crate::sql::verdict::{Class, Facts, Kill, KillTarget, Verdict};
 use crate::wire::codes::{NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
 use crate::wire::statement::{Types, execute_types, only_integer};
 
-/// What to kill, and how.
+/// A parsed `KILL` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Order {
     target: Target,
@@ -50,7 +50,7 @@ impl Order {
         }
     }
 
-    /// `own` is the id of the session that sends the statement.
+    /// Converts a classified `KILL`. `own` is the id of the session that sent it.
     pub(super) fn of(kill: &Kill<'_>, verdict: &Verdict<'_>, dialect: Dialect, own: u32) -> Self {
         let side_effects = [
             Facts::MAY_WRITE,
@@ -178,7 +178,7 @@ async fn kill_session(session: &mut Session, card: &Arc<SessionCard>, order: &Or
     Ok(())
 }
 
-/// No server can judge the KILL of another user's session that has no connection, so the router checks the privilege.
+/// Kills another user's session that has no server connection. No server can check the privilege, so the router does.
 async fn kill_unattached(session: &Session, card: &SessionCard, order: &Order) -> Result<(), Refusal> {
     if !super::local::account(session).await.is_some_and(|it| it.kills_others) {
         return Err((NOT_OWNER, String::new()));
@@ -187,7 +187,8 @@ async fn kill_unattached(session: &Session, card: &SessionCard, order: &Order) -
     Ok(())
 }
 
-/// Uses the session's own connection to that node, or borrows one. Does nothing if the thread is no longer `due` by then.
+/// Sends `KILL` on the session's own connection to that node, or on a borrowed one. Does nothing if `due` returns false
+/// by then.
 async fn kill_thread(
     session: &mut Session,
     thread: &Thread,

@@ -1,4 +1,4 @@
-//! Statements whose reply the router makes: its own tables, the merged process list, and saved diagnostics.
+//! Statements that the router answers itself: its own tables, the merged process list, and saved diagnostics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub(super) async fn send_number(session: &mut Session, column: &str, number: u64
     Ok(sent.await?)
 }
 
-/// Answers a question about the previous statement from its saved diagnostics. False if a server must answer.
+/// Answers a query for the previous statement's diagnostics from the saved copy. False if a server must answer.
 pub(super) async fn saved_diagnostics(session: &mut Session, len: usize) -> Result<bool, SessionEnd> {
     let (text, status) = (session.client.body(len).to_vec(), session.state.status);
     let Diagnostics::Saved(saved) = &mut session.state.diagnostics else {
@@ -134,8 +134,8 @@ pub(super) async fn query_replicas(session: &Session, sql: &[u8]) -> Vec<Listing
     join_all(queries).await.into_iter().flatten().collect()
 }
 
-/// Runs a statement as the session's user on a borrowed connection, unless it is no longer `due` by then. Also returns that
-/// connection's thread id.
+/// Runs a statement as the session's user on a borrowed connection, unless `due` returns false by then. Also returns
+/// that connection's thread id.
 pub(super) async fn query_server(
     session: &Session,
     node: &NodeId,

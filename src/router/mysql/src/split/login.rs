@@ -1,4 +1,4 @@
-//! Starts a session's state: at its login, at COM_CHANGE_USER and at COM_RESET_CONNECTION.
+//! Initialises a session's state at login, COM_CHANGE_USER and COM_RESET_CONNECTION.
 
 use std::sync::Arc;
 
@@ -19,11 +19,11 @@ use crate::wire::codes::UNKNOWN_COMMAND;
 use crate::wire::reply::End;
 use crate::wire::write::OkFields;
 
-/// Refused changes of user after which a connection accepts no more, as at a server.
+/// Failed COM_CHANGE_USER attempts after which further ones are refused, as on a server.
 const REFUSED_LOGINS_MAX: u32 = 3;
 
 impl Session {
-    /// Logs an authenticated client in at a server, which has the last word, and sends the result.
+    /// Logs an authenticated client in on a server, which makes the final decision, and sends the result.
     pub(super) async fn log_in(&mut self) -> Result<(), SessionEnd> {
         self.card.set_user(&self.identity.login.user);
         self.publish();
@@ -69,7 +69,8 @@ impl Session {
             return self.start_state(Side::Primary);
         }
         self.backends.lose(Side::Primary, &mut self.state);
-        // A server with anything of the next epoch has all of this one. The id keeps its connections from other sessions.
+        // The grants are unknown. A server that has reached the next epoch has all of this one, and using the session
+        // id as the hash keeps other sessions off these connections.
         self.identity.rights = Rights::Known {
             since: epoch.next().first_seq(),
             grants: u128::from(self.card.id),
@@ -108,7 +109,7 @@ impl Session {
     pub(super) async fn reset(&mut self, mut request: Request) -> Result<(), SessionEnd> {
         self.state.transaction = None;
         self.state.deferred = None;
-        // A read-only transaction would take the command to its replica.
+        // An open read-only transaction would route the command to its replica.
         if self.backends.in_transaction(Side::Replica) {
             self.backends.close(Side::Replica, &mut self.state);
         }

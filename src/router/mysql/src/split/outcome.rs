@@ -23,7 +23,7 @@ enum Attempt {
     Failed,
 }
 
-/// Returns what to do next.
+/// Waits for the verdict and returns the next step.
 pub(super) async fn look_up(session: &mut Session, then: Then, question: Question) -> Result<Next, SessionEnd> {
     let (split, epoch) = (session.split.clone(), question.epoch);
     let mut lookup = pin!(async { after(then, split.resolver.ask(question).await) });
@@ -60,7 +60,8 @@ pub(super) async fn look_up(session: &mut Session, then: Then, question: Questio
     }
 }
 
-/// Before the lookup has finished, the primary of the interrupted `epoch` is not dialled: it is probably failing.
+/// Connects to the primary while polling the lookup. Until that has finished, the primary of the interrupted `epoch` is
+/// not dialled, because it is probably failing.
 async fn connect(
     session: &Session,
     ticket: &Ticket,

@@ -1,4 +1,4 @@
-//! The commands of the binary protocol. The client has the router's statement ids, and each server its own.
+//! The prepared statement commands. The client sees the router's statement ids; each server has its own.
 
 use bytes::Bytes;
 
@@ -138,7 +138,8 @@ impl Session {
         }
     }
 
-    /// Has no reply. As at a server, the next execution reports an unknown statement.
+    /// COM_STMT_SEND_LONG_DATA, which has no reply. As on a server, an unknown statement is reported at the next
+    /// execution.
     pub(super) async fn long_data(&mut self, mut request: Request) -> Result<(), SessionEnd> {
         let Some(id) = self.statement_id(&request) else {
             return Ok(());
@@ -161,7 +162,7 @@ impl Session {
         Ok(())
     }
 
-    /// Has no reply.
+    /// COM_STMT_CLOSE, which has no reply.
     pub(super) async fn close_statement(&mut self, request: Request) -> Result<(), SessionEnd> {
         let id = self.statement_id(&request);
         let Some((id, statement)) = id.and_then(|id| Some((id, self.state.statements.remove(id)?))) else {

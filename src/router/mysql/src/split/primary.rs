@@ -1,4 +1,4 @@
-//! Where outcomes are resolved: the binlog of the primary that is open now.
+//! Connects the resolver to the primary that is currently open.
 
 use std::io;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::door::{DoorStream, Passed, Visitor};
 use crate::fleet::positions::Fleet;
 use crate::recover::primary::{Binlog, Primary};
 
-/// For one login.
+/// The timeout of one login.
 const LOGIN_MAX: Duration = Duration::from_secs(2);
 
-/// The open primary, as the router's own account sees it.
+/// The open primary, accessed with the router's service account.
 pub(crate) struct OpenPrimary {
     pub(crate) visitor: Arc<Visitor>,
     pub(crate) fleet: Arc<Fleet>,

@@ -23,7 +23,7 @@ use crate::sql::hint::Causal;
 
 /// Replicas that are tried for one read before the primary.
 const REPLICAS_MAX: u32 = 3;
-/// Longest pause of a read that waits for a server: half the default interval of the lag measurements.
+/// The longest pause of a read that waits for a server: half the default interval of the lag measurements.
 const RECHECK: Duration = Duration::from_millis(50);
 
 /// The server for a read.
@@ -79,7 +79,8 @@ impl ReadRouter<'_> {
         }
     }
 
-    /// The replica connection that has what a statement asks for: a transaction, a cursor or diagnostics. It is used whatever its lag.
+    /// The replica connection that has the transaction, cursor or diagnostics that a statement needs. It is used
+    /// regardless of lag.
     pub(super) fn required_replica(&self, decision: &Decision, needs: &Needs) -> Option<&Backend> {
         let is_required = needs.place == Place::WhereLast && decision.node.is_none()
             || self.backends.in_transaction(Side::Replica)
@@ -104,7 +105,7 @@ impl ReadRouter<'_> {
         seen.max(needs.wish.token.unwrap_or_default())
     }
 
-    /// What a statement requires of a replica.
+    /// A statement's requirements for choosing a replica.
     pub(super) fn requirements(&self, needs: &Needs, live: &Config, turn: usize) -> Ask<'_> {
         let attached = self.backends.get(Side::Replica).map(Backend::node);
         Ask {
@@ -119,7 +120,7 @@ impl ReadRouter<'_> {
         }
     }
 
-    /// The replica that a hint names, in whatever state it is, or else the best server.
+    /// The replica that a hint names, even if it is not eligible, or else the best server.
     pub(super) fn choose(&self, view: &View, ask: &Ask<'_>, decision: &Decision, needs: &Needs) -> Choice {
         let hash = |server: &Server| node_hash(server.node().as_str().as_bytes());
         let last = self.backends.get(Side::Replica);
@@ -196,7 +197,7 @@ impl ReadRouter<'_> {
         format!("no replica may answer this read ({found}), and {primary}")
     }
 
-    /// Without waiting for the dial's timeout if the replica stops answering, unless a hint names it.
+    /// Attaches a replica. Gives up before the dial's timeout if it becomes unresponsive, unless a hint names it.
     async fn attach_unless_silent(&mut self, server: &Arc<Server>, epoch: Epoch, decision: &Decision) -> bool {
         let clock = self.split.clock;
         tokio::select! {

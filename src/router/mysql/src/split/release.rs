@@ -18,7 +18,8 @@ use crate::session::last_insert_id::Accuracy;
 use crate::session::route::Side;
 use crate::session::state::{DeferredError, SessionState};
 
-/// How long a client has to ask the server itself about a warning or an error while others wait for the connection.
+/// How long a session keeps a contended connection after a warning or an error, so that the client can query the
+/// details.
 const CONDITIONS_GRACE: Duration = Duration::from_millis(250);
 const TRIGGERS_EXECUTED: &[u8] = b"SHOW SESSION STATUS LIKE 'Executed_triggers'";
 const RELEASE_LOCKS: &[u8] = b"SELECT RELEASE_ALL_LOCKS() LIMIT 1";
@@ -69,7 +70,8 @@ impl Release<'_> {
         }
     }
 
-    /// At the end of the session. A pooled connection is reset only by its next user, so its locks are released now.
+    /// Releases both connections when the session ends. A pooled connection is reset only by its next user, so its user
+    /// locks are released here.
     pub(super) async fn finally(self) {
         self.backends.release(Side::Replica, self.state, self.connector);
         let holdings = &self.state.holdings;
@@ -83,7 +85,7 @@ impl Release<'_> {
         self.backends.release(Side::Primary, self.state, self.connector);
     }
 
-    /// Saves what can be saved. False if the session keeps the connection.
+    /// Saves the connection's state in the session. False if the session must keep the connection.
     async fn prepare(&mut self, side: Side, occasion: Occasion) -> Result<bool, ConnectionLost> {
         let has_diagnostics = self.state.last == side && self.state.running_since != Moment::ZERO;
         let has_conditions = has_diagnostics && matches!(self.state.diagnostics, Diagnostics::Conditions);

@@ -17,7 +17,7 @@ use crate::wire::command::{Command, ReplyShape};
 use crate::wire::reply::Reply;
 use crate::wire::statement::statement_id;
 
-/// So that an insert can be undone alone.
+/// A savepoint that lets a single insert be undone.
 const BEFORE_INSERT: &str = "SAVEPOINT quorate_replay";
 const UNDO_INSERT: &str = "ROLLBACK TO SAVEPOINT quorate_replay";
 /// Rows that the connection has written, by any statement, trigger or function.
@@ -55,7 +55,7 @@ struct Replay<'a, S> {
     state: &'a mut SessionState,
 }
 
-/// The session keeps its transaction log whatever the result.
+/// Replays the open transaction. The session keeps its transaction log whatever the result.
 pub(super) async fn replay<S: Stream>(
     connection: &mut Connection<S>,
     state: &mut SessionState,
@@ -132,13 +132,14 @@ impl<S: Stream> Replay<'_, S> {
                 return Ok((checksum, true));
             }
         }
-        // The reply also has an id that the client supplied.
+        // The id was not generated, or a trigger may have taken it. Run the statement unchanged; the checksum then
+        // decides.
         self.queue(&[undo, &as_before]);
         let checksum = self.command(&logged.command).await?.checksum;
         Ok((checksum, self.is_last_id(id).await?))
     }
 
-    /// Considers the insert triggers of the statement's table that the account can see.
+    /// Whether the statement's table has INSERT triggers and all are AFTER triggers, as far as the account can see.
     async fn has_only_after_triggers(&mut self, command: &[u8]) -> Result<bool, ConnectionLost> {
         let Some(table) = table_of(logged_text(self.state, command)) else {
             return Ok(false);

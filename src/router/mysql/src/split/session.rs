@@ -34,9 +34,9 @@ use crate::wire::capabilities::Dialect;
 use crate::wire::codes::{CONNECTION_KILLED, QUERY_INTERRUPTED, SERVER_SHUTDOWN};
 use crate::wire::command::Head;
 
-/// How often an idle session checks whether others wait for its connection.
+/// How often an idle session checks whether other sessions are waiting for its connection.
 const IDLE_CHECK: Duration = Duration::from_millis(100);
-/// For the last steps of a session.
+/// The timeout of each step in closing a session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One client's session.
@@ -48,7 +48,7 @@ pub(super) struct Session {
     pub(super) state: SessionState,
     pub(super) backends: Backends,
     pub(super) peer: Peer,
-    /// What the client's COM_CHANGE_USER answers.
+    /// The challenge against which COM_CHANGE_USER authenticates.
     pub(super) scramble: Scramble,
     pub(super) refused_logins: u32,
     /// Present while the open transaction waits for another primary.
@@ -56,7 +56,7 @@ pub(super) struct Session {
     wakeups: Wakeups,
 }
 
-/// Futures that end a wait for the client. They are kept, so that a wait registers nothing.
+/// The futures that interrupt a wait for the client. They are reused, so that a wait need not register them again.
 struct Wakeups {
     stopped: Pin<Box<WaitForCancellationFutureOwned>>,
     stopping: Pin<Box<WaitForCancellationFutureOwned>>,
@@ -198,7 +198,7 @@ impl Session {
         }
     }
 
-    /// One timer serves all waits, so it may have been set for an earlier one.
+    /// Handles the idle timer. One timer serves all waits, so it may have been set for an earlier one.
     async fn idle(&mut self, since: Instant) {
         let (now, due) = (Instant::now(), since + self.split.live().pool.idle());
         if now < due {

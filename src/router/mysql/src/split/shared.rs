@@ -1,4 +1,4 @@
-//! What all sessions of the read/write listener share.
+//! The state shared by all sessions of the read/write listener.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,7 +28,7 @@ use crate::stats::costs::Costs;
 use crate::stats::digests::Digests;
 use crate::stats::slow::SlowStatements;
 
-/// Between attempts at a primary that is in the route table but does not answer.
+/// The pause between connection attempts to a primary that is in the route table but does not answer.
 const RETRY: Duration = Duration::from_millis(5);
 
 /// The read/write listener.
@@ -49,11 +49,11 @@ pub struct Split {
     pub front: Front,
     /// The clients that send a PROXY header.
     pub(super) proxies: Proxies,
-    /// Rotates among equal replicas.
+    /// The round-robin counter for replicas of equal cost.
     pub(super) turn: AtomicUsize,
-    /// No new sessions; open ones end between two transactions.
+    /// Cancelled when draining starts: no new sessions, and open ones end between transactions.
     pub(super) stopping: CancellationToken,
-    /// All sessions end.
+    /// Cancelled when all sessions must end.
     pub(super) stopped: CancellationToken,
 }
 

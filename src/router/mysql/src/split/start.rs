@@ -1,4 +1,4 @@
-//! The split, put together.
+//! Constructs the read/write listener and starts its background tasks.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
@@ -41,10 +41,10 @@ use crate::wire::capabilities::Capabilities;
 
 /// utf8mb4_general_ci.
 const COLLATION: u8 = 45;
-/// Most bytes of binlog that are read for one batch of lost statements: what a primary writes in several seconds.
+/// The most binlog bytes read for one batch of interrupted statements: several seconds of a primary's writes.
 const SCAN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// What the split needs of the router around it.
+/// The parts of the router that the read/write listener depends on.
 pub struct Around<'a> {
     /// Connects to the agents.
     pub visitor: &'a Arc<Visitor>,
@@ -64,7 +64,7 @@ pub struct Around<'a> {
     pub config: &'a Live,
     /// The source of time.
     pub clock: Clock,
-    /// Everything but clients.
+    /// The tracker for all tasks except client sessions.
     pub tasks: &'a TaskTracker,
     /// Ends the background tasks.
     pub stop: &'a CancellationToken,
@@ -74,7 +74,7 @@ pub struct Around<'a> {
     pub stopped: &'a CancellationToken,
 }
 
-/// What the configuration names for receiving clients, read once so that a wrong path is told at the start.
+/// The TLS and credential files for client connections, loaded at startup so that a wrong path is reported early.
 #[derive(Debug)]
 pub struct ClientFiles {
     tls: Option<Arc<ClientTls>>,
@@ -84,10 +84,10 @@ pub struct ClientFiles {
 }
 
 impl ClientFiles {
-    /// Reads them.
+    /// Loads the files that the configuration names.
     ///
     /// # Errors
-    /// If one cannot be used.
+    /// If a file cannot be used.
     pub fn load(config: &Config) -> Result<Self, Error> {
         let wrong = |field: &str, problem: &dyn std::error::Error| Error::Config {
             field: field.to_owned(),
@@ -115,7 +115,7 @@ impl ClientFiles {
     }
 }
 
-/// Makes the split and starts what works for it.
+/// Creates the read/write listener and starts its background tasks.
 pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, around: &Around<'_>) -> Arc<Split> {
     let account = ServiceLogin {
         user: service.user.clone(),
@@ -181,7 +181,7 @@ pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, arou
     })
 }
 
-/// What logs clients in.
+/// Builds the client authenticator.
 fn front(config: &Config, accounts: Accounts, files: ClientFiles, around: &Around<'_>) -> Front {
     let offered = Capabilities::offered(Capabilities::from_parts(u32::MAX, u32::MAX), false, config.local_infile);
     if let Some(tls) = &files.tls {

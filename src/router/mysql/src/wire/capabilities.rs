@@ -1,4 +1,5 @@
-//! Capability bits: what is offered to clients, what is asked of servers, and which bits tie a connection to a session.
+//! Capability flags: those offered to clients, those requested from servers, and those that a pooled connection must
+//! match.
 
 use std::fmt;
 use std::ops::{BitAnd, BitOr};
@@ -23,7 +24,7 @@ macro_rules! bits {
 }
 
 bits! {
-    /// Speaks MySQL, not MariaDB: no extended half.
+    /// The peer is MySQL, not MariaDB, and sends no extended half.
     MYSQL = 0;
     /// An UPDATE reports the rows it found, not those it changed.
     FOUND_ROWS = 1;
@@ -39,7 +40,7 @@ bits! {
     ODBC = 6;
     /// LOAD DATA LOCAL INFILE.
     LOCAL_FILES = 7;
-    /// A space may stand before the parenthesis of a function.
+    /// A space may precede a function's parenthesis.
     IGNORE_SPACE = 8;
     /// The protocol since 4.1.
     PROTOCOL_41 = 9;
@@ -65,7 +66,7 @@ bits! {
     PLUGIN_AUTH = 19;
     /// Connection attributes in the handshake response.
     CONNECT_ATTRS = 20;
-    /// The authentication answer may exceed 255 bytes.
+    /// The authentication response may exceed 255 bytes.
     PLUGIN_AUTH_LENENC = 21;
     /// Logs in with an expired password, to change it.
     EXPIRED_PASSWORDS = 22;
@@ -98,7 +99,7 @@ bits! {
 }
 
 impl Capabilities {
-    /// What every connection to a server has, whatever the client is.
+    /// The flags of every server connection, regardless of the client.
     const TOWARDS_SERVER: Self = Self::union(&[
         Self::LONG_FLAG,
         Self::PROTOCOL_41,
@@ -110,7 +111,7 @@ impl Capabilities {
         Self::SESSION_TRACK,
         Self::DEPRECATE_EOF,
     ]);
-    /// What a connection to a server has if and only if its client asked for it, since the server behaves differently.
+    /// Flags that change the server's behaviour, and are therefore requested only if the client did.
     const OF_THE_CLIENT: Self = Self::union(&[
         Self::FOUND_ROWS,
         Self::NO_SCHEMA,
@@ -126,7 +127,7 @@ impl Capabilities {
         Self::EXTENDED_METADATA,
         Self::CACHE_METADATA,
     ]);
-    /// What the router handles on the client's side alone.
+    /// Flags that the router handles on the client side alone.
     const TOWARDS_CLIENT: Self = Self::union(&[Self::CONNECT_WITH_DB, Self::IGNORE_SIGPIPE]);
 
     const fn union(all: &[Self]) -> Self {
@@ -139,12 +140,12 @@ impl Capabilities {
         Self(bits)
     }
 
-    /// From the two halves as they are on the wire.
+    /// Combines the two halves of the wire format.
     pub(crate) const fn from_parts(client: u32, extended: u32) -> Self {
         Self(((extended as u64) << 32) | client as u64)
     }
 
-    /// From both halves in one number, the extended one above.
+    /// Converts from one number with the extended half in the upper bits.
     pub(crate) const fn from_bits(bits: u64) -> Self {
         Self(bits)
     }
@@ -176,13 +177,13 @@ impl Capabilities {
         Self(self.0 & !bits.0)
     }
 
-    /// What the greeting offers, of what servers (`server`, from their greeting) can do.
+    /// The flags offered in the greeting, given those that the `server` supports.
     ///
-    /// Compression, progress reports and whatever is newer than this code stay out: half-supported is worse than absent.
+    /// Compression, progress reports and unknown flags are left out, because the router cannot support them fully.
     pub(crate) fn offered(server: Self, tls: bool, local_infile: bool) -> Self {
         let handled = Self::TOWARDS_SERVER | Self::OF_THE_CLIENT | Self::TOWARDS_CLIENT;
         let mut offered = server.without(Self::MYSQL) & handled;
-        // Done by the router itself, so also in front of a server that lacks them.
+        // The router implements these itself, so they are offered even if the server lacks them.
         offered = offered | Self::SESSION_TRACK | Self::DEPRECATE_EOF;
         if tls {
             offered = offered | Self::SSL;
@@ -193,9 +194,9 @@ impl Capabilities {
         offered
     }
 
-    /// What a connection on behalf of a client with the capabilities `client` asks of the server.
+    /// The flags to request from a server on behalf of a client with the capabilities `client`.
     ///
-    /// `CONNECT_WITH_DB` is the login's choice and not set here.
+    /// `CONNECT_WITH_DB` depends on the login and is not set here.
     pub(crate) fn towards_server(client: Self) -> Self {
         Self::TOWARDS_SERVER | (client & Self::OF_THE_CLIENT)
     }
@@ -243,32 +244,32 @@ impl PoolBits {
     }
 }
 
-/// How a client writes what the command phase carries.
+/// The protocol variant that a client uses in the command phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Dialect {
-    /// OK ends result sets; else EOF packets are made for it.
+    /// Whether an OK packet ends result sets. If not, the router generates EOF packets.
     pub(crate) deprecate_eof: bool,
     /// Whether column definitions may be left out (also on the server's side).
     pub(crate) cache_metadata: bool,
     /// Whether column definitions carry extended type information.
     pub(crate) extended_metadata: bool,
-    /// What of session tracking it gets to see.
+    /// How much session tracking the client receives.
     pub(crate) track: Track,
 }
 
-/// How much of session tracking a client sees. The router asks servers for more than any client expects.
+/// How much session tracking a client receives. The router requests more from servers than clients expect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Track {
-    /// Did not negotiate it.
+    /// The client did not negotiate session tracking.
     Nothing,
-    /// What a server with default settings reports: the schema, autocommit, the character sets and the time zone.
+    /// The entries that a server reports by default: the schema, autocommit, the character sets and the time zone.
     Default,
-    /// All, as it comes: for a client that has set `session_track_*` itself.
+    /// All entries, for a client that has set `session_track_*` itself.
     Everything,
 }
 
 impl Dialect {
-    /// That of a client with the capabilities `client`.
+    /// The dialect of a client with the capabilities `client`.
     pub(crate) const fn of(client: Capabilities) -> Self {
         Self {
             deprecate_eof: client.has(Capabilities::DEPRECATE_EOF),

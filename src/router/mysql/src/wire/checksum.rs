@@ -1,42 +1,42 @@
-//! 128 bits that are equal if two replies are: what a transaction's replay is compared by.
+//! A 128-bit checksum of a reply, with which a replayed transaction is compared to the original.
 
 use twox_hash::xxhash3_128::{RawHasher, SecretBuffer};
 
-/// A running checksum over replies. Sequence ids, status flags and session tracking do not enter it.
+/// A running checksum of a reply, excluding sequence ids, status flags and session tracking.
 ///
-/// Kept by the caller and lent to one [`super::reply::Reply`] after the other, so that it is allocated once a session.
+/// The caller lends it to each [`super::reply::Reply`] in turn, so that it is allocated once per session.
 pub(crate) struct Checksum(RawHasher<&'static [u8; 192]>);
 
 impl Checksum {
-    /// Of nothing yet.
+    /// An empty checksum.
     pub(crate) fn new() -> Self {
         Self(RawHasher::new(SecretBuffer::default()))
     }
 
-    /// Of these bytes alone.
+    /// The checksum of `bytes`.
     pub(crate) fn of(bytes: &[u8]) -> u128 {
         let mut all = Self::new();
         all.write(bytes);
         all.digest()
     }
 
-    /// Begins anew, for the next reply.
+    /// Resets it for the next reply.
     pub(crate) fn restart(&mut self) {
         *self = Self::new();
     }
 
-    /// Of everything since it was made, or begun anew.
+    /// The checksum of all input since the last reset.
     pub(crate) fn digest(&self) -> u128 {
         self.0.finish_128()
     }
 
-    /// Takes bytes in.
+    /// Adds bytes.
     #[inline]
     pub(super) fn write(&mut self, bytes: &[u8]) {
         self.0.write(bytes);
     }
 
-    /// Takes a number in.
+    /// Adds a number.
     pub(super) fn number(&mut self, number: u64) {
         self.0.write(&number.to_le_bytes());
     }

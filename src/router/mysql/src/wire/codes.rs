@@ -1,17 +1,17 @@
-//! The servers' own errors that the router answers with in their place, by number and SQLSTATE.
+//! The MariaDB error codes that the router returns or recognises.
 
 /// Number and SQLSTATE.
 pub(crate) type ErrorCode = (u16, [u8; 5]);
 
 /// `ER_UNKNOWN_COM_ERROR`.
 pub(crate) const UNKNOWN_COMMAND: ErrorCode = (1047, *b"08S01");
-/// `ER_SERVER_SHUTDOWN`: nothing was sent, drivers and pools retry.
+/// `ER_SERVER_SHUTDOWN`: the command was not sent, and drivers and pools retry it.
 pub(crate) const SERVER_SHUTDOWN: ErrorCode = (1053, *b"08S01");
 /// `ER_NO_SUCH_THREAD`.
 pub(crate) const NO_SUCH_THREAD: ErrorCode = (1094, *b"HY000");
 /// `ER_KILL_DENIED_ERROR`.
 pub(crate) const NOT_OWNER: ErrorCode = (1095, *b"HY000");
-/// `ER_UNKNOWN_ERROR`: what servers have no number for.
+/// `ER_UNKNOWN_ERROR`, for errors without a code of their own.
 pub(crate) const UNKNOWN_ERROR: ErrorCode = (1105, *b"HY000");
 /// `ER_WRONG_ARGUMENTS`.
 pub(crate) const WRONG_ARGUMENTS: ErrorCode = (1210, *b"HY000");

@@ -1,4 +1,4 @@
-//! What a client sends: command bytes, the shape of their replies, and where one command ends and the next begins.
+//! Client commands: their command bytes, the shape of their replies, and their boundaries in the stream.
 
 use super::packet::{HEADER_BYTES, PACKET_MAX, header, narrow, shift_sequence};
 
@@ -57,10 +57,10 @@ pub(crate) enum Command {
     Unknown(u8),
 }
 
-/// What answers a command.
+/// The form of a command's reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReplyShape {
-    /// Nothing at all.
+    /// No reply.
     None,
     /// One OK, EOF or ERR.
     Simple,
@@ -68,20 +68,20 @@ pub(crate) enum ReplyShape {
     ResultSets,
     /// A prepare-OK and definitions, or ERR.
     Prepare,
-    /// Rows without a head, or ERR.
+    /// Rows without a column count, or ERR.
     Fetch,
-    /// Definitions without a head, or ERR.
+    /// Column definitions without a column count, or ERR.
     FieldList,
     /// One packet of text.
     Text,
-    /// Events without an end: becomes a tunnel.
+    /// An unbounded event stream; the session becomes a tunnel.
     Stream,
     /// An authentication exchange in several turns; not read by [`super::reply::Reply`].
     Exchange,
 }
 
 impl Command {
-    /// From its byte.
+    /// Decodes a command byte.
     pub(crate) const fn from_byte(byte: u8) -> Self {
         match byte {
             0x01 => Self::Quit,
@@ -112,7 +112,7 @@ impl Command {
         }
     }
 
-    /// Its byte.
+    /// The command byte.
     pub(crate) const fn byte(self) -> u8 {
         match self {
             Self::Quit => 0x01,
@@ -143,7 +143,7 @@ impl Command {
         }
     }
 
-    /// What answers it.
+    /// The form of its reply.
     pub(crate) const fn reply_shape(self) -> ReplyShape {
         match self {
             Self::Quit | Self::StmtLongData | Self::StmtClose => ReplyShape::None,
@@ -169,19 +169,19 @@ impl Command {
     }
 }
 
-/// The first packet of a command, as far as its header and first byte tell.
+/// The header and command byte of a command's first packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Head {
     /// Payload length of the first packet. [`PACKET_MAX`] if more packets follow.
     pub(crate) length: u32,
-    /// Its sequence id; 0 from a client that is not confused.
+    /// Its sequence id; 0 from a correct client.
     pub(crate) sequence: u8,
     /// The command. An empty packet is the unknown command 0, as for the server.
     pub(crate) command: Command,
 }
 
 impl Head {
-    /// From the first bytes of a command; `None` until there are enough (five, or four of an empty packet).
+    /// Parses the start of a command; `None` until there are five bytes, or four for an empty packet.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         let (length, sequence) = header(bytes)?;
         let command = if length == 0 { 0 } else { *bytes.get(HEADER_BYTES)? };
@@ -204,10 +204,10 @@ impl Head {
     }
 }
 
-/// Finds where what a client sends ends, in bytes that come in pieces; nothing is buffered.
+/// Finds the end of a client's streamed input, without buffering it.
 ///
-/// The same rule serves one command (packets up to the first that is not full) and, with [`Upstream::file`], the
-/// contents of a LOCAL INFILE (packets up to the first empty one).
+/// A command ends with the first packet that is not full. With [`Upstream::file`], the contents of a LOCAL INFILE end
+/// with an empty packet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Upstream {
     left: u32,
@@ -220,24 +220,24 @@ pub(crate) struct Upstream {
     last_sequence: u8,
 }
 
-/// How far [`Upstream::advance`] came.
+/// The result of [`Upstream::advance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Taken {
-    /// Bytes at the start of the chunk that belong to the command. What is left over is a partial header (at most 3
-    /// bytes) or, after the end, the next command.
+    /// Bytes at the start of the chunk that belong to the command. The remainder is a partial header (at most 3 bytes)
+    /// or, after the end, the next command.
     pub(crate) bytes: usize,
     /// Whether the command ended with them.
     pub(crate) end: bool,
 }
 
 impl Upstream {
-    /// Scanner of one command.
+    /// A scanner for one command.
     pub(crate) fn command() -> Self {
         Self::default()
     }
 
-    /// Scanner of the contents of a file, as they answer a request for it. `shift` is added to the sequence ids, for a
-    /// server that counts otherwise than the client (see [`super::reply::Reply::upload_shift`]).
+    /// A scanner for the contents of a LOCAL INFILE. `shift` is added to the sequence ids when the server's numbering
+    /// differs from the client's (see [`super::reply::Reply::upload_shift`]).
     pub(crate) fn file(shift: u8) -> Self {
         Self {
             file: true,
@@ -251,7 +251,8 @@ impl Upstream {
         self.last_sequence
     }
 
-    /// Takes what belongs to the command, and shifts the sequence ids in it if asked to. Not to be called after the end.
+    /// Consumes the bytes that belong to the command, and applies `shift` to their sequence ids. Must not be called
+    /// after the end.
     pub(crate) fn advance(&mut self, chunk: &mut [u8]) -> Taken {
         let mut at = 0_usize;
         let end = loop {

@@ -1,4 +1,4 @@
-//! What goes to the client: pieces of the chunk as it came, and bytes made here.
+//! The output for the client: ranges of the received chunk, and packets that the router generates.
 
 use std::io::IoSlice;
 
@@ -11,9 +11,9 @@ struct Segment {
     end: usize,
 }
 
-/// A list of pieces to write, in order, with one `write_vectored`. Reused, so that nothing is allocated per packet.
+/// An ordered list of segments for `write_vectored`. It is reused, so that nothing is allocated per packet.
 ///
-/// Ranges are those of one buffer, the caller's.
+/// All ranges refer to the caller's buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Forward {
     segments: Vec<Segment>,
@@ -22,19 +22,19 @@ pub(crate) struct Forward {
 }
 
 impl Forward {
-    /// Nothing to write.
+    /// An empty list.
     pub(crate) fn new() -> Self {
         Self::default()
     }
 
-    /// Forgets everything, keeps the memory. To be called when all was written and the buffer changes.
+    /// Empties the list and keeps its memory. Call it after everything is written and before the buffer is used again.
     pub(crate) fn clear(&mut self) {
         self.segments.clear();
         self.scratch.clear();
         self.length = 0;
     }
 
-    /// Bytes in all.
+    /// The total number of bytes.
     pub(crate) const fn len(&self) -> usize {
         self.length
     }
@@ -44,7 +44,7 @@ impl Forward {
         self.length == 0
     }
 
-    /// The one range of the buffer that is all there is to write, if so.
+    /// The range of the buffer to write, if the output is exactly one such range.
     pub(crate) fn only_range(&self) -> Option<(usize, usize)> {
         match self.segments.as_slice() {
             [
@@ -58,9 +58,9 @@ impl Forward {
         }
     }
 
-    /// Fills `out` with what is left to write after the first `written` bytes; returns how many slices it filled.
+    /// Fills `out` with the output after the first `written` bytes, and returns the number of slices filled.
     ///
-    /// `buffer` is the caller's buffer with the bytes as `advance` left them.
+    /// `buffer` is the caller's buffer, as `advance` left it.
     pub(crate) fn slices<'a>(&'a self, buffer: &'a [u8], written: usize, out: &mut [IoSlice<'a>]) -> usize {
         let mut skip = written;
         let mut filled = 0_usize;
@@ -87,7 +87,7 @@ impl Forward {
         from.get(segment.start..segment.end).unwrap_or_default()
     }
 
-    /// Passes `start..end` of the current chunk.
+    /// Appends `start..end` of the current chunk.
     pub(super) fn pass(&mut self, start: usize, end: usize) {
         if start < end {
             self.push(Segment {
@@ -98,7 +98,7 @@ impl Forward {
         }
     }
 
-    /// A packet whose payload `fill` appends.
+    /// Appends a packet whose payload `fill` writes.
     pub(super) fn packet(&mut self, sequence: u8, fill: impl FnOnce(&mut Vec<u8>)) {
         let start = self.scratch.len();
         let body = start.saturating_add(HEADER_BYTES);

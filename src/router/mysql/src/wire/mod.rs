@@ -1,15 +1,15 @@
-//! Bytes of the MySQL protocol as MariaDB 10.11 speaks it, in the command phase. Pure: no IO, no clock.
+//! The command phase of the MySQL protocol, as implemented by MariaDB 10.11. No I/O and no clock.
 //!
 //! ```text
-//!   client ──► Head::parse, Upstream ───────────────────────────────► server      command.rs, request.rs, statement.rs
+//!   client ──► Head::parse, input scanner ──────────────────────────► server      command.rs, request.rs, statement.rs
 //!   client ◄── Forward ◄── Reply::advance(chunk) ◄────────────────── server      forward.rs, reply/
 //!                             └─► Outcome: status flags, GTID, counts, changes, checksum
 //! ```
 //!
-//! Towards servers the router always negotiates DEPRECATE_EOF and SESSION_TRACK; [`capabilities::Dialect`] says what the
-//! client negotiated, and [`reply::Reply`] rewrites only what the two see differently. For a client of today that is
-//! nothing but the OK packets that carry more session tracking than it asked for: everything else goes on as the
-//! untouched chunk that was read, rows of any size included, without an allocation (`reply/allocation_test.rs`).
+//! The router always negotiates DEPRECATE_EOF and SESSION_TRACK with servers. [`capabilities::Dialect`] describes what
+//! the client negotiated, and [`reply::Reply`] rewrites only the packets that differ. For a current client, those are
+//! just the OK packets with more session tracking than it requested. Everything else, including rows of any size, is
+//! forwarded from the read buffer without allocating (`reply/allocation_test.rs`).
 //!
 //! Start with [`reply`].
 #![cfg_attr(

@@ -16,7 +16,7 @@ pub(crate) const INFILE: u8 = 0xfb;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Status(pub(crate) u16);
 
-// Bits that have no name here are passed on as they are.
+// Flags without a name here are forwarded unchanged.
 impl Status {
     /// In a transaction.
     pub(crate) const IN_TRANS: Self = Self(0x1);
@@ -24,7 +24,7 @@ impl Status {
     pub(crate) const AUTOCOMMIT: Self = Self(0x2);
     /// Another result follows.
     pub(crate) const MORE_RESULTS: Self = Self(0x8);
-    /// No rows came: fetch them.
+    /// A cursor is open; its rows must be fetched.
     pub(crate) const CURSOR_EXISTS: Self = Self(0x40);
     /// The cursor is at its end.
     pub(crate) const LAST_ROW_SENT: Self = Self(0x80);
@@ -37,7 +37,7 @@ impl Status {
 
     /// `sql_mode` has ANSI_QUOTES.
     pub(crate) const ANSI_QUOTES: Self = Self(0x8000);
-    /// What a session sets, and what holds until it sets it anew.
+    /// The flags that reflect session settings, and persist until those change.
     const SETTINGS: Self = Self(Self::AUTOCOMMIT.0 | Self::NO_BACKSLASH_ESCAPES.0 | Self::ANSI_QUOTES.0);
 
     /// Whether any of `bits` is set.
@@ -45,12 +45,12 @@ impl Status {
         self.0 & bits.0 != 0
     }
 
-    /// Only what stays as it is between statements; the rest belongs to the last one.
+    /// Only the flags that persist between statements; the others describe the last statement.
     pub(crate) const fn lasting(self) -> Self {
         Self(self.0 & (Self::IN_TRANS.0 | Self::IN_TRANS_READONLY.0 | Self::SETTINGS.0))
     }
 
-    /// With the settings of a session as in `other`.
+    /// These flags, with the session settings taken from `other`.
     pub(crate) const fn with_settings_of(self, other: Self) -> Self {
         Self(self.0 & !Self::SETTINGS.0 | other.0 & Self::SETTINGS.0)
     }
@@ -66,7 +66,7 @@ impl Status {
     }
 }
 
-/// An OK packet, also one in the place of an EOF.
+/// An OK packet, including one that replaces an EOF.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OkPacket<'a> {
     /// Affected rows.
@@ -84,10 +84,11 @@ pub(crate) struct OkPacket<'a> {
 }
 
 impl<'a> OkPacket<'a> {
-    /// From a payload, whose first byte (OK or EOF) was checked by the caller.
+    /// Parses a payload whose first byte (OK or EOF) the caller has checked.
     ///
-    /// MariaDB writes the info text with its length whether or not SESSION_TRACK was negotiated, and only the status
-    /// flag tells whether tracking follows; so `session_track` matters only for a server that sets the flag without it.
+    /// MariaDB length-prefixes the info text whether or not SESSION_TRACK was negotiated, and only the status flag
+    /// indicates tracking data. `session_track` therefore matters only for a server that sets the flag without that
+    /// capability.
     pub(crate) fn parse(payload: &'a [u8], session_track: bool) -> Result<Self, Malformed> {
         let mut fields = Fields(payload);
         fields.u8()?;
@@ -120,13 +121,13 @@ impl<'a> OkPacket<'a> {
         })
     }
 
-    /// The session tracking in it.
+    /// The session tracking entries.
     pub(crate) const fn entries(&self) -> Entries<'a> {
         Entries::new(self.tracked)
     }
 }
 
-/// An EOF packet as it was before DEPRECATE_EOF.
+/// An EOF packet, for clients without DEPRECATE_EOF.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EofPacket {
     /// Number of warnings.
@@ -155,7 +156,7 @@ pub(crate) struct ErrPacket<'a> {
 }
 
 impl<'a> ErrPacket<'a> {
-    /// From a payload, whose first byte was checked by the caller.
+    /// Parses a payload whose first byte the caller has checked.
     pub(crate) fn parse(payload: &'a [u8]) -> Result<Self, Malformed> {
         let mut fields = Fields(payload);
         fields.u8()?;

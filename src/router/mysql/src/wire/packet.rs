@@ -5,7 +5,7 @@ pub(crate) const HEADER_BYTES: usize = 4;
 /// A packet this long is continued by the next one.
 pub(crate) const PACKET_MAX: u32 = 0x00ff_ffff;
 
-/// What came is not the protocol. The connection it came from is of no further use.
+/// A protocol violation. The connection cannot be used further.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not the MySQL protocol: {0}; the connection cannot continue")]
 pub(crate) struct Malformed(pub(crate) &'static str);
@@ -31,7 +31,7 @@ pub(crate) fn shift_sequence(bytes: &mut [u8], at: usize, shift: u8) {
     }
 }
 
-/// Saturating, for amounts that are bounded by a packet's length anyway.
+/// Converts to `u32`, saturating. For amounts that are already bounded by a packet's length.
 pub(crate) fn narrow(amount: usize) -> u32 {
     u32::try_from(amount).unwrap_or(u32::MAX)
 }
@@ -41,7 +41,7 @@ pub(crate) fn narrow(amount: usize) -> u32 {
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// What is left.
+    /// The unread bytes.
     pub(crate) const fn rest(self) -> &'a [u8] {
         self.0
     }
@@ -106,7 +106,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The bytes of a length-encoded integer and how many of them count.
+/// Encodes a length-encoded integer, and returns the buffer and the number of bytes used.
 pub(crate) const fn lenenc(value: u64) -> ([u8; 9], usize) {
     let [a, b, c, d, e, f, g, h] = value.to_le_bytes();
     match value {

@@ -1,7 +1,7 @@
-//! Payloads of the commands of prepared statements. A payload includes its command byte.
+//! Payloads of the prepared statement commands. A payload includes its command byte.
 //!
-//! A client sends the types of its parameters with the first EXECUTE only (`new_params_bound`). A server that did not see
-//! that one must be told: [`execute_with_types`] puts them in front of what flows on untouched.
+//! A client sends parameter types only with the first EXECUTE (`new_params_bound`). For a server that did not receive
+//! that one, [`execute_with_types`] inserts them and leaves the rest of the packet unchanged.
 
 use bytes::BytesMut;
 
@@ -19,12 +19,12 @@ pub(crate) fn statement_id(payload: &[u8]) -> Result<u32, Malformed> {
     fields.u32()
 }
 
-/// What an EXECUTE says about the types of its parameters: two bytes for each.
+/// The parameter types in an EXECUTE, two bytes each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Types<'a> {
-    /// Here they are.
+    /// The packet contains these types.
     Bound(&'a [u8]),
-    /// Those of the last time.
+    /// The previously sent types apply.
     Unbound,
     /// There are no parameters.
     None,
@@ -40,7 +40,7 @@ pub(crate) struct Execute {
 }
 
 impl Execute {
-    /// From a payload, or its start.
+    /// Parses a payload, or its start.
     pub(crate) fn parse(payload: &[u8]) -> Result<Self, Malformed> {
         let mut fields = Fields(payload);
         fields.u8()?;
@@ -65,8 +65,9 @@ pub(crate) fn execute_types(payload: &[u8], params: u16) -> Result<Types<'_>, Ma
     fields.bytes(types_bytes(params)).map(Types::Bound)
 }
 
-/// The only parameter of a COM_STMT_EXECUTE, as the integer that a server makes of it: 0 of NULL and of what is no number. `types`
-/// are those of the last time. None of a type that gives integers by rules of its own (a date, a decimal).
+/// The only parameter of a COM_STMT_EXECUTE, converted to an integer as a server would: NULL and non-numeric text
+/// give 0. `types` are the previously sent types. `None` for types with their own conversion rules, such as dates and
+/// decimals.
 pub(crate) fn only_integer(payload: &[u8], types: Option<&[u8]>) -> Result<Option<i128>, Malformed> {
     let mut fields = Fields(payload);
     fields.array::<EXECUTE_HEAD_BYTES>()?;
@@ -101,13 +102,13 @@ pub(crate) fn only_integer(payload: &[u8], types: Option<&[u8]>) -> Result<Optio
     })
 }
 
-/// The nearest integer; 0 of what is none.
+/// The nearest integer; 0 for NaN.
 #[expect(clippy::cast_possible_truncation, reason = "a cast from a float stops at the ends")]
 const fn nearest(value: f64) -> i128 {
     value.round_ties_even() as i128
 }
 
-/// What a text begins with, as a number.
+/// The integer at the start of a string; 0 if there is none.
 fn leading_integer(text: &[u8]) -> i128 {
     let text = text.trim_ascii_start();
     let (negative, digits) = match text {
@@ -126,11 +127,11 @@ fn leading_integer(text: &[u8]) -> i128 {
     if negative { value.saturating_neg() } else { value }
 }
 
-/// Writes the header and the start of a COM_STMT_EXECUTE with `types` in it, for a client's that came without.
+/// Writes the header and the start of a COM_STMT_EXECUTE with `types` inserted, for a packet that came without them.
 ///
-/// `packet` is the client's packet, header included, at least up to where the types belong.
-/// Returns how many bytes of the client's packet are replaced by what was written: the rest follows as it is. `None` if
-/// the packet would become so long that it has to be split; then build it with [`super::write::put_command`].
+/// `packet` is the client's packet, header included, at least up to the position of the types. Returns how many of its
+/// bytes the output replaces; the rest follows unchanged. `None` if the packet would have to be split; build it with
+/// [`super::write::put_command`] in that case.
 pub(crate) fn execute_with_types(
     packet: &[u8],
     params: u16,
@@ -168,7 +169,8 @@ pub(crate) fn bulk_with_types(packet: &[u8], types: &[u8], out: &mut BytesMut) -
     })
 }
 
-/// Replaces `replaced` bytes of payload, and the byte after them, by what `head` makes of them and `types`.
+/// Replaces the first `replaced` bytes of the payload, and the byte after them, with the output of `head` followed by
+/// `types`.
 fn insert(
     packet: &[u8],
     types: &[u8],

@@ -1,4 +1,4 @@
-//! Session tracking: what an OK packet says about the session that made it.
+//! Parses session tracking: the state changes that an OK packet reports.
 
 use super::packet::{Fields, Malformed, lenenc, put_lenenc, put_string};
 
@@ -11,7 +11,7 @@ const TRANSACTION_STATE: u8 = 5;
 /// Name under which MariaDB reports the GTID of what was just committed.
 const LAST_GTID: &[u8] = b"last_gtid";
 
-/// What `session_track_system_variables` names by default.
+/// The default value of `session_track_system_variables`.
 const DEFAULT_VARIABLES: [&[u8]; 5] = [
     b"autocommit",
     b"character_set_client",
@@ -32,7 +32,7 @@ pub(crate) struct Gtid {
 }
 
 impl Gtid {
-    /// From `domain-server-sequence`.
+    /// Parses `domain-server-sequence`.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let mut parts = text.split(|byte| *byte == b'-');
         let mut number = || {
@@ -54,7 +54,7 @@ impl Gtid {
     }
 }
 
-/// One change of a session.
+/// One session state change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Entry<'a> {
     /// A system variable was set; `last_gtid` that parses is [`Entry::LastGtid`].
@@ -68,13 +68,13 @@ pub(crate) enum Entry<'a> {
     LastGtid(Gtid),
     /// The current database.
     Schema(&'a [u8]),
-    /// Something of the session changed (a variable, a temporary table, a prepared statement, …).
+    /// Some session state changed, such as a variable, a temporary table or a prepared statement.
     StateChange(bool),
     /// SQL that starts a transaction like the current one.
     Characteristics(&'a [u8]),
     /// Eight letters, such as `T_R_w___`; all `_` outside transactions.
     Transaction([u8; 8]),
-    /// Not known to this code.
+    /// An entry of an unknown type.
     Other {
         /// Type of the entry.
         kind: u8,
@@ -97,7 +97,7 @@ impl Entry<'_> {
         }
     }
 
-    /// Bytes of it on the wire, if it [`Self::is_default`]; 0 otherwise.
+    /// Its encoded length, if it [`Self::is_default`]; 0 otherwise.
     pub(crate) fn default_bytes(&self) -> u64 {
         let data = match self {
             Self::Schema(name) => string_bytes(name),
@@ -143,7 +143,7 @@ pub(crate) struct Entries<'a> {
 }
 
 impl<'a> Entries<'a> {
-    /// Over the tracking field of an OK packet.
+    /// Iterates over the tracking field of an OK packet.
     pub(crate) const fn new(tracked: &'a [u8]) -> Self {
         Self {
             rest: Fields(tracked),
@@ -171,7 +171,7 @@ impl<'a> Entries<'a> {
                 return self.variable();
             }
             SCHEMA => Entry::Schema(fields.string()?),
-            // The one kind whose data is not a string in a string.
+            // The only type whose data is not a nested length-encoded string.
             STATE_CHANGE => Entry::StateChange(data == b"1"),
             CHARACTERISTICS => Entry::Characteristics(fields.string()?),
             TRANSACTION_STATE => match fields.string()?.try_into() {

@@ -1,4 +1,4 @@
-//! Packets that the router makes itself: answers to clients and commands to servers.
+//! Encodes the packets that the router generates: replies to clients and commands to servers.
 
 use bytes::{Bytes, BytesMut};
 
@@ -11,17 +11,17 @@ use super::packet::{HEADER_BYTES, PACKET_MAX, header_bytes, lenenc, narrow};
 const COLLATION: u16 = 33;
 const TYPE_VAR_STRING: u8 = 0xfd;
 const TYPE_LONGLONG: u8 = 0x08;
-/// `binary`, which numbers have.
+/// The `binary` collation of numeric columns.
 const NO_COLLATION: u16 = 63;
-/// NOT NULL, unsigned, binary, a number.
+/// NOT_NULL, UNSIGNED, BINARY and NUM.
 const FLAGS_OF_NUMBERS: u16 = 0x80a1;
 const FLAG_UNSIGNED: u16 = 0x20;
-/// Digits of the longest one.
+/// The digits of the largest 64-bit number.
 const WIDTH_OF_NUMBERS: u32 = 20;
-/// What a server sends for strings.
+/// The `decimals` value that a server sends for strings.
 const DECIMALS_OF_STRINGS: u8 = 39;
 
-/// What an OK of the router's own says.
+/// The fields of an OK packet that the router generates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct OkFields<'a> {
     /// Affected rows.
@@ -41,7 +41,7 @@ pub(crate) fn put_ok(out: &mut BytesMut, sequence: u8, ok: &OkFields<'_>) {
     packet(out, sequence, |out| ok_payload(out, OK, ok));
 }
 
-/// What ends a result set, or answers the few commands that are answered by an EOF.
+/// The packet that ends a result set, or answers the few commands whose reply is an EOF.
 pub(crate) fn put_end(out: &mut BytesMut, dialect: Dialect, sequence: u8, status: Status, warnings: u16) {
     if dialect.deprecate_eof {
         let ok = OkFields {
@@ -73,11 +73,11 @@ pub(crate) fn put_err(out: &mut BytesMut, sequence: u8, code: u16, sqlstate: [u8
     });
 }
 
-/// What the columns of a result set hold. Drivers make numbers of numbers.
+/// The type of all columns of a result set, so that drivers can return numbers as numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Values {
     Strings,
-    /// Not negative.
+    /// Unsigned integers.
     Numbers,
     SignedNumbers,
 }

@@ -1,4 +1,4 @@
-//! What the router makes itself is read back by its own reader, and matches a server's bytes.
+//! Checks that generated packets parse correctly and match a server's bytes.
 
 use bytes::BytesMut;
 

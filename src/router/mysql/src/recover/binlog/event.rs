@@ -1,4 +1,4 @@
-//! The events that matter here, out of a MariaDB binlog (version 4).
+//! Parses the MariaDB binlog events (format version 4) that recovery needs.
 
 use crate::wire::packet::{Fields, Malformed};
 
@@ -6,45 +6,45 @@ use crate::wire::packet::{Fields, Malformed};
 const HEADER_BYTES: usize = 19;
 /// CRC32 at the end of each event.
 const CHECKSUM_BYTES: usize = 4;
-/// Body of a format description before the lengths of the other events' fixed parts.
+/// Bytes of a format description's body before its table of post-header lengths.
 const FORMAT_FIXED_BYTES: usize = 57;
 /// Fixed part of a query event.
 const QUERY_FIXED_BYTES: usize = 13;
 
-/// Set in [`Gtid::flags`]: one event that commits itself, no BEGIN.
+/// Set in [`Gtid::flags`]: the group is one self-committing event, without BEGIN.
 const STANDALONE: u8 = 0x01;
-/// Set in [`Gtid::flags`]: only tables with transactions.
+/// Set in [`Gtid::flags`]: the group changes only transactional tables.
 const TRANSACTIONAL: u8 = 0x04;
 
-/// What an event says.
+/// A parsed event.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Event<'a> {
-    /// A group begins.
+    /// The start of an event group.
     Gtid(Gtid),
     /// The text of the statement whose rows follow.
     Annotation(&'a [u8]),
-    /// A table that rows refer to.
+    /// A table map, to which row events refer.
     Table(Table<'a>),
     /// Rows of one table.
     Rows(Rows<'a>),
-    /// A statement in the server's or the user's words; also COMMIT and ROLLBACK.
+    /// A statement logged as text, by the user or the server; also COMMIT and ROLLBACK.
     Query {
         /// The text.
         text: &'a [u8],
-        /// The error it ended with on the primary, after a part of its effect.
+        /// The error code with which it ended on the primary after taking partial effect, or 0.
         error: u16,
     },
     /// A statement that cannot be read, because it is compressed.
     CompressedQuery,
     /// A transaction is committed.
     Commit,
-    /// The binlog has a hole.
+    /// The binlog has a gap.
     Incident,
-    /// Of no interest.
+    /// Any other event.
     Other,
 }
 
-/// Beginning of a group.
+/// The GTID event that starts a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Gtid {
     pub(crate) domain: u32,
@@ -59,20 +59,20 @@ pub(crate) struct Table<'a> {
     pub(crate) id: u64,
     pub(crate) schema: &'a [u8],
     pub(crate) name: &'a [u8],
-    /// One byte a column.
+    /// One type code per column.
     pub(crate) types: &'a [u8],
-    /// As many bytes as each type has.
+    /// Per-column metadata, whose length depends on the type.
     pub(crate) metadata: &'a [u8],
 }
 
-/// What happened to the rows.
+/// The kind of a row event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// New rows.
+    /// Inserted rows.
     Write,
-    /// Pairs of a row before and after.
+    /// Pairs of before and after images.
     Update,
-    /// Rows that are gone.
+    /// Deleted rows.
     Delete,
 }
 
@@ -83,30 +83,30 @@ pub(crate) struct Rows<'a> {
     pub(crate) change: Change,
     /// Whether the statement ends here.
     pub(crate) ends: bool,
-    /// Columns, bitmaps and images; nothing if they cannot be read (compressed, or in MySQL's newer form).
+    /// The column count, bitmaps and row images; `None` if they are compressed or in MySQL's version 2 format.
     pub(crate) images: Option<&'a [u8]>,
 }
 
 impl Gtid {
-    /// Whether the group is a single event, such as a definition.
+    /// Whether the group is a single event, such as DDL.
     pub(crate) const fn is_standalone(self) -> bool {
         self.flags & STANDALONE != 0
     }
 
-    /// Whether the group was rolled back as a whole if it is not committed.
+    /// Whether the group changes only transactional tables, so that it is atomic.
     pub(crate) const fn is_transactional(self) -> bool {
         self.flags & TRANSACTIONAL != 0
     }
 }
 
-/// Reads events one after the other; remembers whether they end with a checksum.
+/// Parses consecutive events, and tracks whether they end with a checksum.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     checksums: bool,
 }
 
 impl Reader {
-    /// One whole event.
+    /// Parses one event.
     pub(crate) fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<Event<'a>, Malformed> {
         let mut head = Fields(bytes.get(..HEADER_BYTES).ok_or(Malformed("an event's header"))?);
         head.array::<4>()?;
@@ -124,7 +124,7 @@ impl Reader {
     }
 }
 
-/// The format description's last five bytes: the algorithm and its own checksum.
+/// Whether a format description enables CRC32. Its last five bytes are the algorithm and its own checksum.
 fn is_checksummed(body: &[u8]) -> bool {
     let algorithm = body.len().checked_sub(CHECKSUM_BYTES.saturating_add(1));
     body.len() > FORMAT_FIXED_BYTES && algorithm.and_then(|at| body.get(at)) == Some(&1)

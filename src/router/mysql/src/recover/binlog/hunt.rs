@@ -1,4 +1,10 @@
-//! Looks for markers in a stream of events, and notes whatever makes their absence no proof.
+//! Searches a binlog for markers, to determine whether interrupted writes committed.
+//!
+//! Inputs: the wanted markers, each with a sequence number that precedes its write, and the events in order. Rule: a
+//! marker is found when a later group that contains it ends. A group could also contain the write without its marker:
+//! rows logged without their statement's text or under the text of a trigger or function, a compressed statement, or a
+//! gap. Each such group is recorded as a `Doubt`. Invariant: a marker's absence proves that the write did not commit
+//! only if `doubt_between` returns `None`.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +14,11 @@ use crate::recover::marker::{Marker, Target};
 use crate::recover::words::Words;
 use crate::wire::packet::Malformed;
 
-/// The replication domain that everything is in.
+/// The replication domain of all writes.
 const DOMAIN: u32 = 0;
-/// Doubtful groups that are remembered one by one.
+/// Most ambiguous groups recorded individually.
 const DOUBTS_MAX: usize = 1024;
-/// Tables of one doubtful group that are remembered.
+/// Most tables recorded for one ambiguous group. With more, it counts as writing any table.
 const TABLES_MAX: usize = 16;
 
 const UNANNOTATED: &str = "a transaction in the binlog does not carry its statements' texts \
@@ -21,16 +27,16 @@ const COMPRESSED: &str = "a statement in the binlog is compressed";
 const HIDDEN: &str = "a trigger or a function wrote first, and its text is in the binlog in place of the statement's";
 const INCIDENT: &str = "the binlog has a gap";
 
-/// What was found of one marker.
+/// The group in which a marker was found.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     /// Sequence number of the group.
     pub(crate) seq: u64,
-    /// Whether all of it was committed or nothing.
+    /// Whether the group committed atomically.
     pub(crate) transactional: bool,
-    /// Its only statement; nothing if there are several.
+    /// The statement with the marker; `None` if the group has several.
     pub(crate) logged: Option<Logged>,
-    /// Whether there is more than one such group.
+    /// Whether the marker also appears in a later group.
     pub(crate) is_repeated: bool,
 }
 
@@ -41,9 +47,9 @@ pub(crate) enum Logged {
     Rows(Tally),
     /// As text.
     Text {
-        /// The error it ended with, after a part of its effect.
+        /// The error code with which it ended after taking partial effect, or 0.
         error: u16,
-        /// Affected rows of such a definition.
+        /// The affected-row count to report for this DDL statement.
         affected: u64,
     },
 }
@@ -51,26 +57,30 @@ pub(crate) enum Logged {
 /// One search through a binlog.
 #[derive(Debug)]
 pub(crate) struct Hunt {
+    /// Each marker, and the sequence number above which to search for it.
     wanted: BTreeMap<Marker, u64>,
     found: BTreeMap<Marker, Found>,
     reader: Reader,
+    /// The open group; `None` if it is in another domain.
     group: Option<Gtid>,
-    /// The statement whose rows come next, if it has a text.
+    /// The annotated statement whose rows come next.
     statement: Option<Statement>,
+    /// That statement's marker and row counts, if the marker is wanted.
     current: Option<(Marker, Tally)>,
-    /// What the open group has, recorded once it is committed.
+    /// Wanted markers in the open group, recorded when it commits.
     pending: Vec<(Marker, Logged)>,
-    /// Statements of the open group that may hide another one.
+    /// Tables of the open group's unmarked statements that may be a trigger's or function's, logged in place of a
+    /// marked one.
     covers: Vec<Target>,
-    /// Tables of the open group whose rows have no text.
+    /// Tables of the open group whose rows have no annotation.
     bare: Vec<Target>,
-    /// Whether a marker, anyone's, says whose the open group is.
+    /// Whether the open group contains any session's marker, which identifies its writer.
     is_signed: bool,
     doubts: Vec<Doubt>,
     last: u64,
 }
 
-/// A statement's text in front of its rows.
+/// A statement whose annotation precedes its rows.
 #[derive(Debug)]
 struct Statement {
     is_signed: bool,
@@ -78,17 +88,17 @@ struct Statement {
     tables: Vec<Target>,
 }
 
-/// A group that may be anybody's.
+/// A group that may contain a write whose marker is not in the binlog.
 #[derive(Debug)]
 struct Doubt {
     seq: u64,
     why: &'static str,
-    /// Only of somebody who has written one of these.
+    /// The group matters only to a write on one of these tables.
     tables: Vec<Target>,
 }
 
 impl Hunt {
-    /// For these markers, each above its sequence number.
+    /// A search for these markers, each above its sequence number.
     pub(crate) fn new(wanted: impl IntoIterator<Item = (Marker, u64)>) -> Self {
         Self {
             wanted: wanted.into_iter().collect(),
@@ -106,10 +116,10 @@ impl Hunt {
         }
     }
 
-    /// Takes the next event. `cut`: only its beginning is there.
+    /// Processes the next event. `cut` means that `bytes` is only its beginning.
     ///
     /// # Errors
-    /// It is no event.
+    /// The event is malformed.
     pub(crate) fn take(&mut self, bytes: &[u8], cut: bool) -> Result<(), Malformed> {
         match self.reader.read(bytes)? {
             Event::Gtid(gtid) => self.begin(gtid),
@@ -151,24 +161,25 @@ impl Hunt {
         Ok(())
     }
 
-    /// The highest sequence number seen.
+    /// The sequence number of the last group seen.
     pub(crate) const fn last(&self) -> u64 {
         self.last
     }
 
-    /// What was found of a marker.
+    /// The group in which `marker` was found, if any.
     pub(crate) fn found(&self, marker: Marker) -> Option<&Found> {
         self.found.get(&marker)
     }
 
-    /// Why finding nothing above `after` and below `until` would be no proof for a statement on this table.
+    /// Why a marker's absence between `after` and `until`, both exclusive, is inconclusive for a write to `target`;
+    /// `None` if it is conclusive.
     pub(crate) fn doubt_between(&self, after: u64, until: u64, target: Target) -> Option<&'static str> {
         let concerns = |doubt: &&Doubt| {
             let is_within = after < doubt.seq && doubt.seq < until;
             is_within && doubt.tables.iter().any(|table| target.may_be(*table))
         };
         let doubt = self.doubts.iter().find(concerns);
-        // More than are remembered: the forgotten ones may be anywhere above the last remembered.
+        // If the list is full, unrecorded ambiguous groups may be anywhere above its last entry.
         let last = self.doubts.get(DOUBTS_MAX.saturating_sub(1));
         doubt
             .or_else(|| last.filter(|last| last.seq < until))
@@ -181,7 +192,7 @@ impl Hunt {
         self.group.filter(|gtid| gtid.seq > *after).map(|_| marker)
     }
 
-    /// A group that was not committed before the next one begins never was.
+    /// Starts a group, and discards the previous one if it never committed.
     fn begin(&mut self, gtid: Gtid) {
         self.statement = None;
         self.current = None;
@@ -194,7 +205,8 @@ impl Hunt {
     }
 
     fn end_statement(&mut self) {
-        // Statements of triggers and functions may not touch their caller's tables: whoever hides one has two.
+        // Triggers and functions may not write their caller's table, so a statement logged in place of its caller has
+        // at least two.
         if let Some(statement) = self.statement.take()
             && !statement.is_signed
             && statement.tables.len() > 1
@@ -210,7 +222,7 @@ impl Hunt {
     fn query(&mut self, text: &[u8], error: u16) {
         match text {
             b"COMMIT" => self.commit(true),
-            // Only groups that could not be rolled back as a whole are logged with their end.
+            // Only a group that could not be rolled back completely is logged with ROLLBACK.
             b"ROLLBACK" => self.commit(false),
             _ => {
                 if let Some(marker) = self.wanted_in(text) {
@@ -224,14 +236,15 @@ impl Hunt {
         }
     }
 
-    /// The first group with the marker counts: a session waits for the verdict before it sends anything else.
+    /// Ends the open group; `whole` is false after ROLLBACK. The first group with a marker counts, because a session
+    /// sends nothing more until it has its verdict.
     fn commit(&mut self, whole: bool) {
         let Some(gtid) = self.group else {
             return;
         };
         let covers = std::mem::take(&mut self.covers);
         let bare = std::mem::take(&mut self.bare);
-        // One group is one session's: a marker in it says whose the rest is.
+        // A group belongs to one session, so any marker in it identifies the writer of all its statements.
         if !self.is_signed {
             for (why, mut tables) in [(HIDDEN, covers), (UNANNOTATED, bare)] {
                 if tables.len() > TABLES_MAX {
@@ -269,14 +282,14 @@ impl Hunt {
 
 impl Statement {
     fn open(&mut self, table: Target) {
-        // One more than are remembered, so that they are seen to be too many.
+        // Keep one more than the limit, so that the overflow can be detected.
         if self.tables.len() <= TABLES_MAX {
             self.tables.push(table);
         }
     }
 }
 
-/// `CREATE DATABASE` says one; other definitions say nothing that is worth more than knowing that they are done.
+/// The affected-row count of a DDL statement: 1 for `CREATE DATABASE`, as the server reports, and otherwise 0.
 fn definition_affects(text: &[u8]) -> u64 {
     let mut words = Words::of(text);
     let creates = words.next().is_some_and(|word| word.is("CREATE"));

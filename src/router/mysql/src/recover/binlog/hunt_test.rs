@@ -89,12 +89,12 @@ fn rows_that_could_be_anybodys_are_in_doubt() {
     assert!(hunt(&hidden).doubt_between(10, 100, Target::ANY).is_some());
     assert_eq!(hunt(&hidden).doubt_between(11, 100, Target::ANY), None);
     assert_eq!(hunt(&hidden).doubt_between(10, 11, Target::ANY), None);
-    // One table: the text's own. A caller's would be a second one.
+    // With only one table, the statement cannot be hiding a caller.
     assert_eq!(
         doubt(&[gtid(11, 4), inner, table(1, "t"), row(1), commit()], b"t"),
         None
     );
-    // Another session has signed the group.
+    // The group has another session's marker.
     let signed = annotation(Some(Marker::new(8)), "UPDATE u SET v = 1");
     let theirs = [&hidden[..5], &[signed, table(3, "u"), row(3), commit()]].concat();
     assert_eq!(doubt(&theirs, b"t"), None);

@@ -1,4 +1,4 @@
-//! A binlog as it comes over the wire: events, rows and the groups they form. Pure; nothing here does IO.
+//! Decodes a binlog stream into events, rows and groups. No I/O.
 #![cfg_attr(
     not(test),
     deny(

@@ -1,37 +1,38 @@
-//! Counts the rows of an event and reads the integers of one: an event carries no count, so that every value is walked.
+//! Counts the rows of a row event and reads the first row's integers. An event carries no row count, so every value has
+//! to be scanned.
 
 use super::event::{Change, Table};
 use crate::wire::packet::Fields;
 
-/// Where each column's value ends.
+/// The encoded size of each column of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Layout(Vec<Size>);
 
-/// How long a value is.
+/// The encoded size of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Size {
-    /// An integer of so many bytes.
+    /// An integer of this many bytes.
     Integer(u8),
-    /// So many bytes.
+    /// This many bytes.
     Fixed(u16),
-    /// A length of so many bytes, then as many bytes as it says.
+    /// A length prefix of this many bytes, followed by the data.
     Counted(u8),
 }
 
-/// The integers of a row, by column; nothing where there is none, or where it is not in the image.
+/// A row's integers by column; `None` for a NULL, another type, or a column that is not in the image.
 pub(super) type Integers = Vec<Option<i64>>;
 
-/// What one event holds.
+/// The summary of one row event.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Walked {
-    /// Rows, or pairs of them.
+    /// The number of rows; an update's two images count as one.
     pub(super) rows: u64,
-    /// The first row, as it is afterwards.
+    /// The first row; for an update, its after image.
     pub(super) first: Option<Integers>,
 }
 
 impl Layout {
-    /// Nothing if a column's type is not known.
+    /// The table's layout; `None` if a column type is unknown.
     pub(super) fn of(table: &Table<'_>) -> Option<Self> {
         let mut metadata = Fields(table.metadata);
         table
@@ -42,7 +43,7 @@ impl Layout {
             .map(Self)
     }
 
-    /// Walks an event's images to their end. Nothing if they do not end where they should.
+    /// Scans all row images of an event; `None` if they do not match the layout.
     pub(super) fn walk(&self, images: &[u8], change: Change) -> Option<Walked> {
         let mut fields = Fields(images);
         let columns = usize::try_from(fields.lenenc().ok()?).ok()?;
@@ -62,7 +63,7 @@ impl Layout {
             if change == Change::Update {
                 row = self.row(&mut fields, after)?;
             }
-            // A row without any column has no end, and no server writes one.
+            // A row without columns would loop forever; no server writes one.
             if fields.rest().len() == left {
                 return None;
             }
@@ -99,7 +100,7 @@ fn bit(bitmap: &[u8], at: usize) -> bool {
     bitmap.get(at >> 3).is_some_and(|byte| byte & mask != 0)
 }
 
-/// Reads one value; its outer `None` is the end of the images inside it.
+/// Reads one value, and returns it if it is an integer. The outer `None` means that the input is truncated.
 fn value(fields: &mut Fields<'_>, size: Size) -> Option<Option<i64>> {
     match size {
         Size::Integer(len) => {
@@ -131,7 +132,7 @@ fn size(kind: u8, metadata: &mut Fields<'_>) -> Option<Size> {
         9 => Size::Integer(3),
         3 => Size::Integer(4),
         8 => Size::Integer(8),
-        // FLOAT and DOUBLE say how long they are.
+        // The metadata of FLOAT and DOUBLE is their length.
         4 | 5 => Size::Fixed(u16::from(metadata.u8().ok()?)),
         6 => Size::Fixed(0),
         13 => Size::Fixed(1),
@@ -159,7 +160,7 @@ fn fraction(metadata: &mut Fields<'_>) -> Option<u16> {
     Some(digits.div_ceil(2))
 }
 
-/// CHAR, ENUM and SET share a type; two bits of the length of a long CHAR hide, inverted, in the type.
+/// CHAR, ENUM and SET share a type code. Two bits of a long CHAR's length are stored, inverted, in the type byte.
 fn string(kind: u8, len: u8) -> Size {
     if matches!(kind, 247 | 248) {
         return Size::Fixed(u16::from(len));

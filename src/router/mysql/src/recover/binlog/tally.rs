@@ -1,13 +1,17 @@
-//! The rows of one statement, table by table, and the result that the server must have reported for them.
+//! Reconstructs a statement's affected-row count and last insert id from its rows in the binlog.
+//!
+//! Inputs: the statement's text, its row events, and the table's keys and auto-increment column. Rule: only rows of the
+//! table named in the text count, weighted as the server does for that kind of statement. If the result cannot be
+//! derived with certainty, the reason is returned instead of a guess.
 
 use super::event::{Change, Rows, Table};
 use super::rows::{Integers, Layout};
 use crate::recover::one_row::{KeyColumn, meets_one_row};
 use crate::recover::shape::{RETURNING, Shape, UNCLEAR, Verb, may_be_several};
 
-/// Longest text that is kept to be understood.
+/// The longest statement text that is kept for parsing.
 const TEXT_MAX: usize = 1024 * 1024;
-/// Most tables of one statement.
+/// The most tables tracked for one statement.
 const TABLES_MAX: usize = 64;
 
 const COMPRESSED: &str = "its rows cannot be read";
@@ -16,11 +20,11 @@ const MIXED: &str = "its rows are not of the kind that it names";
 const FOUND_ROWS: &str = "the client counts rows that match, and only changed ones are logged";
 const GENERATED: &str = "its last insert id is not certain";
 
-/// What one statement has written.
+/// One statement's text and its row counts per table.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
     text: Vec<u8>,
-    /// Whether that is all of it.
+    /// Whether `text` is complete.
     whole: bool,
     tables: Vec<Counts>,
     why_not: Option<&'static str>,
@@ -40,23 +44,23 @@ struct Counts {
     first_write: Option<Integers>,
 }
 
-/// The column that a table numbers its rows with.
+/// A table's auto-increment column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Generated {
-    /// From 0.
+    /// The column's zero-based position.
     pub(crate) column: usize,
-    /// Its name.
+    /// The column's name.
     pub(crate) name: Vec<u8>,
-    /// Bits of its values if they have no sign, which the binlog does not say.
+    /// The width in bits if the column is unsigned; the binlog does not record signedness.
     pub(crate) unsigned: Option<u32>,
 }
 
-/// What the primary says of a table's columns.
+/// A table's columns, as reported by the primary.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct Known {
-    /// Which numbers the rows.
+    /// The auto-increment column.
     pub(crate) generated: Option<Generated>,
-    /// The columns of each key of which no two rows have the same.
+    /// The columns of the primary key and of each single-column unique key.
     pub(crate) keys: Vec<Vec<KeyColumn>>,
 }
 
@@ -64,12 +68,12 @@ pub(crate) struct Known {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct InsertId {
     pub(crate) number: u64,
-    /// Whether the server surely made it itself.
+    /// Whether the server is known to have generated it.
     pub(crate) is_generated: bool,
 }
 
 impl Tally {
-    /// Begins with the statement's text.
+    /// Starts a tally for the statement with this text.
     pub(super) fn of(text: &[u8]) -> Self {
         Self {
             text: text.get(..TEXT_MAX).unwrap_or(text).to_vec(),
@@ -101,7 +105,7 @@ impl Tally {
         });
     }
 
-    /// Counts an event's rows. `cut`: only the event's beginning is there.
+    /// Counts an event's rows. `cut` means that the event is truncated.
     pub(super) fn count(&mut self, rows: &Rows<'_>, cut: bool) {
         let images = rows.images.filter(|_| !cut);
         let table = self.tables.iter_mut().find(|table| table.id == rows.table);
@@ -114,12 +118,12 @@ impl Tally {
         }
     }
 
-    /// Whether there may be other transactions of the same statement, of which some may be missing.
+    /// Whether the statement may have run as several transactions, some of which may be missing.
     pub(crate) fn may_be_several(&self) -> bool {
         may_be_several(&self.text, self.whole)
     }
 
-    /// Schema, name and number of columns of the table whose columns matter for the result.
+    /// The schema, name and column count of the table whose definition `result` needs, if any.
     pub(crate) fn described(&self, found_rows: bool) -> Option<(&[u8], &[u8], usize)> {
         let shape = Shape::of(&self.text).ok()?;
         let matters = match shape.verb {
@@ -131,10 +135,10 @@ impl Tally {
         Some((&table.schema, &table.name, table.columns))
     }
 
-    /// Affected rows and last insert id.
+    /// The affected-row count and the last insert id.
     ///
     /// # Errors
-    /// Why they cannot be told.
+    /// The reason why they cannot be derived.
     pub(crate) fn result(&self, found_rows: bool, known: &Known) -> Result<(u64, InsertId), &'static str> {
         if let Some(why) = self.why_not {
             return Err(why);
@@ -153,7 +157,7 @@ impl Tally {
                 table.last_insert_id(&shape, generated)?
             }
         };
-        // Of a column that the server has not numbered, only itself knew the value.
+        // A `RETURNING` result can be rebuilt only if it is the generated id of a single row.
         let is_numbered = |column: &[u8]| {
             let generated = known.generated.as_ref();
             last_insert_id.is_generated && generated.is_some_and(|it| it.name.eq_ignore_ascii_case(column))
@@ -173,7 +177,7 @@ impl Tally {
     }
 }
 
-/// A mask of so many bits.
+/// A mask of the lowest `bits` bits.
 const fn lowest(bits: u32) -> u64 {
     u64::MAX >> (u64::BITS.saturating_sub(bits))
 }
@@ -195,7 +199,7 @@ impl Counts {
         Some(())
     }
 
-    /// Whether no row matched that is not logged, since it was already as it should be.
+    /// Whether every matched row is in the binlog. Rows that matched but did not change are not logged.
     fn is_all_that_matches(&self, shape: &Shape<'_>, meets_one_row: impl FnOnce() -> bool) -> bool {
         match shape.verb {
             Verb::Update => meets_one_row(),
@@ -215,10 +219,10 @@ impl Counts {
             Verb::Update if writes == 0 && deletes == 0 => Ok(updates),
             Verb::Delete if writes == 0 && updates == 0 => Ok(deletes),
             Verb::Insert if updates == 0 && deletes == 0 => Ok(writes),
-            // One for a new row, two for a changed one, none for one that stays as it is.
+            // The server counts 1 for an inserted row, 2 for an updated row and 0 for an unchanged row.
             Verb::Upsert if deletes == 0 => Ok(updates.saturating_mul(2).saturating_add(writes)),
-            // One for each row of the list, and one for each row that it replaces: by a deletion or by an update.
-            // Rows replaced by their likes are not logged, but they are in the list.
+            // The server counts 1 per listed row, plus 1 per row replaced by a delete or an update. A row replaced by
+            // an identical one is not logged, but it is listed.
             Verb::Replace => {
                 let rows = shape
                     .rows
@@ -230,7 +234,7 @@ impl Counts {
         }
     }
 
-    /// The server reports the first number that it generated, else the last one that was given.
+    /// The server reports the first id that it generated, or else the last explicit one.
     fn last_insert_id(&self, shape: &Shape<'_>, generated: &Generated) -> Result<InsertId, &'static str> {
         let touched = self.writes.saturating_add(self.updates);
         let is_listed = |columns: &Vec<&[u8]>| columns.iter().any(|name| name.eq_ignore_ascii_case(&generated.name));
@@ -248,7 +252,7 @@ impl Counts {
         let number = value.ok_or(GENERATED)?.cast_unsigned();
         Ok(InsertId {
             number: generated.unsigned.map_or(number, |bits| number & lowest(bits)),
-            // Of a row that was there only its own id is told.
+            // When an upsert updates a row, the reported id is that existing row's.
             is_generated: is_unnamed && (self.updates == 0 || shape.verb == Verb::Replace),
         })
     }

@@ -1,4 +1,4 @@
-//! A session at a server, as the router has one.
+//! A minimal client that talks to a server as the router does.
 
 use std::path::Path;
 
@@ -19,14 +19,14 @@ const TRANSACTIONS: u64 = 1 << 13;
 const FOUND_ROWS: u64 = 1 << 1;
 const PACKET_MAX: usize = 64 * 1024 * 1024;
 
-/// A connection after its login.
+/// A logged-in connection.
 pub(super) struct Session {
     pub(super) stream: UnixStream,
     pub(super) thread: u32,
     pub(super) key: Key,
 }
 
-/// What a statement's OK said.
+/// The contents of a statement's OK packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Done {
     pub(super) affected: u64,
@@ -34,7 +34,7 @@ pub(super) struct Done {
     pub(super) seq: Option<u64>,
 }
 
-/// Why there is no OK.
+/// Why a statement did not return OK.
 #[derive(Debug)]
 pub(super) enum Failed {
     #[expect(dead_code, reason = "read by `Debug` when a test fails")]
@@ -75,12 +75,12 @@ impl Session {
         session
     }
 
-    /// Runs a statement as it is.
+    /// Runs a statement unchanged.
     pub(super) async fn run(&mut self, sql: &str) -> Result<Done, Failed> {
         execute(&mut self.stream, sql.as_bytes()).await
     }
 
-    /// Runs a statement behind the session's marker.
+    /// Runs a statement with the session's marker prepended.
     pub(super) async fn marked(&mut self, sql: &str) -> Result<Done, Failed> {
         let text = [&Marker::of(self.key).prefix()[..], sql.as_bytes()].concat();
         execute(&mut self.stream, &text).await

@@ -23,7 +23,7 @@ pub(super) struct Node {
     server: Mariadb,
 }
 
-/// Where a resolver asks.
+/// The server that a resolver queries.
 pub(super) struct At {
     pub(super) socket: PathBuf,
     pub(super) replicated: u64,
@@ -41,7 +41,7 @@ impl Primary for At {
         connect(&self.socket, false).await.map(|(stream, _)| stream)
     }
 
-    /// In even epochs as from an agent of before: the verdicts are the same.
+    /// Even epochs read from the server directly, as with an older agent. The verdicts must be the same.
     async fn binlog(&self) -> io::Result<Binlog<UnixStream>> {
         if self.epoch.0.is_multiple_of(2) {
             return self.dial().await.map(Binlog::Whole);
@@ -56,7 +56,7 @@ impl Primary for At {
     }
 }
 
-/// What an agent does with a search.
+/// Serves a search request as an agent does.
 async fn answer(mut router: UnixStream, mut server: UnixStream) {
     let Ok(search) = receive::<Search>(&mut router).await else {
         return;
@@ -166,7 +166,7 @@ impl Lab {
         lab
     }
 
-    /// Opens the primary under the next epoch, with the replica behind it.
+    /// Opens the primary in the next epoch, with the replica following it.
     async fn open(&mut self) {
         self.epoch = self.epoch.next();
         let port = self.primary.port;
@@ -188,7 +188,7 @@ impl Lab {
         self.write_epoch().await;
     }
 
-    /// The first transaction of the epoch.
+    /// Writes the epoch row.
     pub(super) async fn write_epoch(&self) {
         let mut session = Session::open(&self.primary.socket(), false).await;
         let epoch = self.epoch;
@@ -214,7 +214,7 @@ impl Lab {
         self.open().await;
     }
 
-    /// What the replica has received.
+    /// The replica's received GTID position.
     async fn received(&self) -> Option<String> {
         let (mut stream, _) = connect(&self.replica.socket(), false).await.unwrap();
         let rows = query(&mut stream, "SHOW ALL SLAVES STATUS").await.unwrap();
@@ -223,7 +223,7 @@ impl Lab {
             let text = String::from_utf8(value.as_deref()?.to_vec()).ok()?;
             (text.starts_with("0-") && text.matches('-').count() == 2).then_some(text)
         };
-        // `Gtid_IO_Pos` is the first of the columns that look like one.
+        // `Gtid_IO_Pos` is the first column that looks like a GTID.
         columns.iter().find_map(gtid)
     }
 

@@ -1,4 +1,4 @@
-//! Verdicts against the truth, on real servers: a primary and a replica with semi-synchronous acknowledgements.
+//! Checks verdicts against the actual data on real servers: a primary and a semi-synchronous replica.
 
 mod client;
 mod lab;

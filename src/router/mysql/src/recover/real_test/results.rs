@@ -1,4 +1,4 @@
-//! Results computed from a binlog are what the server reported, statement by statement.
+//! Checks that results reconstructed from the binlog equal those that the server reported.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ const SCHEMA: [&str; 12] = [
     "CREATE TABLE many (id INT PRIMARY KEY, s VARCHAR(2000))",
 ];
 
-/// In this order; what begins with `?` need not have a result, what begins with `!` need not be found.
+/// Run in this order. With a leading `?` the result may be unknown; with `!` a trigger may hide the marker.
 const STATEMENTS: [&str; 48] = [
     "INSERT INTO t (v, k) VALUES (1, 1), (2, 2), (3, 3)",
     "INSERT INTO t (v, k) VALUES (4, 4)",
@@ -166,7 +166,7 @@ async fn check(at: At, cases: &[Case], epoch: Epoch) {
     }
 }
 
-/// Asked in place, of the primary; and of the replica after the epoch has ended.
+/// Resolves on the primary within the epoch, and on the replica after the epoch has ended.
 #[tokio::test]
 async fn results_from_the_binlog_are_those_that_the_server_reported() {
     let mut lab = Lab::start().await;

@@ -1,4 +1,4 @@
-//! A primary dies under load, again and again: what the binlog of the next one says is what happened.
+//! Kills the primary under load repeatedly, and checks each verdict against the new primary's data.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ struct InFlight {
     question: Question,
 }
 
-/// Counts up its row until its server is lost. Returns what was in flight.
+/// Increments one row until the server is lost. Returns the write in flight and the number of acknowledged writes.
 async fn count_up(
     socket: PathBuf,
     row: u64,
@@ -50,18 +50,18 @@ async fn count_up(
                 seen.fetch_max(done.seq.unwrap(), Ordering::SeqCst);
                 acknowledged += 1;
             }
-            // A reply that the router did not read any more.
+            // Includes a reply that arrived after the router would have stopped reading.
             _ => return (InFlight { row, question }, acknowledged),
         }
     }
 }
 
-/// Which way the primary is lost.
+/// How the primary is lost.
 #[derive(Debug, Clone, Copy)]
 enum Loss {
-    /// At any moment.
+    /// Killed at a random time.
     Killed,
-    /// After its replica has stopped listening: in its binlog is what nobody else has.
+    /// Killed after its replica disconnected, so that its binlog has an unreplicated tail.
     Unheard,
 }
 

@@ -1,4 +1,4 @@
-//! What cannot be proven is said to be so; what is not over yet is waited for.
+//! Checks that unprovable outcomes are reported as such, and that the resolver waits for unfinished writes.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn asked(lab: &Lab, session: &Session, after: u64) -> Question {
     }
 }
 
-/// A session, and `app.t` with a number and a value.
+/// Opens a session and creates `app.t`.
 async fn with_table(lab: &Lab) -> Session {
     let mut session = Session::open(&lab.primary.socket(), false).await;
     session.run("CREATE DATABASE app").await.unwrap();
@@ -55,7 +55,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
         .seq
         .unwrap();
 
-    // As long as its connection is there, it may still commit.
+    // While its connection exists, the write may still commit.
     let (patient, _tasks) = resolver(here(&lab, u64::MAX), BRIEFLY);
     let verdict = patient.ask(asked(&lab, &session, start)).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
@@ -76,7 +76,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     let verdict = alone.ask(question).await;
     assert!(is_unprovable(&verdict, "on no replica yet"), "{verdict:?}");
 
-    // Somebody's rows without their text could be anybody's.
+    // Rows without an annotation could belong to any session.
     let mut other = Session::open(&lab.primary.socket(), false).await;
     let before = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
     other.run("SET SESSION binlog_annotate_row_events = OFF").await.unwrap();
@@ -90,7 +90,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     };
     assert_eq!(late.ask(beyond).await, Verdict::NotCommitted);
 
-    // Before the next epoch has begun, its beginning is missing; then even a position that never was is no obstacle.
+    // A position beyond the binlog's end is unprovable until the next epoch has begun.
     let next = Question {
         epoch: lab.epoch,
         after: bare + 5,
@@ -105,7 +105,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
         Verdict::NotCommitted
     );
 
-    // What was purged proves nothing.
+    // A purged binlog proves nothing.
     lab.primary.ask("FLUSH BINARY LOGS").await;
     other.run("UPDATE app.t SET v = v + 1").await.unwrap();
     lab.primary.ask("FLUSH BINARY LOGS").await;
@@ -116,7 +116,7 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     assert!(is_unprovable(&verdict, "purged"), "{verdict:?}");
 }
 
-/// A rebuilt node has none of it, and another one has purged it.
+/// A rebuilt node never had the other domain's transactions, and any other node may have purged them.
 #[tokio::test]
 async fn what_somebody_once_wrote_in_another_domain_need_not_be_there() {
     let lab = Lab::start().await;
@@ -177,7 +177,7 @@ async fn a_transaction_is_found_by_any_of_its_statements() {
     assert_eq!(resolver.ask(later).await, Verdict::NotCommitted);
 }
 
-/// As the server does it with an array of parameters for UPDATE: a transaction for each.
+/// The server runs an UPDATE with an array of parameters as one transaction per row.
 #[tokio::test]
 async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
     let lab = Lab::start().await;
@@ -197,7 +197,7 @@ async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
     assert!(is_unprovable(&verdict, "row by row"), "{verdict:?}");
 }
 
-/// A transaction with such a number passed for one of a later epoch: its statement counted as not committed, and was carried out again.
+/// A transaction with such a number would pass for one of a later epoch, count as not committed, and be executed again.
 #[tokio::test]
 async fn sequence_numbers_of_another_cluster_prove_nothing() {
     let lab = Lab::start().await;

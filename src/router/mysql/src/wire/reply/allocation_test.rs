@@ -1,4 +1,4 @@
-//! Nothing is allocated per packet: counted, on the untouched and on the translated path.
+//! Checks that nothing is allocated per packet, with or without translation.
 
 use allocation_counter::measure;
 
@@ -110,7 +110,7 @@ fn figures() {
     }
 }
 
-/// Of this thread, so that a busy machine does not count.
+/// This thread's CPU time, which other load on the machine does not affect.
 fn cpu_nanoseconds() -> u64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     text.split(' ').next().unwrap().parse().unwrap()

@@ -1,22 +1,22 @@
-//! Definitions and rows: what most bytes of a reply are.
+//! Parses column definitions and rows, which make up most of a reply.
 
 use super::super::ok::{EOF, ERR, EofPacket, Status};
 use super::super::packet::{HEADER_BYTES, Malformed, PACKET_MAX, header_bytes, narrow, shift_sequence};
 use super::run::Run;
 use super::{Notices, Reply, State};
 
-/// Whether definitions of columns are kept.
+/// Whether column definitions are being collected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gathering {
     Off,
     On,
-    /// The packet that flows is one.
+    /// Collecting, and the current packet is a column definition.
     Within,
 }
 
 impl Reply {
-    /// The loop that most packets go through: passes up to `max` small and plain packets, of which at most the last is
-    /// not whole. Returns how many.
+    /// The fast path: forwards up to `max` ordinary packets, of which only the last may be incomplete. Returns their
+    /// number.
     fn plain(&mut self, run: &mut Run<'_>, max: u64) -> u64 {
         let Some(mut expected) = self.sequence else { return 0 };
         self.defined();
@@ -110,8 +110,8 @@ impl Reply {
         }
     }
 
-    /// Before the first row for a client that awaits an EOF there. A cursor has none: there, the packet at hand is the
-    /// one EOF.
+    /// Inserts the EOF that a client without DEPRECATE_EOF expects before the first row. With a cursor there are no
+    /// rows, and the current packet becomes the only EOF.
     pub(super) fn before_rows(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(first) = run.first() else { return Ok(false) };
         if first == ERR && self.opens_cursor {
@@ -131,7 +131,7 @@ impl Reply {
         Ok(true)
     }
 
-    /// An EOF for a client that awaits one.
+    /// Inserts an EOF packet if the client expects one.
     pub(super) fn make_eof(&mut self, run: &mut Run<'_>) {
         if self.dialect.deprecate_eof {
             return;
@@ -141,14 +141,14 @@ impl Reply {
         self.shift = self.shift.wrapping_add(1);
     }
 
-    /// The packet at hand is no definition of a column, as far as is known.
+    /// Stops treating the current packet as a column definition.
     pub(super) fn defined(&mut self) {
         if self.gathering == Gathering::Within {
             self.gathering = Gathering::On;
         }
     }
 
-    /// The packet that begins is one.
+    /// Marks the packet that is starting as a column definition.
     pub(super) fn define(&mut self, length: u32) {
         if self.gathering != Gathering::Off {
             self.gathering = Gathering::Within;

@@ -202,7 +202,7 @@ fn checksums_depend_on_neither_dialect_nor_cuts_nor_tracking() {
             );
         }
     }
-    // Without tracking, as a server that was asked for nothing sends it, the sum is the same.
+    // The checksum is the same for a reply without session tracking.
     for capture in captures["eof"]
         .iter()
         .filter(|capture| capture.command != Command::StmtPrepare)

@@ -1,4 +1,4 @@
-//! Replies by hand: what no capture holds.
+//! Constructed replies for the cases that no capture covers.
 
 use super::super::capabilities::{Dialect, Track};
 use super::super::checksum::Checksum;
@@ -83,7 +83,7 @@ fn packets_of_16_mib_flow_through() {
         if length > FULL + 9 {
             row = lenenc(length - 9);
         }
-        // What looks like an end inside a row is none.
+        // An EOF byte inside a row does not end the result.
         row.resize(length, 0xfe);
         let parts = [
             Part::Plain(vec![1]),

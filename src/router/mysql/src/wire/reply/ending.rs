@@ -1,4 +1,4 @@
-//! The packets that end a result: what they say, and what the client sees of them.
+//! Parses the OK and ERR packets that end a result, and rewrites them for the client.
 
 use super::super::capabilities::Track;
 use super::super::ok::{EOF, EofPacket, ErrPacket, OkPacket, Status};
@@ -7,13 +7,13 @@ use super::super::track::Entry;
 use super::run::Run;
 use super::{Change, End, Reply, State};
 
-/// Folded into a checksum, with the number of rows, before what follows: fields tell their own lengths, so what was
-/// summed can be read in one way only.
+/// Separators that are hashed, with the row count, before an OK's or ERR's fields. With length-prefixed fields, this
+/// makes the hashed input unambiguous.
 const OK_MARK: u64 = 0xffff_ffff_0000_0000;
 const ERR_MARK: u64 = 0xffff_ffff_0000_00ff;
 
 impl Reply {
-    /// An OK packet, as the head of a result or in the place of an EOF.
+    /// Handles an OK packet, at the start of a result or in place of an EOF.
     pub(super) fn ok(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(payload) = Self::whole(run, length)? else {
             return Ok(false);
@@ -46,7 +46,7 @@ impl Reply {
         Ok(more)
     }
 
-    /// An ERR packet. Ends the reply, wherever it is.
+    /// Handles an ERR packet, which ends the reply at any point.
     pub(super) fn error(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(payload) = Self::whole(run, length)? else {
             return Ok(false);
@@ -72,7 +72,7 @@ impl Reply {
         Ok(false)
     }
 
-    /// Flags of the OK at hand, if it is whole.
+    /// The status flags of the current OK packet, if it is complete.
     pub(super) fn peek_status(run: &Run<'_>, length: u32) -> Result<Option<Status>, Malformed> {
         Ok(match Self::whole(run, length)? {
             Some(payload) => Some(OkPacket::parse(payload, true)?.status),
@@ -80,7 +80,7 @@ impl Reply {
         })
     }
 
-    /// Status flags as the client may see them.
+    /// The status flags to show to the client.
     pub(super) const fn visible(&self, status: Status) -> Status {
         match self.dialect.track {
             Track::Everything => status,
@@ -88,7 +88,7 @@ impl Reply {
         }
     }
 
-    /// A whole packet goes on as it is; the checksum has it already.
+    /// Forwards a complete packet unchanged. It is already in the checksum.
     fn pass_whole(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) {
         run.pass_header(self.shift);
         run.at = run.at.saturating_add(length as usize);
@@ -150,12 +150,12 @@ impl Reply {
     }
 }
 
-/// Entries of an OK that the client is to see.
+/// The entries of an OK that a client with default tracking receives.
 fn seen<'a>(ok: &OkPacket<'a>) -> impl Iterator<Item = Entry<'a>> {
     ok.entries().flatten().filter(Entry::is_default)
 }
 
-/// Appends the session tracking that the client is to see.
+/// Appends the session tracking that the client receives.
 fn put_tracked(ok: &OkPacket<'_>, track: Track, out: &mut Vec<u8>) {
     match track {
         Track::Nothing => {}
@@ -164,8 +164,8 @@ fn put_tracked(ok: &OkPacket<'_>, track: Track, out: &mut Vec<u8>) {
     }
 }
 
-/// An OK packet with only the session tracking that the client is to see, after what was carried from an EOF, which has
-/// no room for it. `payload` was parsed before.
+/// Rewrites an OK packet with only the session tracking that the client receives. `carried` comes first; it is from an
+/// earlier EOF, which has no room for tracking. `payload` has already been validated.
 fn rewrite(payload: &[u8], track: Track, carried: &[u8], out: &mut Vec<u8>) {
     let Ok(ok) = OkPacket::parse(payload, true) else { return };
     let own = match track {

@@ -5,10 +5,10 @@ use super::super::packet::{Fields, HEADER_BYTES, Malformed, PACKET_MAX, header};
 use super::run::Run;
 use super::{First, Notices, Prepared, Reply, State};
 
-/// A column count of nine bytes and the byte that tells whether definitions follow.
+/// Nine bytes of column count, plus the flag for whether definitions follow.
 const COUNT_BYTES_MAX: u32 = 10;
 const PREPARE_OK_BYTES: u32 = 12;
-/// Rows that are longer do not show their first value.
+/// The first value of a longer row is not captured.
 const FIRST_ROW_BYTES_MAX: u32 = 1024;
 
 impl Reply {
@@ -58,7 +58,8 @@ impl Reply {
         Ok(true)
     }
 
-    /// The server leaves the definitions out that the client lacks; it gets them all the same. A checksum is of what the server said.
+    /// Inserts column definitions that the server omitted but the client lacks. The checksum covers only the server's
+    /// bytes.
     fn tell_columns(&mut self, run: &mut Run<'_>, length: u32, sequence: u8, definitions: &[u8]) {
         if let (Some(checksum), Some(payload)) = (&mut self.checksum, run.payload(length)) {
             checksum.write(payload);
@@ -136,7 +137,7 @@ impl Reply {
         Ok(true)
     }
 
-    /// The packet at hand if it is whole; an error if it is too long to be waited for.
+    /// The current packet's payload, if it is complete; an error if it is too long to buffer.
     pub(super) fn whole<'a>(run: &'a Run<'_>, length: u32) -> Result<Option<&'a [u8]>, Malformed> {
         if length == PACKET_MAX || length as usize > super::HELD_MAX.saturating_sub(HEADER_BYTES) {
             return Err(Malformed("the packet that ends a result is too long"));
@@ -145,7 +146,7 @@ impl Reply {
     }
 }
 
-/// The integer of a binary row of one column; none if it is something else.
+/// The integer in a single-column binary row; `None` for any other row.
 fn binary_value(row: &[u8]) -> Option<First> {
     const NULL: u8 = 1 << 2;
     let (&[0, nulls], value) = row.split_first_chunk()? else {

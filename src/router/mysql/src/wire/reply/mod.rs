@@ -1,9 +1,9 @@
-//! A server's answer to one command, read as it arrives and passed on in the client's dialect.
+//! A streaming parser for the reply to one command, which translates it into the client's dialect.
 //!
-//! [`Reply::advance`] is fed the bytes read so far. It takes what it can, up to the end of this reply, and lists in a
-//! [`Forward`] what the client gets. Rows and definitions of any size flow through as they come. Only packets that have
-//! to be seen whole wait: those that end a result, the column count, the prepare-OK. So the caller keeps at most
-//! [`HELD_MAX`] bytes that were not taken, and nearly always fewer than 5.
+//! [`Reply::advance`] takes the bytes read so far, consumes as many as it can up to the end of the reply, and lists the
+//! client's output in a [`Forward`]. Rows and definitions of any size are streamed. Only the packets that end a result,
+//! the column count and the prepare-OK must be complete. The caller therefore retains at most [`HELD_MAX`] unconsumed
+//! bytes, and nearly always fewer than 5.
 //!
 //! ```text
 //!         ┌────────────────────────── MORE_RESULTS ◄──────────────────────────┐
@@ -13,7 +13,7 @@
 //!         └──0xfb──► File ──[`Reply::file_sent`]──► Head                      └──► Done
 //! ```
 //!
-//! Sequence ids: each packet made for the client shifts those that follow; they are patched in the chunk's headers.
+//! Each inserted packet shifts the sequence ids of those that follow; they are patched in the chunk's headers.
 
 mod body;
 mod ending;
@@ -44,29 +44,29 @@ use super::track::Gtid;
 
 pub(crate) use self::outcome::{Change, End, First, Outcome, Prepared};
 
-/// Longest packet that is waited for whole, header included: an OK with every system variable in its session tracking is
-/// a tenth of it. What is longer breaks the connection.
+/// The longest packet that is buffered completely, header included. An OK that tracks every system variable is a tenth
+/// of this. A longer one is a protocol error.
 pub(crate) const HELD_MAX: usize = 256 * 1024;
 
-/// How far [`Reply::advance`] came.
+/// The result of [`Reply::advance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Advance {
-    /// Bytes taken from the start of the chunk. The rest is to be given again, with what comes after it (or, after the
-    /// end, belongs to the next reply).
+    /// Bytes consumed from the start of the chunk. Pass the rest again with the following input; after the end it
+    /// belongs to the next reply.
     pub(crate) consumed: usize,
-    /// What is next.
+    /// The input needed next.
     pub(crate) progress: Progress,
 }
 
-/// What a reply waits for.
+/// The input that a reply needs next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// More bytes from the server.
     More,
-    /// The contents of a file from the client (the request for it is among what is to be forwarded): relay them with
+    /// A file from the client; the request for it is in the forwarded output. Relay it with
     /// [`super::command::Upstream::file`], then call [`Reply::file_sent`].
     SendFile,
-    /// Nothing: this reply is over.
+    /// None: the reply is complete.
     Done,
 }
 
@@ -78,31 +78,31 @@ enum State {
     PrepareHead,
     /// Definitions of a result set's columns.
     Columns { left: u32 },
-    /// All definitions are through. The client awaits an EOF, unless the next packet tells of a cursor.
+    /// After the last definition. The client expects an EOF, unless the next packet reports a cursor.
     BeforeRows,
     /// Rows (or the definitions of COM_FIELD_LIST) up to an OK.
     Rows,
-    /// Definitions of a prepared statement's parameters, `then` of its columns; or of the latter only.
+    /// A prepared statement's definitions: `left` in the current list, `then` columns after the parameters.
     Definitions { left: u16, then: u16 },
     /// The packet of a COM_STATISTICS.
     Text,
-    /// The packet at hand is the last.
+    /// The current packet is the last.
     LastPacket,
-    /// Asked for a file, perhaps with the rest of the packet that does still to come.
+    /// The server has requested a file; the rest of that packet may still be outstanding.
     File,
-    /// No end.
+    /// An unbounded stream.
     Stream,
-    /// Over.
+    /// The reply is complete.
     Done,
 }
 
-/// What is kept of a result: the first value of its first row, or nothing.
+/// Whether to capture the first value of the first row, and in which row format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Notices {
     Nothing,
-    /// In the rows of a text.
+    /// Text protocol rows.
     Text,
-    /// In those of an executed statement.
+    /// Binary protocol rows.
     Binary,
 }
 
@@ -116,27 +116,27 @@ pub(crate) struct Reply {
     /// Whether the client has requested a cursor.
     opens_cursor: bool,
     state: State,
-    /// Bytes of the current packet that did not come yet.
+    /// Bytes of the current packet that have not arrived yet.
     left: u32,
     /// The current packet is full: the next one continues it.
     continued: bool,
-    /// Expected in the next header, once the first was seen.
+    /// The sequence id expected in the next header; `None` before the first.
     sequence: Option<u8>,
     /// Added to the sequence ids for the client.
     shift: u8,
-    /// Latest flags, for the EOFs that are made.
+    /// The latest status flags, for generated EOF packets.
     status: Status,
     own_id: u32,
     outcome: Outcome,
     checksum: Option<Box<Checksum>>,
     gathering: Gathering,
-    /// Definitions that the client lacks, should the server leave them out.
+    /// Column definitions to insert if the server omits them.
     owed: Box<[u8]>,
 }
 
 impl Reply {
-    /// A reply of a shape, for a client of a dialect. `status` are the session's latest flags: EOF packets made before
-    /// the server tells newer ones carry them.
+    /// A parser for a reply of this shape. `status` is the session's latest flags, which generated EOF packets carry
+    /// until the server sends newer ones.
     pub(crate) fn new(shape: ReplyShape, dialect: Dialect, status: Status) -> Self {
         let state = match shape {
             ReplyShape::None => State::Done,
@@ -166,7 +166,7 @@ impl Reply {
         }
     }
 
-    /// The reply to a COM_STMT_PREPARE; the client gets `own_id` for the server's statement id.
+    /// A parser for the reply to COM_STMT_PREPARE. The client gets `own_id` instead of the server's statement id.
     pub(crate) fn prepare(own_id: u32, dialect: Dialect, status: Status) -> Self {
         Self {
             own_id,
@@ -174,8 +174,8 @@ impl Reply {
         }
     }
 
-    /// The reply to a command of the router's own, of which the client gets nothing. `cache_metadata` as it was
-    /// negotiated for the connection.
+    /// A parser for the reply to an internal command, which forwards nothing. `cache_metadata` is the connection's
+    /// negotiated capability.
     pub(crate) fn swallowed(shape: ReplyShape, cache_metadata: bool) -> Self {
         let track = Track::Everything;
         let dialect = Dialect {
@@ -191,19 +191,21 @@ impl Reply {
         }
     }
 
-    /// Adds the reply to a checksum, which [`Self::finish`] gives back.
+    /// Adds the reply to a checksum, which [`Self::finish`] returns.
     pub(crate) fn checked(mut self, checksum: Box<Checksum>) -> Self {
         self.checksum = Some(checksum);
         self
     }
 
-    /// Keeps the first value of the first row as well; of an executed statement if it is `binary`, an integer then.
+    /// Also captures the first value of the first row. With `binary`, the row is in the binary protocol and the value
+    /// must be an integer.
     pub(crate) const fn noticing(mut self, binary: bool) -> Self {
         self.notices = if binary { Notices::Binary } else { Notices::Text };
         self
     }
 
-    /// Keeps the definitions of columns ([`Outcome::definitions`]), which servers tell once to clients that cache them.
+    /// Collects the column definitions ([`Outcome::definitions`]), which servers send only once to clients that cache
+    /// them.
     pub(crate) const fn gathering(mut self, gathers: bool) -> Self {
         if gathers {
             self.gathering = Gathering::On;
@@ -217,46 +219,46 @@ impl Reply {
         self
     }
 
-    /// Tells the client these definitions if the server leaves them out: it has told them to somebody else.
+    /// Inserts these definitions if the server omits them because it has already sent them in an internal reply.
     pub(crate) fn owing(mut self, definitions: Box<[u8]>) -> Self {
         self.owed = definitions;
         self
     }
 
-    /// Goes on telling the client what the reply before could not ([`Outcome::carried`]).
+    /// Delivers the session tracking that the previous reply could not ([`Outcome::carried`]).
     pub(crate) fn carrying(mut self, carried: Vec<u8>) -> Self {
         self.outcome.carried = carried;
         self
     }
 
-    /// What is known so far.
+    /// The outcome so far.
     #[cfg(test)]
     pub(crate) const fn outcome(&self) -> &Outcome {
         &self.outcome
     }
 
-    /// The newest commit that what was read of it tells of.
+    /// The GTID of the latest commit reported so far.
     pub(crate) const fn committed(&self) -> Option<Gtid> {
         self.outcome.gtid
     }
 
-    /// What it came to, and the checksum that was lent to it.
+    /// Returns the outcome and the borrowed checksum.
     pub(crate) fn finish(self) -> (Outcome, Option<Box<Checksum>>) {
         (self.outcome, self.checksum)
     }
 
-    /// Whether it is over.
+    /// Whether the reply is complete.
     #[cfg(test)]
     pub(crate) fn is_done(&self) -> bool {
         self.state == State::Done
     }
 
-    /// To be added to the sequence ids of a file's packets on their way to the server.
+    /// The amount to add to the sequence ids of a file's packets on their way to the server.
     pub(crate) const fn upload_shift(&self) -> u8 {
         self.shift.wrapping_neg()
     }
 
-    /// The file that was asked for is with the server; its verdict follows.
+    /// Records that the requested file has been sent. The server's OK or ERR follows.
     pub(crate) fn file_sent(&mut self) {
         if self.state == State::File {
             self.state = State::Head;
@@ -264,22 +266,21 @@ impl Reply {
         }
     }
 
-    /// Sequence id, as the client counts, of a packet that would follow what it got so far: for an ERR of the router's
-    /// own in the place of the rest.
+    /// The next sequence id that the client expects, for an ERR from the router in place of the rest of the reply.
     pub(crate) fn next_sequence(&self) -> u8 {
         self.sequence.unwrap_or(1).wrapping_add(self.shift)
     }
 
-    /// Whether the client got whole packets only, so that an ERR of the router's own may end the reply
-    /// ([`Self::next_sequence`]). Otherwise only closing the connection tells the client.
+    /// Whether the client has received only complete packets, so that the router can end the reply with an ERR
+    /// ([`Self::next_sequence`]). Otherwise it can only close the connection.
     pub(crate) const fn is_between_packets(&self) -> bool {
         self.left == 0 && !self.continued
     }
 
-    /// Takes what has come of this reply.
+    /// Consumes the available bytes of this reply.
     ///
-    /// After an error neither the reply nor its connection is of use; what `forward` lists by then is a beginning of what
-    /// the client would have got.
+    /// After an error, neither the parser nor its connection can be used. `forward` then holds a prefix of the correct
+    /// output.
     pub(crate) fn advance(&mut self, chunk: &mut [u8], forward: &mut Forward) -> Result<Advance, Malformed> {
         let mut run = Run::new(chunk, forward, self.swallow);
         while self.step(&mut run)? {}
@@ -296,7 +297,7 @@ impl Reply {
         })
     }
 
-    /// One packet, or what there is of it. False when there is nothing more to do with this chunk.
+    /// Processes one packet, or the available part of it. False when nothing more can be done with this chunk.
     fn step(&mut self, run: &mut Run<'_>) -> Result<bool, Malformed> {
         if self.left > 0 || self.state == State::Stream {
             self.flow(run);
@@ -348,7 +349,7 @@ impl Reply {
         }
     }
 
-    /// Between two packets. False if none is awaited.
+    /// Handles a packet boundary. False if no further packet is expected.
     fn between(&mut self, run: &mut Run<'_>) -> bool {
         match self.state {
             State::Definitions { left: 0, then } => {
@@ -369,7 +370,7 @@ impl Reply {
         }
     }
 
-    /// Passes on what there is of the current packet.
+    /// Forwards the available bytes of the current packet.
     fn flow(&mut self, run: &mut Run<'_>) {
         let there = run.chunk.len().saturating_sub(run.at);
         let flowing = if self.state == State::Stream {
@@ -389,7 +390,7 @@ impl Reply {
         run.at = end;
     }
 
-    /// Reads the header of a packet that flows.
+    /// Reads the header of a packet that is streamed.
     fn begin(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) {
         run.pass_header(self.shift);
         self.sequence = Some(sequence.wrapping_add(1));

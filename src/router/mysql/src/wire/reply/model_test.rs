@@ -1,4 +1,5 @@
-//! Generated replies of all shapes in all dialects: cut anywhere they come out as fed whole, and as the reference says.
+//! Checks generated replies of all shapes and dialects: the output is the same wherever the input is split, and matches
+//! the reference.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -1,9 +1,9 @@
-//! What a reply came to.
+//! The summary of a parsed reply.
 
 use super::super::ok::Status;
 use super::super::track::Gtid;
 
-/// What is known of a reply, complete when it is done.
+/// The summary of a reply; complete once the reply has ended.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Outcome {
     /// How it ended.
@@ -16,7 +16,7 @@ pub(crate) struct Outcome {
     pub(crate) last_insert_id: u64,
     /// Warnings, of the last result.
     pub(crate) warnings: u16,
-    /// Results (OKs and result sets that ended well).
+    /// The number of OKs and result sets that ended without an error.
     pub(crate) results: u32,
     /// Rows of all result sets, or definitions of a COM_FIELD_LIST.
     pub(crate) rows: u64,
@@ -26,29 +26,30 @@ pub(crate) struct Outcome {
     pub(crate) gtid: Option<Gtid>,
     /// Transaction state, if it changed.
     pub(crate) transaction: Option<[u8; 8]>,
-    /// SQL that begins a transaction like the next or the present one, if it changed; only of connections that track it.
+    /// SQL that recreates the characteristics of the next or current transaction, if they changed and the connection
+    /// tracks them.
     pub(crate) characteristics: Option<Box<[u8]>>,
-    /// Whether the server said that something of the session changed.
+    /// Whether the server reported a change of session state.
     pub(crate) state_changed: bool,
     /// Variables (without `last_gtid`) and databases that were set.
     pub(crate) changes: Vec<Change>,
-    /// Session tracking that a client without DEPRECATE_EOF is still to be told, with its next OK: to be given to the next
+    /// Session tracking that a client without DEPRECATE_EOF must still receive in its next OK. Pass it to the next
     /// reply ([`super::Reply::carrying`]). Nearly always empty.
     pub(crate) carried: Vec<u8>,
-    /// Definitions of the columns that passed, packet by packet with sequence ids of 0; only of replies that gather them.
+    /// The column definition packets, with sequence ids of 0, if the reply collects them.
     pub(crate) definitions: Vec<u8>,
-    /// What a prepare made.
+    /// The statement that a prepare created.
     pub(crate) prepared: Option<Prepared>,
-    /// First column of the first row; only of swallowed and of noticed replies.
+    /// The first column of the first row, for internal replies and those that capture it.
     pub(crate) first: Option<First>,
-    /// Text of the error; only of swallowed replies.
+    /// The error message, for internal replies only.
     pub(crate) message: Option<Box<str>>,
 }
 
 /// How a reply ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum End {
-    /// Well, or not yet.
+    /// Successfully, or not yet.
     #[default]
     Ok,
     /// With an error.
@@ -79,13 +80,13 @@ pub(crate) enum Change {
 pub(crate) struct Prepared {
     /// The server's id.
     pub(crate) id: u32,
-    /// Columns of its result; 0 of a statement without one.
+    /// The number of result columns; 0 if it returns no rows.
     pub(crate) columns: u16,
     /// Parameters.
     pub(crate) params: u16,
 }
 
-/// A short value kept in place.
+/// A short value stored inline.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct First {
     length: u8,
@@ -93,7 +94,7 @@ pub(crate) struct First {
 }
 
 impl First {
-    /// Longer values are cut.
+    /// Longer values are truncated.
     pub(crate) const BYTES_MAX: usize = 62;
     const NULL: u8 = u8::MAX;
 

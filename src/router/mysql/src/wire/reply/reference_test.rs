@@ -1,5 +1,5 @@
-//! What the tests of replies share: a driver that plays the router's part, and a reference translation that is slow,
-//! goes packet by packet and shares nothing with the code under test.
+//! Shared test helpers: a driver that acts as the router, and a slow packet-by-packet reference translation that shares
+//! no code with the parser.
 
 use std::io::IoSlice;
 

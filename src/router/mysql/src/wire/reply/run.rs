@@ -1,9 +1,9 @@
-//! A walk over one chunk, with the list of what goes to the client.
+//! A cursor over one chunk of a reply, which builds the client's output.
 
 use super::super::forward::Forward;
 use super::super::packet::{HEADER_BYTES, header, shift_sequence};
 
-/// The chunk, how far it was read, and how far it was passed on.
+/// A chunk, with the offsets up to which it has been read and forwarded.
 #[derive(Debug)]
 pub(super) struct Run<'a> {
     pub(super) chunk: &'a mut [u8],
@@ -24,7 +24,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// What was not read yet.
+    /// The unread bytes.
     pub(super) fn rest(&self) -> &[u8] {
         self.chunk.get(self.at..).unwrap_or_default()
     }
@@ -45,20 +45,20 @@ impl<'a> Run<'a> {
         body.get(..length as usize)
     }
 
-    /// The same, to be patched.
+    /// Like `payload`, but mutable.
     pub(super) fn payload_mut(&mut self, length: u32) -> Option<&mut [u8]> {
         let start = self.at.saturating_add(HEADER_BYTES);
         let end = start.saturating_add(length as usize);
         self.chunk.get_mut(start..end)
     }
 
-    /// Reads the header at hand; the packet goes to the client with its sequence id shifted.
+    /// Consumes the current header; the packet is forwarded with its sequence id shifted.
     pub(super) fn pass_header(&mut self, shift: u8) {
         shift_sequence(self.chunk, self.at, shift);
         self.at = self.at.saturating_add(HEADER_BYTES);
     }
 
-    /// Reads the whole packet at hand; the client gets what `fill` writes instead.
+    /// Consumes the current packet, and outputs the payload that `fill` writes instead.
     pub(super) fn replace(&mut self, length: u32, sequence: u8, fill: impl FnOnce(&[u8], &mut Vec<u8>)) {
         self.flush();
         let start = self.at.saturating_add(HEADER_BYTES);
@@ -71,7 +71,7 @@ impl<'a> Run<'a> {
         self.passed = self.at;
     }
 
-    /// Puts a packet of its own before the one at hand.
+    /// Inserts a generated packet before the current one.
     pub(super) fn insert(&mut self, sequence: u8, payload: &[u8]) {
         self.flush();
         if !self.swallow {
@@ -79,7 +79,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Lists what was read since the last time.
+    /// Adds the bytes read since the last call to the output.
     pub(super) fn flush(&mut self) {
         if !self.swallow {
             self.forward.pass(self.passed, self.at);
