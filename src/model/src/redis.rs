@@ -1,7 +1,8 @@
-//! Redis Cluster: what its nodes say of each other, and the steps that mend it.
+//! Redis Cluster: observations of its nodes, findings, and repair steps.
 //!
-//! Redis has no one truth: each node has a view of all others. So repairs rest on what was seen at each address ([`Sight`]),
-//! and everything that is concluded from it names who says so. The committed [`Map`] remembers the outcome.
+//! Redis has no authoritative topology: each node has its own view of all others. Repairs are therefore based on the
+//! result of polling each address ([`Sight`]), which keeps every view with the node that reported it. The committed
+//! [`Map`] records the outcome.
 
 mod agent;
 mod command;

@@ -1,4 +1,4 @@
-//! What a Redis agent reports to the supervisors, and the order that binds it.
+//! A Redis agent's report to the supervisors, and the order that it must obey.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,13 +40,13 @@ pub struct AgentReport {
 /// A promotion that an agent made without the supervisors.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Takeover {
-    /// When. Strictly increasing for one agent, so that it also identifies the takeover.
+    /// The time of the promotion. Strictly increasing for one agent, so that it also identifies the takeover.
     pub at: UnixMillis,
     /// The new master.
     pub node: NodeId,
     /// The former master.
     pub from: NodeId,
-    /// Why.
+    /// The reason for the promotion.
     pub cause: TakeoverCause,
     /// Bytes of the replication stream that the new master was known to lack.
     #[serde(default)]
@@ -105,7 +105,7 @@ pub struct AgentOrder {
 }
 
 impl AgentOrder {
-    /// What forbids automatic promotions at `now`.
+    /// The reason that automatic promotions are forbidden at `now`, if any.
     #[must_use]
     pub fn hold(&self, now: UnixMillis) -> Option<Hold> {
         if is_in_force(self.paused.as_ref(), now) {

@@ -1,60 +1,60 @@
-//! What a server says of its own commands (`COMMAND`): where their keys are, whom they concern, how answers are joined.
+//! The server's command table (`COMMAND`): key positions, request policies and response policies.
 //!
-//! Since Redis 7.0 this table was made for those who stand between clients and a cluster. So nothing here knows a command by name, and
-//! what a newer server or a module brings is routed as well.
+//! Since Redis 7.0 this table is designed for proxies and cluster clients. No command is known here by name, so the
+//! commands of newer servers and of modules are routed as well.
 
 use std::collections::BTreeMap;
 
-/// One command, or one word of a command that has several (`CONFIG GET`).
+/// A command or a subcommand (`CONFIG GET`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Command {
-    /// How many words it takes, its name included; negative: at least so many.
+    /// The number of arguments, including the command name. A negative value is a minimum.
     pub arity: i64,
-    /// It changes nothing.
+    /// Whether it is read-only.
     pub reads: bool,
-    /// It may change data.
+    /// Whether it may modify data.
     pub writes: bool,
-    /// It may wait for other clients.
+    /// Whether it may block the client.
     pub blocks: bool,
-    /// Whom it concerns when it names no key, or keys of several slots.
+    /// The nodes that receive it when it has no key, or keys in several slots.
     pub asks: Asks,
-    /// What becomes of several answers.
+    /// How the replies of several nodes are combined.
     pub joins: Joins,
-    /// Where its keys are.
+    /// The positions of its keys.
     pub keys: Vec<KeySpec>,
-    /// By their second word, in lower case.
+    /// Subcommands by lower-case name.
     pub subcommands: BTreeMap<Vec<u8>, Self>,
 }
 
-/// Whom a command concerns (`request_policy`).
+/// The nodes that receive a command (`request_policy`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Asks {
-    /// The owner of its keys; without keys anybody.
+    /// The owner of its keys, or any node if it has no keys.
     #[default]
     Owner,
     /// Every master.
     Shards,
     /// Every node.
     Nodes,
-    /// Each owner, with the keys that are its own.
+    /// Each owner of one of its keys, with only the keys that it owns (`multi_shard`).
     Owners,
-    /// Nobody can tell without knowing the command.
+    /// Routing requires knowledge of the specific command.
     Special,
 }
 
-/// What several answers become (`response_policy`).
+/// How the replies of several nodes are combined (`response_policy`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Joins {
-    /// One list of all of them.
+    /// The replies are concatenated into one list.
     #[default]
     List,
-    /// The first that is no error.
+    /// The first reply that is not an error.
     One,
-    /// The first, unless one is an error.
+    /// The first reply, unless any reply is an error.
     All,
-    /// 1 if all are.
+    /// 1 if all replies are 1.
     And,
-    /// 1 if one is.
+    /// 1 if any reply is 1.
     Or,
     /// The smallest number.
     Least,
@@ -62,58 +62,59 @@ pub enum Joins {
     Most,
     /// Their sum.
     Sum,
-    /// Nobody can tell without knowing the command.
+    /// Combining requires knowledge of the specific command.
     Special,
 }
 
-/// Where some of a command's keys are. Positions count its words, the name being 0.
+/// A key specification, which locates some of a command's keys. Positions are argument indexes; the command name is 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySpec {
-    /// Where to begin.
+    /// Where the search for keys starts.
     pub begin: Begin,
-    /// What follows there.
+    /// How keys are found from that position.
     pub find: Find,
 }
 
-/// Where to begin.
+/// The `begin_search` part of a key specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Begin {
-    /// At a position.
+    /// At a fixed index.
     At(usize),
-    /// After a word, looked for from a position on, or backwards from the end if that is negative.
+    /// After a keyword.
     After {
-        /// The word, in any case.
+        /// The keyword, compared case-insensitively.
         word: Vec<u8>,
-        /// Where the search begins.
+        /// The index at which the search for the keyword starts. If negative, it counts from the end and the search
+        /// runs backwards.
         from: i64,
     },
 }
 
-/// What follows there.
+/// The `find_keys` part of a key specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Find {
-    /// Keys up to a last one.
+    /// A range of keys.
     Range {
-        /// From the beginning, or from the end if it is negative.
+        /// The index of the last key, relative to the start position, or to the end of the arguments if negative.
         last: i64,
-        /// From one key to the next.
+        /// The distance between consecutive keys.
         step: usize,
-        /// With a negative `last`: only the first of so many parts of what is left is keys.
+        /// With a negative `last`, only the first 1/n of the remaining arguments are keys (`limit`).
         parts: usize,
     },
-    /// A number of keys, and then the keys.
+    /// A key count, followed by the keys (`keynum`).
     Counted {
-        /// Where the number is, from the beginning.
+        /// The index of the key count, relative to the start position.
         count: usize,
-        /// Where the first key is, from the beginning.
+        /// The index of the first key, relative to the start position.
         first: usize,
-        /// From one key to the next.
+        /// The distance between consecutive keys.
         step: usize,
     },
 }
 
 impl Command {
-    /// The positions of the keys among the words of a request, in order.
+    /// Replaces the contents of `found` with the indexes of the request's keys, in order.
     pub fn keys_of(&self, words: &impl Words, found: &mut Vec<usize>) {
         found.clear();
         for spec in &self.keys {
@@ -121,7 +122,7 @@ impl Command {
         }
     }
 
-    /// Whether a request may have so many words.
+    /// Whether the arity allows this number of arguments.
     #[must_use]
     pub fn takes(&self, words: usize) -> bool {
         let count = i64::try_from(words).unwrap_or(i64::MAX);
@@ -133,11 +134,11 @@ impl Command {
     }
 }
 
-/// The words of a request, wherever they are.
+/// The arguments of a request, independent of how they are stored.
 pub trait Words {
-    /// How many.
+    /// The number of arguments, including the command name.
     fn count(&self) -> usize;
-    /// One of them.
+    /// The argument at this index.
     fn word(&self, at: usize) -> Option<&[u8]>;
 }
 
@@ -163,7 +164,7 @@ impl KeySpec {
                 } else if parts <= 1 {
                     count.checked_sub(back)
                 } else {
-                    // The last of the first part: `STREAMS key key id id`.
+                    // Only the first part holds keys, as in `STREAMS key key id id`.
                     let part = count.saturating_sub(begin) / parts;
                     begin.checked_add(part).and_then(|end| end.checked_sub(back))
                 };

@@ -1,45 +1,46 @@
-//! What an examination found.
+//! The result of checking a cluster's health from one poll.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Members, NodeId, SlotSet, Step, Trouble};
 
-/// A master and those that follow it.
+/// A master with its slots and replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// The master, as most say.
+    /// The master, according to most nodes.
     pub master: NodeId,
-    /// `host:port` of it; none if nobody knows.
+    /// The master's `host:port`, if any node knows it.
     pub address: Option<String>,
-    /// Whether it answers.
+    /// Whether the master answered the poll.
     pub answers: bool,
-    /// Whether it answers clients too, and does not take the cluster for down.
+    /// Whether the master also serves clients (`cluster_state:ok`).
     pub serves: bool,
     /// Its slots.
     pub slots: SlotSet,
-    /// Its replicas that answer, with their addresses.
+    /// Its reachable replicas, with their addresses.
     pub replicas: Vec<(NodeId, String)>,
     /// The replica that would take over if the master died now.
     #[serde(default)]
     pub successor: Option<NodeId>,
 }
 
-/// What an examination found.
+/// The result of checking a cluster's health from one poll.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Examination {
-    /// Who serves what.
+    /// The shards, in slot order.
     pub shards: Vec<Shard>,
     /// Slots whose master serves clients.
     pub served: usize,
-    /// What is wrong, worst first.
+    /// The findings, most severe first.
     pub troubles: Vec<Trouble>,
-    /// Every node, for the committed map. None from a view that nothing may be concluded from.
+    /// Every node, for the committed map. `None` if the poll is too incomplete or inconsistent to draw conclusions
+    /// from.
     #[serde(skip)]
     pub members: Option<Members>,
 }
 
 impl Examination {
-    /// Everything that can be done now, in order.
+    /// The steps of all findings, in order.
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
         self.troubles.iter().flat_map(Trouble::steps)
     }

@@ -1,30 +1,35 @@
-//! What a replica inherits from its master.
+//! Computes the slots and open migrations that a replica inherits from its master.
 //!
-//! It knows neither which slots were on their way, nor, for some milliseconds, which had just come or gone. One that merely takes over claims what it
-//! knows: where slots have arrived the server then deletes their keys, and of keys that have left it says that there are none.
+//! A replica does not know its master's open migrations, and for some milliseconds it does not know of slots that have
+//! just moved. After a plain takeover it would claim its outdated slots: a master that has received one of them would
+//! delete those keys, and keys that have already migrated would read as missing.
+//!
+//! Inputs: `CLUSTER NODES` of the replica and of the reachable masters. Rule: the claim with the highest config epoch
+//! owns a slot, and open migrations are read from the master at their other end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{NodeId, NodeLine, SLOTS, SlotSet};
 
-/// What one server says of all nodes.
+/// One server's `CLUSTER NODES`, by node ID.
 pub type Nodes = BTreeMap<NodeId, NodeLine>;
 
-/// What a replica gets, and what it must learn when it takes over.
+/// The slots and open migrations that a replica must adopt when it takes over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Inheritance {
-    /// What its master had last.
+    /// The slots that its master owned last.
     pub slots: SlotSet,
-    /// What it takes for its master's, and who has that by now.
+    /// Slots that the replica still attributes to its master, by their current owner.
     pub elsewhere: BTreeMap<NodeId, SlotSet>,
-    /// Slots on their way from its master, and to whom.
+    /// Slots migrating from its master, with their targets.
     pub open: BTreeMap<u16, NodeId>,
-    /// Slots on their way to its master, and from whom. It has the keys that had arrived, and nothing else would tell that.
+    /// Slots migrating to its master, with their sources. The replica has the keys that had arrived, but no other
+    /// record of the migration.
     pub arriving: BTreeMap<u16, NodeId>,
 }
 
-/// What `replica` inherits from `master`, by what the masters say that answer. Of itself each knows best; of one that does not answer whoever knows
-/// its highest claim.
+/// Computes the inheritance of `replica` from `master`, using the views of the reachable `masters`. A reachable master
+/// is the authority on its own slots; for any other node, the reported claim with the highest config epoch counts.
 #[must_use]
 pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritance {
     let own = || masters.iter().flat_map(BTreeMap::values).filter(|line| line.myself);
@@ -75,7 +80,7 @@ mod tests {
         NodeId::new(name)
     }
 
-    /// What `speaker` says: of each node its slots and the epoch of its claim.
+    /// The view of `speaker`: each node with its slots and config epoch.
     fn says(speaker: &str, lines: &[(&str, &str, u64)]) -> Nodes {
         let line = |(name, slots, config_epoch): &(&str, &str, u64)| NodeLine {
             id: id(name),
@@ -99,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_replica_inherits_what_its_master_had_last() {
-        // `r` follows `a`, and has not heard of what moved a moment ago: 1 to `b`, 5 to `a`, 2 to `c`, which hangs.
+        // `r` replicates `a` and has not yet learnt of three moves: slot 1 to `b`, 5 to `a`, and 2 to `c`, which hangs.
         let replica = says("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
         let mut b = says("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
         b.get_mut(&id("b")).unwrap().importing.insert(3, id("a"));

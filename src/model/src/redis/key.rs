@@ -1,8 +1,8 @@
-//! Which slot a key belongs to.
+//! Maps keys to hash slots.
 
 use super::SLOTS;
 
-/// CRC-16/XMODEM, byte by byte.
+/// The lookup table for CRC-16/XMODEM.
 static REMAINDERS: [u16; 256] = remainders();
 
 #[expect(
@@ -30,7 +30,8 @@ const fn remainders() -> [u16; 256] {
     table
 }
 
-/// The slot of a key. Of a key with `{…}` in it only what is between the braces counts, so that related keys can be kept together.
+/// The hash slot of a key. If the key has a non-empty hash tag (`{…}`), only the tag is hashed, so that related keys
+/// can share a slot.
 #[inline]
 #[must_use]
 pub fn key_slot(key: &[u8]) -> u16 {

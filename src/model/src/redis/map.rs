@@ -1,6 +1,7 @@
-//! The committed map of a Redis Cluster: its nodes as they were seen last, and what happened to them.
+//! The committed map of a Redis Cluster: its nodes as last observed, and recent incidents.
 //!
-//! The map is memory, not authority: every repair is planned from what the nodes say now (`docs/decisions/redis-failover.md`).
+//! The map is a record, not an authority: every repair is planned from a current poll of the nodes
+//! (`docs/decisions/redis-failover.md`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -10,25 +11,26 @@ use serde::{Deserialize, Serialize};
 use super::{NodeId, Role, SlotSet};
 use crate::{Refusal, UnixMillis};
 
-/// Incidents that are kept.
+/// The number of incidents that are kept.
 const INCIDENTS_MAX: usize = 50;
-/// Addresses that routers are told. One node that answers names all others.
+/// The number of addresses published to routers. One reachable node is enough to discover all others.
 const PUBLISHED_MAX: usize = 32;
 
-/// What the supervisors have committed about one Redis Cluster.
+/// The committed topology and incidents of one Redis Cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Map {
     /// Log index of the last update.
     pub index: u64,
     /// Counts the changes of `members`.
     pub generation: u64,
-    /// Every node, living or not.
+    /// Every node, including those that are down.
     pub members: Members,
     /// Repairs and takeovers.
     pub incidents: Incidents,
 }
 
-/// What routers are told of a [`Map`]: that it has changed, and where to look. Who owns a slot they ask the nodes.
+/// The part of a [`Map`] that routers receive: a change counter and seed nodes. Routers query the nodes for slot
+/// ownership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Published {
     /// The [`Map::generation`].
@@ -37,7 +39,7 @@ pub struct Published {
     pub nodes: BTreeMap<String, NodeId>,
 }
 
-/// That of each Redis Cluster, by its name in the supervisors' configuration.
+/// The published map of each Redis Cluster, by its name in the supervisors' configuration.
 pub type PublishedMaps = BTreeMap<String, Published>;
 
 /// The nodes of a cluster.
@@ -46,11 +48,11 @@ pub type Members = BTreeMap<NodeId, Member>;
 /// One node, as most nodes see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// `host:port` for clients; none if nobody knows it.
+    /// `host:port` for clients, if any node knows it.
     pub address: Option<String>,
-    /// Master, or whose replica.
+    /// Its role, including the master of a replica.
     pub role: Role,
-    /// The epoch of its claim on its slots; 0 without slots.
+    /// Its config epoch; 0 if it has no slots.
     pub config_epoch: u64,
     /// The slots that it serves.
     pub slots: SlotSet,
@@ -59,7 +61,7 @@ pub struct Member {
 /// A change of a [`Map`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapUpdate {
-    /// The [`Map::index`] that it was made for. So an update that is late or repeated changes nothing.
+    /// The [`Map::index`] that the update is based on, so that a late or repeated update changes nothing.
     pub after: u64,
     /// All nodes, if any has changed.
     pub members: Option<Members>,
@@ -67,16 +69,16 @@ pub struct MapUpdate {
     pub incidents: Vec<Incident>,
 }
 
-/// A repair, or a takeover that somebody else did.
+/// A repair, or a takeover that the supervisors observed but did not perform.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
-    /// When it was done or seen.
+    /// When it was performed or observed.
     pub at: UnixMillis,
-    /// What was wrong.
+    /// The description of the problem.
     pub problem: String,
-    /// What was done.
+    /// The steps that were executed.
     pub steps: Vec<String>,
-    /// Why the rest was not done.
+    /// The error that stopped the remaining steps.
     pub failed: Option<String>,
 }
 
@@ -86,7 +88,7 @@ pub struct Incident {
 pub struct Incidents(VecDeque<Incident>);
 
 impl Map {
-    /// What routers are told of it.
+    /// The part of the map that routers receive.
     #[must_use]
     pub fn published(&self) -> Published {
         let placed = self
@@ -99,7 +101,8 @@ impl Map {
         }
     }
 
-    /// The update that makes this map have these members and incidents; none if it has them. Without `members` those stay.
+    /// The update that sets these members and appends these incidents; `None` if nothing would change. Without
+    /// `members`, the current members are kept.
     #[must_use]
     pub fn update(&self, members: Option<Members>, incidents: Vec<Incident>) -> Option<MapUpdate> {
         let members = members.filter(|members| *members != self.members);
@@ -113,7 +116,7 @@ impl Map {
     /// Applies the update that was committed at `index`.
     ///
     /// # Errors
-    /// It was made for an earlier map.
+    /// The update is based on an earlier map.
     pub fn apply(&mut self, index: u64, update: &MapUpdate) -> Result<(), Refusal> {
         if update.after != self.index {
             let why = format!("the map was changed at index {} meanwhile", self.index);
@@ -183,7 +186,8 @@ pub fn is_same_takeover(steps: &[String], others: &[String]) -> bool {
 }
 
 impl Incidents {
-    /// The same repair again and again is one incident, with the last time. One that was completed replaces its first form.
+    /// Appends an incident. A repeat of the last incident replaces it, so that only the latest time is kept. An
+    /// incident with the same time and problem as an earlier one is its completed form and replaces it too.
     pub fn push(&mut self, new: Incident) {
         let repeats =
             |last: &mut Incident| (&last.problem, &last.steps, &last.failed) == (&new.problem, &new.steps, &new.failed);
@@ -195,7 +199,7 @@ impl Incidents {
         self.0.push_back(new);
     }
 
-    /// The oldest first.
+    /// Iterates over the incidents, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Incident> {
         self.0.iter()
     }

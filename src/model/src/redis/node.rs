@@ -1,4 +1,4 @@
-//! One line of `CLUSTER NODES`: what a node says of another one, or of itself.
+//! One line of `CLUSTER NODES`: a node's view of another node or of itself.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,97 +7,97 @@ use serde::{Deserialize, Serialize};
 
 use super::SlotSet;
 
-/// The name that a node gave itself at its first start: 40 hexadecimal digits.
+/// The ID that a node generates at its first start: 40 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(String);
 
 impl NodeId {
-    /// Wraps a name; the text is not checked here.
+    /// Wraps an ID without validating it.
     #[must_use]
     pub fn new(name: impl Into<String>) -> Self {
         Self(name.into())
     }
 
-    /// The whole name.
+    /// The full ID.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// The first eight digits: enough for people.
+/// Shows the first eight digits, which are enough for messages.
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.get(..8).unwrap_or(&self.0))
     }
 }
 
-/// What a node is.
+/// A node's replication role.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
     /// Serves its slots.
     Master,
-    /// Follows a master.
+    /// Replicates a master.
     Replica {
-        /// Which.
+        /// The master.
         of: NodeId,
     },
 }
 
-/// Whether a node is taken for dead.
+/// A node's failure flag.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Failing {
-    /// No.
+    /// Not flagged.
     #[default]
     No,
-    /// By whoever says so alone (`fail?`).
+    /// Suspected by the reporting node alone (`fail?`).
     Suspected,
-    /// By most masters (`fail`).
+    /// Confirmed by a majority of the masters (`fail`).
     Agreed,
 }
 
-/// What one node says of another one, or of itself.
+/// The reporting node's view of another node or of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLine {
-    /// Whom it is about.
+    /// The node that this line describes.
     pub id: NodeId,
     /// `host:port` for clients; none while it is not known (`noaddr`).
     pub address: Option<String>,
-    /// The name that it announces (`cluster-announce-hostname`): that of its machine, or of itself.
+    /// The name that it announces (`cluster-announce-hostname`), either its machine's or its own.
     #[serde(default)]
     pub host: Option<String>,
-    /// The port on which the nodes talk to each other.
+    /// The cluster bus port.
     pub bus_port: u16,
-    /// Whether it is about the speaker itself.
+    /// Whether this line describes the reporting node.
     pub myself: bool,
-    /// What it is.
+    /// Its replication role.
     pub role: Role,
-    /// Whether it is taken for dead.
+    /// Its failure flag.
     pub failing: Failing,
-    /// It was met and has not said its name yet.
+    /// Whether its handshake is unfinished, so that its real ID is not known yet.
     pub handshake: bool,
-    /// When it last answered the speaker, in milliseconds since 1970 on the speaker's clock; 0 for the speaker itself.
+    /// The time of its last pong, in Unix milliseconds on the reporting node's clock; 0 for the reporting node itself.
     pub heard_unix_ms: u64,
-    /// When the speaker sent it a ping that is still unanswered, on the same clock; 0 if there is none.
+    /// The time of a ping to it that is still unanswered, on the same clock; 0 if there is none.
     #[serde(default)]
     pub pinged_unix_ms: u64,
-    /// The epoch of its claim on its slots: the higher one wins.
+    /// The epoch of its claim on its slots. The higher epoch wins a conflict.
     pub config_epoch: u64,
-    /// Whether the speaker has a connection to it.
+    /// Whether the reporting node has a cluster bus connection to it.
     pub connected: bool,
     /// The slots that it serves.
     pub slots: SlotSet,
-    /// Slots that leave it, and where to; known of the speaker only.
+    /// Slots migrating from it, with their targets. Only set for the reporting node.
     pub migrating: BTreeMap<u16, NodeId>,
-    /// Slots that come to it, and where from; known of the speaker only.
+    /// Slots migrating to it, with their sources. Only set for the reporting node.
     pub importing: BTreeMap<u16, NodeId>,
 }
 
 impl NodeLine {
-    /// The master that it follows, as the speaker knows it.
+    /// The master that it replicates, according to the reporting node.
     #[must_use]
     pub fn master(&self) -> Option<&NodeId> {
         match &self.role {

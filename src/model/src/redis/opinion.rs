@@ -1,17 +1,19 @@
-//! What supervisors tell each other about a Redis Cluster: nothing is mended that only one of them sees.
+//! The repair votes that supervisors exchange about a Redis Cluster, so that no repair rests on one supervisor's
+//! observation.
 
 use super::{Examination, Step, Trouble};
 use crate::Moment;
 
-/// The steps of every repair that one supervisor has found due for long enough.
+/// The steps of every repair whose grace period has ended on one supervisor.
 pub type Opinion = crate::Opinion<Step>;
 
-/// The repairs that were found necessary again and again, and since when without a break.
+/// The repairs that consecutive polls have proposed, each with the time since which it has been proposed without
+/// interruption.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Due(Vec<(Vec<Step>, Moment)>);
 
 impl Due {
-    /// Takes in the newest examination. What it does not find any more is forgotten.
+    /// Records the latest health report. Repairs that it no longer proposes are dropped.
     pub fn note(&mut self, found: &Examination, now: Moment) {
         let before = std::mem::take(&mut self.0);
         let since = |steps: &[Step]| before.iter().find(|(known, _)| known == steps).map(|(_, since)| *since);
@@ -25,13 +27,13 @@ impl Due {
             .collect();
     }
 
-    /// These steps were tried. If they stay necessary, that counts from `from`.
+    /// Restarts the grace period of these steps at `from`, after an attempt to execute them.
     pub fn postpone(&mut self, steps: &[Step], from: Moment) {
         let tried = self.0.iter_mut().filter(|(known, _)| known == steps);
         tried.for_each(|(_, since)| *since = from);
     }
 
-    /// Since when these very steps have been necessary; none if they are not.
+    /// The time since which exactly these steps have been proposed, if they are.
     #[must_use]
     pub fn since(&self, steps: &[Step]) -> Option<Moment> {
         self.0.iter().find(|(known, _)| known == steps).map(|(_, since)| *since)

@@ -1,4 +1,4 @@
-//! What counts more when a shard is lost: its data, or its slots.
+//! The choice between durability and availability for a lost shard.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Policy {
-    /// Its slots stay unserved until the data is back, or a person decides.
+    /// Its slots stay unavailable until the data is back or an operator decides otherwise.
     #[default]
     Store,
-    /// Its slots are served again with whatever is left, or empty.
+    /// Its slots are served again with the remaining data, or empty.
     Cache,
 }

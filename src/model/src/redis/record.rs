@@ -9,9 +9,9 @@ use super::{Eligibility, NodeId, Policy, Step, TakeoverId, Task};
 use crate::cluster::{Engine, EngineKind, JobState, Record, RecordChange, Records};
 use crate::{Refusal, Tier, UnixMillis};
 
-/// Takeovers whose identity is kept; more than a supervisor holds uncommitted.
+/// The number of takeover IDs that are kept. It exceeds the number that a supervisor holds uncommitted.
 const TAKEOVERS_MAX: usize = 64;
-/// Agents whose last promotion is kept; the largest clusters have a thousand nodes.
+/// The number of agents whose last promotion is kept. The largest clusters have a thousand nodes.
 const AGENTS_MAX: usize = 4096;
 
 /// The Redis engine.
@@ -27,7 +27,7 @@ pub struct Spec {
     pub policy: Policy,
     /// Grace periods of repairs.
     pub grace: Grace,
-    /// The number of configured servers. Once so many answer, dead nodes are forgotten.
+    /// The number of configured servers. Once this many are reachable, dead nodes are forgotten.
     pub nodes: usize,
 }
 
@@ -75,11 +75,11 @@ pub struct State {
 pub enum Change {
     /// These replicas have fallen behind.
     Lagging(BTreeSet<NodeId>),
-    /// These have caught up, or are no longer replicas.
+    /// These nodes have caught up, or are no longer replicas.
     Readmitted(BTreeSet<NodeId>),
     /// A step that loses data may be executed.
     LossApproved(Step),
-    /// It was executed or is no longer needed.
+    /// An approved step was executed or is no longer needed.
     LossSettled(Step),
     /// A master was replaced.
     TakenOver(TakeoverId),

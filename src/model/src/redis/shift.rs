@@ -1,4 +1,4 @@
-//! Slots that change hands.
+//! Slot migrations.
 
 use std::fmt;
 
@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeId, SlotSet};
 
-/// Slots that go from one master to another, with their keys.
+/// A migration of slots and their keys from one master to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shift {
-    /// Who has them.
+    /// The source master.
     pub from: NodeId,
-    /// Who gets them.
+    /// The target master.
     pub to: NodeId,
-    /// Which.
+    /// The slots to migrate.
     pub slots: SlotSet,
 }
 

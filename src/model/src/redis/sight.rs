@@ -1,4 +1,4 @@
-//! What was seen at each address.
+//! The results of polling the nodes of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,32 +7,32 @@ use serde::{Deserialize, Serialize};
 
 use super::{Exclusion, NodeId, NodeLine, SlotSet};
 
-/// What was seen at each `host:port` that any node, or a person, has named.
+/// The observation of each `host:port` that a node or an operator has named.
 pub type Sights = BTreeMap<String, Sight>;
 
-/// What an address answers.
+/// The result of polling one address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Sight {
-    /// A node, and what it says.
+    /// A node replied with its view of the cluster.
     Answers(Box<View>),
-    /// A server that lives but tells nothing now: it loads its data, or a script runs.
+    /// The server is running but cannot report its state: it is loading data or running a script.
     Busy {
-        /// Its own words.
+        /// The reason, usually the server's error message.
         why: String,
     },
-    /// A server that will not talk to us.
+    /// The server rejects this client.
     Denies {
-        /// Its own words.
+        /// The server's error message.
         why: String,
     },
-    /// A connection, or a machine, but no answer: frozen, or far too busy.
+    /// The host or the connection is up, but no reply arrived: the server is frozen or overloaded.
     Silent,
-    /// Nobody listens there: the process is dead.
+    /// The connection was refused: the process is dead.
     Refuses,
-    /// No machine answers at all.
+    /// The host does not respond.
     Unreachable {
-        /// Why.
+        /// The connection error.
         why: String,
     },
 }
@@ -48,70 +48,73 @@ impl fmt::Display for Sight {
     }
 }
 
-/// What one node says of itself and of all others.
+/// One node's report on itself and on all other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on each other")]
 pub struct View {
-    /// Who speaks.
+    /// The reporting node.
     pub id: NodeId,
-    /// The process that speaks. Two of them under one name are a node and a copy of its folder.
+    /// The `run_id` of its process. Two run IDs with one node ID indicate a server started from a copy of another's
+    /// data directory.
     pub run: String,
     /// All nodes that it knows, itself included.
     pub nodes: BTreeMap<NodeId, NodeLine>,
-    /// In a large cluster: it was not asked for its list of nodes. `nodes` has only its own line and its master's, as others agree on them.
+    /// Whether `CLUSTER NODES` was skipped, as it is for most nodes of a large cluster. `nodes` then has only this
+    /// node's line and its master's, as other nodes agree on them.
     #[serde(default)]
     pub brief: bool,
     /// Whether it serves (`cluster_state`).
     pub ok: bool,
-    /// The highest epoch that it has heard of.
+    /// The highest epoch that it knows.
     pub current_epoch: u64,
-    /// Its replication.
+    /// Its replication state.
     pub replication: Replication,
-    /// How many keys it has.
+    /// The number of keys.
     pub keys: u64,
     /// Commands processed since its start.
     #[serde(default)]
     pub commands: u64,
     /// `7.0.15`, for example.
     pub version: String,
-    /// Whether it is a Valkey, which repairs some things by itself and takes others amiss.
+    /// Whether it is Valkey, which repairs some conditions itself and reacts differently to some commands.
     pub valkey: bool,
-    /// Whether somebody moves slots to it or from it now.
+    /// Whether a client is currently migrating slots to or from it.
     #[serde(default)]
     pub moving: bool,
     /// Why it refuses writes, although it serves.
     #[serde(default)]
     pub refuses: Option<String>,
-    /// Whether the last write to its append-only log failed.
+    /// Whether the last write to its AOF failed.
     #[serde(default)]
     pub disk_fails: bool,
-    /// Whether it is known to run without `quorate redis serve` as its parent.
+    /// Whether it is known to run without an agent (`quorate redis serve`).
     #[serde(default)]
     pub unattended: bool,
     /// Whether it is known to have `cluster-require-full-coverage yes`.
     #[serde(default)]
     pub requires_coverage: bool,
-    /// How full its disk is, in percent, if its parent says that it is filling.
+    /// Its disk usage in percent, if its agent reports that the disk is filling.
     #[serde(default)]
     pub disk_percent: Option<u64>,
-    /// Slots that it has keys of and does not own: of those without an owner, and of those whose move has broken off.
+    /// Slots in which it has keys without owning them. Only unassigned slots and those of interrupted migrations are
+    /// checked.
     #[serde(default)]
     pub orphans: SlotSet,
-    /// The names of its ACL users; none if it does not tell them.
+    /// The names of its ACL users; `None` if it does not list them.
     #[serde(default)]
     pub users: Option<BTreeSet<String>>,
-    /// When it said all this, in milliseconds since 1970 on its own clock.
+    /// The time of this report, in Unix milliseconds on the node's own clock.
     pub at_unix_ms: u64,
 }
 
 impl View {
-    /// What it says of itself.
+    /// The node's own line of `CLUSTER NODES`.
     #[must_use]
     pub fn own(&self) -> Option<&NodeLine> {
         self.nodes.get(&self.id)
     }
 
-    /// The master that it follows.
+    /// The master that it replicates.
     #[must_use]
     pub fn master(&self) -> Option<&NodeId> {
         self.own()?.master()
@@ -121,25 +124,25 @@ impl View {
 /// `INFO replication`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {
-    /// `host:port` that a replica copies from.
+    /// The `host:port` that a replica replicates from.
     pub source: Option<String>,
-    /// Whether its stream stands.
+    /// Whether its replication link is up.
     pub link_up: bool,
-    /// For how long it has not, in milliseconds; none while it stands, or if it never did.
+    /// How long the link has been down, in milliseconds; `None` while it is up, or if it has never been up.
     pub down_ms: Option<u64>,
-    /// It receives a first copy: what it had is gone, and what it will have is not there.
+    /// Whether a full synchronization is in progress, so that it has neither its old data nor the new data.
     pub syncing: bool,
-    /// How much of the history it has.
+    /// Its replication offset.
     pub offset: u64,
-    /// Which history that counts in.
+    /// The replication ID that the offset refers to.
     pub history: String,
-    /// Of a replica whose master does not answer: how long before that was seen last its data ends, in milliseconds, if anybody knows.
+    /// For a replica of an unreachable master: its lag when the master was last observed, in milliseconds, if known.
     #[serde(default)]
     pub behind_ms: Option<u64>,
-    /// The same in bytes of the replication stream.
+    /// The same lag in bytes of the replication stream.
     #[serde(default)]
     pub behind_bytes: Option<u64>,
-    /// Of a master: for how many seconds each replica that is online has acknowledged nothing, by `ip:port`.
+    /// For a master: the seconds since the last acknowledgement of each online replica, by `ip:port`.
     #[serde(default)]
     pub unacknowledged_s: BTreeMap<String, u64>,
     /// Whether Quorate has barred it from Redis's own elections.
@@ -148,19 +151,20 @@ pub struct Replication {
     /// Why the committed [`Eligibility`](super::Eligibility) forbids its promotion.
     #[serde(default)]
     pub excluded: Option<Exclusion>,
-    /// Of a master: whether it has fewer replicas than `min-replicas-to-write`.
+    /// For a master: whether it has fewer replicas than `min-replicas-to-write`.
     #[serde(default)]
     pub lacks_replicas: bool,
-    /// Of one that a mover of slots has barred: the bytes of the stream that it must still get to have all moved keys.
+    /// For a replica barred by a slot migration: the bytes of the stream that it must still receive to have all
+    /// migrated keys.
     #[serde(default)]
     pub awaited_bytes: u64,
-    /// The history that it had before the last takeover in its shard, and the offset at which that one ends.
+    /// Its replication ID before the last takeover in its shard, and the offset at which that history ends.
     #[serde(default)]
     pub inherited: Option<(String, u64)>,
 }
 
 impl Replication {
-    /// Whether a replica has a whole copy, and receives.
+    /// Whether a replica has a complete copy and its link is up.
     #[must_use]
     pub const fn is_in_sync(&self) -> bool {
         self.link_up && !self.syncing

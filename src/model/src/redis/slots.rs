@@ -6,18 +6,18 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// How many slots a cluster has.
+/// The number of hash slots in a cluster.
 pub const SLOTS: u16 = 16_384;
 
-/// Some of the slots, written as Redis does: `0-5460 5462`.
+/// A set of hash slots, formatted as Redis does: `0-5460 5462`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SlotSet {
-    /// Sorted; no two touch.
+    /// Inclusive ranges, sorted, neither overlapping nor adjacent.
     ranges: Vec<(u16, u16)>,
 }
 
-/// A text that names no slots.
+/// The text is not a valid slot range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseSlotsError(String);
 
@@ -38,13 +38,13 @@ impl SlotSet {
         }
     }
 
-    /// Adds a range. What lies beyond the last slot is left out.
+    /// Adds a range, ignoring any part beyond the last slot.
     pub fn insert(&mut self, range: RangeInclusive<u16>) {
         let (mut first, mut last) = (*range.start(), (*range.end()).min(SLOTS - 1));
         if first > last {
             return;
         }
-        // Those that overlap or touch become one with it.
+        // Merge the ranges that overlap the new one or are adjacent to it.
         let from = self.ranges.partition_point(|(_, end)| end.saturating_add(1) < first);
         let to = self
             .ranges
@@ -68,19 +68,19 @@ impl SlotSet {
         self.ranges().flatten()
     }
 
-    /// How many.
+    /// The number of slots.
     #[must_use]
     pub fn len(&self) -> usize {
         self.ranges().map(|range| range.len()).sum()
     }
 
-    /// Whether it has none.
+    /// Whether the set is empty.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.ranges.is_empty()
     }
 
-    /// Whether it has this one.
+    /// Whether the set contains `slot`.
     #[must_use]
     pub fn contains(&self, slot: u16) -> bool {
         let at = self.ranges.partition_point(|(_, last)| *last < slot);
@@ -93,7 +93,7 @@ impl FromIterator<u16> for SlotSet {
         let mut set = Self::default();
         for slot in slots {
             match set.ranges.last_mut() {
-                // In order, as nearly always: no search.
+                // Slots nearly always arrive in order, which needs no search.
                 Some((_, last)) if last.checked_add(1) == Some(slot) && slot < SLOTS => *last = slot,
                 _ => set.insert(slot..=slot),
             }

@@ -1,4 +1,4 @@
-//! What is wrong, and what mends it.
+//! Findings and the steps that repair them.
 
 use std::fmt;
 use std::ops::Deref;
@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 use super::{Members, NodeId, SlotSet, name_of};
 use crate::{Finding, Severity};
 
-/// One thing that is wrong.
+/// A finding with its repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
     /// Its code, severity and description.
     #[serde(flatten)]
     pub finding: Finding,
-    /// What mends it, or why a person must decide.
+    /// The repair, or the reason that there is no automatic one.
     pub repair: Repair,
 }
 
-/// Steps of one repair that are agreed on and carried out together; the next look finds the rest.
+/// The most steps of one repair that are voted on and executed together. The next poll finds the rest.
 const PART: usize = 256;
 
 impl Deref for Trouble {
@@ -60,7 +60,7 @@ impl Trouble {
         }
     }
 
-    /// What can be done without a person.
+    /// The steps that can be executed without an operator.
     #[must_use]
     pub fn steps(&self) -> &[Step] {
         match &self.repair {
@@ -69,7 +69,7 @@ impl Trouble {
         }
     }
 
-    /// The first of its steps: all that supervisors tell each other of a long repair.
+    /// The first batch of steps, which is all that supervisors exchange of a long repair.
     #[must_use]
     pub fn next_steps(&self) -> &[Step] {
         let steps = self.steps();
@@ -77,47 +77,48 @@ impl Trouble {
     }
 }
 
-/// What is to be done about it.
+/// The response to a finding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Repair {
     /// These steps, in this order.
     Steps(Vec<Step>),
-    /// Nothing: it passes by itself.
+    /// No action: the condition resolves itself.
     Wait {
-        /// What it waits for.
+        /// The event to wait for.
         why: String,
     },
-    /// Only a person can decide.
+    /// An operator must decide.
     Person {
-        /// What to do.
+        /// Advice for the operator.
         remedy: String,
     },
 }
 
-/// Whose key counts where both the old and the new owner of a slot have one.
+/// The copy that is kept when both the source and the target of a migration have a key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Winner {
-    /// Clients were sent to the old one first.
+    /// The source's copy, because clients were sent to the source first.
     #[default]
     Sender,
-    /// The old one answered for a while as if nothing had left: what it has of such a key began anew.
+    /// The target's copy. For a while the source served the slot as if no key had migrated, so its copy was created
+    /// from scratch.
     Receiver,
 }
 
-/// One command, or a few that belong together. Each can be done again without harm.
+/// One command, or a few that belong together. Every step is idempotent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "step")]
 pub enum Step {
-    /// A replica takes over from a master that is dead, without being elected.
+    /// A replica takes over from a dead master without an election.
     TakeOver {
         /// The replica.
         node: NodeId,
         /// The dead master.
         from: NodeId,
     },
-    /// The same although the replica lacks data. Only under the policy `cache`.
+    /// A takeover by a replica that lacks data. Only under the policy `cache`.
     TakeOverLossy {
         /// The replica.
         node: NodeId,
@@ -126,113 +127,116 @@ pub enum Step {
     },
     /// A master takes the slots of a dead shard, without their keys. Only under the policy `cache`.
     Reassign {
-        /// Who takes them.
+        /// The master that takes the slots.
         node: NodeId,
         /// The dead master.
         from: NodeId,
-        /// Which.
+        /// The slots of the dead shard.
         slots: SlotSet,
     },
     /// A master gives up its claim on slots whose keys another master has.
     Withdraw {
-        /// Who claims them.
+        /// The master that gives up its claim.
         node: NodeId,
-        /// Who has the keys.
+        /// The master that has the keys.
         owner: NodeId,
-        /// Which.
+        /// The contested slots.
         slots: SlotSet,
     },
-    /// A replica takes over from a master that answers and agrees: nothing is lost, and clients wait for a moment.
+    /// A replica takes over from a reachable master in a coordinated failover. No write is lost, and clients wait
+    /// briefly.
     HandOver {
         /// The replica.
         node: NodeId,
         /// The master.
         from: NodeId,
     },
-    /// A replica is barred from Redis's own elections, or may stand again.
+    /// A replica is barred from Redis's own elections, or readmitted.
     Bar {
         /// The replica.
         node: NodeId,
-        /// Which of the two.
+        /// True to bar it, false to readmit it.
         barred: bool,
     },
-    /// Two nodes get to know each other.
+    /// Introduces one node to another with `CLUSTER MEET`.
     Meet {
-        /// Who is told.
+        /// The node that receives the command.
         on: NodeId,
-        /// Whom it shall meet.
+        /// The node to meet.
         node: NodeId,
-        /// `host:port` where that one is.
+        /// The `host:port` of the node to meet.
         address: String,
     },
-    /// A node forgets another one. All must be told within a minute, or the rest bring it back.
+    /// Removes a node from another's node table with `CLUSTER FORGET`. All nodes must receive it within a minute, or
+    /// gossip adds the node again.
     Forget {
-        /// Who is told.
+        /// The node that receives the command.
         on: NodeId,
-        /// Whom it shall forget.
+        /// The node to forget.
         node: NodeId,
     },
-    /// A node follows a master.
+    /// Makes a node a replica with `CLUSTER REPLICATE`.
     Replicate {
-        /// Who.
+        /// The future replica.
         node: NodeId,
-        /// Whom.
+        /// Its master.
         master: NodeId,
     },
-    /// A slot neither leaves nor comes any more.
+    /// Clears a slot's migrating or importing state with `CLUSTER SETSLOT STABLE`.
     Settle {
-        /// On which node.
+        /// The node that receives the command.
         node: NodeId,
-        /// Which slot.
+        /// The open slot.
         slot: u16,
     },
-    /// A master learns that a slot was leaving it when it took over: then it sends clients after the keys that have left.
+    /// Restores the migrating state on a master that took over during a migration, so that it redirects clients for
+    /// keys that have already moved.
     Reopen {
-        /// Which slot.
+        /// The slot being migrated.
         slot: u16,
-        /// Where it is.
+        /// The source, which owns the slot.
         from: NodeId,
-        /// Where it goes.
+        /// The target.
         to: NodeId,
     },
-    /// The rest of a slot's keys follow those that have left already, and then the slot itself.
+    /// Finishes a migration: moves the remaining keys, then the slot's ownership.
     Finish {
-        /// Which slot.
+        /// The slot being migrated.
         slot: u16,
-        /// Where it is.
+        /// The source, which owns the slot.
         from: NodeId,
-        /// Where it goes.
+        /// The target.
         to: NodeId,
-        /// Whose key counts where both have one.
+        /// The copy that is kept when both have a key.
         #[serde(default)]
         winner: Winner,
     },
-    /// Keys that were left in the wrong place go back to the slot's owner, whose own keys count where both have one.
+    /// Moves stranded keys back to the slot's owner. When both nodes have a key, the owner's copy is kept.
     Return {
-        /// Which slot.
+        /// The slot of the keys.
         slot: u16,
-        /// Where the keys are.
+        /// The node that has the keys.
         from: NodeId,
         /// The owner.
         to: NodeId,
     },
-    /// A node forgets its keys, its name and everybody that it knew.
+    /// Deletes a node's keys, its ID and its node table.
     Reset {
-        /// Who.
+        /// The node to reset.
         node: NodeId,
     },
-    /// A new master learns the functions that all others have.
+    /// Copies the cluster's Redis functions to a new master.
     Functions {
-        /// Who.
+        /// The new master.
         node: NodeId,
-        /// From whom.
+        /// The node to copy from.
         from: NodeId,
     },
-    /// A node claims slots that everybody else takes for its own.
+    /// A node claims slots that are unassigned, or that all other nodes already attribute to it.
     Claim {
-        /// Who.
+        /// The claiming master.
         node: NodeId,
-        /// Which.
+        /// The slots to claim.
         slots: SlotSet,
     },
 }
@@ -244,7 +248,7 @@ impl Step {
         matches!(self, Self::TakeOverLossy { .. } | Self::Reassign { .. })
     }
 
-    /// The node that gets a whole shard's slots by it.
+    /// The node that this step gives a whole shard's slots.
     #[must_use]
     pub const fn promoted(&self) -> Option<&NodeId> {
         match self {

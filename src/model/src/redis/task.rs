@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeId, Policy, Shift};
 
-/// The goal of an operation. It names a state to reach, so that running it again never does too much.
+/// The goal of an operation. It names a state to reach, so that running it again is safe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "type")]
 pub enum Task {
@@ -41,7 +41,7 @@ pub enum Task {
     Add(Admission),
     /// A node leaves.
     Remove {
-        /// Which.
+        /// The node to remove.
         node: NodeId,
         /// Its replicas at the start. One that has slots later has replaced it.
         replicas: Vec<NodeId>,
