@@ -1,11 +1,12 @@
-//! Redis Cluster: what is wrong, and what mends it.
+//! Redis Cluster: derives findings and their repairs from a poll.
 //!
 //! ```text
-//!   Sights ─► picture (who is there, who serves what, by most voices) ─► rules ─► troubles with their repairs
+//!   observations ─► cluster view (members and slot owners, by vote) ─► rules ─► findings with their repairs
 //! ```
 //!
-//! Nothing is concluded from one node's view, and nothing is done by whoever sees less than half of the nodes: then it is the
-//! one that is cut off. Steps of one examination are safe together; after them look again, since one repair shows the next.
+//! No conclusion rests on one node's view. An observer that reaches fewer than half of the nodes repairs nothing, because
+//! it is probably the one that is partitioned. The steps of one health report are safe to execute together. Poll again
+//! afterwards, since one repair can reveal the next.
 
 mod acl;
 mod addresses;

@@ -5,7 +5,7 @@ use std::fmt;
 
 use quorate_model::UnixMillis;
 
-/// Deletions that are remembered. A node that was away for more can bring a deleted user back.
+/// The number of deletions that are remembered. A node that missed more than this can bring a deleted user back.
 const TOMBSTONES_MAX: usize = 1024;
 /// The version of a change that is persisted but not replicated.
 const LOCAL: u64 = 0;
@@ -19,7 +19,7 @@ pub type UserChanges = BTreeMap<String, (u64, Option<String>)>;
 #[derive(Clone, Default)]
 pub struct AclState {
     changes: UserChanges,
-    /// What the server listed last.
+    /// The users that the server listed last.
     listed: Option<UserRules>,
     /// Users whose recorded change the server does not have yet.
     pending: BTreeSet<String>,
@@ -50,13 +50,13 @@ impl AclState {
         }
     }
 
-    /// What has to be persisted.
+    /// The changes that must be persisted.
     #[must_use]
     pub const fn changes(&self) -> &UserChanges {
         &self.changes
     }
 
-    /// Records what clients have changed since the previous list. The first list is the server's configuration.
+    /// Records the changes that clients made since the previous list. The first list is the server's configuration.
     pub fn observe(&mut self, listed: UserRules, now: UnixMillis) {
         let mut changed = std::mem::take(&mut self.edited);
         if let Some(before) = &self.listed {
@@ -71,7 +71,7 @@ impl AclState {
             self.pending.remove(&name);
             let version = match self.changes.get(&name) {
                 Some((_, recorded)) if *recorded == rules => continue,
-                // Later than what it replaces, even if this clock is behind.
+                // The version must exceed the one it replaces, even if this clock is behind.
                 Some((version, _)) => at.0.max(version.saturating_add(1)),
                 None => at.0,
             };

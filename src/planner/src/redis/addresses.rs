@@ -1,9 +1,9 @@
-//! Nodes that have other addresses than a stopped server remembers, as all pods have after a power cut.
+//! Finds nodes whose addresses changed while a server was stopped, as those of all pods do after a power cut.
 
 use quorate_model::redis::{NodeLine, Nodes, Sight, Sights, View};
 
-/// What each node of `known`, a server's `nodes.conf`, says of itself, if it answers elsewhere and no longer there.
-/// `sights` are those of the addresses in that file and of others, each by itself.
+/// The current line of each node in `known`, a server's `nodes.conf`, that answers at a new address and not at the
+/// recorded one. `sights` holds separate polls of the addresses in that file and of other addresses.
 #[must_use]
 pub fn relocated<'a>(known: &Nodes, sights: &'a Sights) -> Vec<&'a NodeLine> {
     let found = |line: &NodeLine| {
@@ -13,7 +13,7 @@ pub fn relocated<'a>(known: &Nodes, sights: &'a Sights) -> Vec<&'a NodeLine> {
         });
         let answers: Vec<(&String, &'a View)> = answers.collect();
         let (_, first) = answers.first()?;
-        // Of a node and a copy of it, neither is known to be the right one.
+        // If two processes report one node ID, there is no way to tell the original from the copy.
         let is_one = answers.iter().all(|(_, view)| view.run == first.run);
         let has_left = answers
             .iter()

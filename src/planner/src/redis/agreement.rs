@@ -1,4 +1,8 @@
-//! What is mended without being asked.
+//! Grace periods and votes for automatic repairs.
+//!
+//! Inputs: a health report, the time since which each repair has been proposed, and the other supervisors' votes. Rule:
+//! a repair is due after a grace period that depends on its finding, and agreed once enough other supervisors propose
+//! the same steps. Invariant: neither a single poll nor a single supervisor's view triggers a repair.
 
 use std::time::Duration;
 
@@ -7,34 +11,34 @@ use quorate_model::{Moment, Severity};
 
 use super::maintenance::MAINTENANCE;
 
-/// An outage is mended once it was seen in two looks in a row.
+/// An outage is repaired once two consecutive polls have shown it.
 const OUTAGE: Duration = Duration::from_millis(150);
-/// Tools that take a node out reset it within milliseconds after the others have forgotten it.
+/// Tools that remove a node reset it within milliseconds after the others have forgotten it.
 const FORGOTTEN: Duration = Duration::from_secs(1);
-/// A replica that is restarted is mostly back by then. A spare one needs a full copy.
+/// A restarted replica is usually back within this time, whereas a spare one needs a full synchronization.
 const SPARE: Duration = Duration::from_secs(2);
 /// Writes with `durability: replicated` wait while the only replica is barred.
 const READMITTED: Duration = Duration::from_millis(500);
-/// A master that is restarted with its data is mostly back by then.
+/// A master that is restarted with its data is usually back within this time.
 const LOST: Duration = Duration::from_secs(5);
-/// Replicas that were just added may be on their way to other masters.
+/// Replicas that were just added may still be reassigned to other masters.
 const MISPLACED: Duration = Duration::from_secs(5);
-/// A person who empties a node on purpose makes the others forget it at once.
+/// An operator who empties a node on purpose makes the others forget it immediately.
 const REPLACED: Duration = Duration::from_secs(5);
 
-/// The troubles that have lasted for long enough, of those with a repair.
+/// The findings that have repair steps and whose grace period has ended.
 pub fn due<'a>(found: &'a Examination, due: &'a Due, grace: Grace, now: Moment) -> impl Iterator<Item = &'a Trouble> {
     let is_due = move |trouble: &&Trouble| due_at(found, due, grace, trouble).is_some_and(|at| at <= now);
     found.troubles.iter().filter(is_due)
 }
 
-/// When a trouble will have lasted for long enough; none if it has no repair.
+/// The end of a finding's grace period; `None` if it has no repair steps.
 #[must_use]
 pub fn due_at(found: &Examination, due: &Due, grace: Grace, trouble: &Trouble) -> Option<Moment> {
     Some(due.since(trouble.steps())?.after(patience(found, grace, trouble)))
 }
 
-/// Whether so many others would mend a trouble in the same way.
+/// Whether at least `needed` other supervisors vote for the finding's next steps.
 #[must_use]
 pub fn agree(trouble: &Trouble, others: &[Opinion], needed: usize) -> bool {
     let steps = trouble.next_steps();
@@ -44,14 +48,16 @@ pub fn agree(trouble: &Trouble, others: &[Opinion], needed: usize) -> bool {
     agreeing.count() >= needed
 }
 
+/// How long a finding must persist before it is repaired.
 fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
     let whole = found.served == usize::from(SLOTS);
     let alone = found.shards.iter().any(|shard| shard.replicas.is_empty());
     match trouble.code.as_str() {
-        // A cluster that is being formed is not whole yet, and gets its slots one after the other.
+        // A cluster that is being formed receives its slots one master at a time.
         "slots.unowned" => grace.unassigned,
         "node.replaced" => REPLACED,
-        // The name of a node whose disk was replaced is the reason to take the empty server in.
+        // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
+        // only if no replacement is pending.
         "node.ghost" if !alone && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
         "master.empty" if whole && alone => grace.unassigned,
         "node.unknown" if whole => FORGOTTEN,
@@ -60,7 +66,7 @@ fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
         "slot.open" => grace.open_slot,
         "shard.lost" => LOST,
         "shard.one_host" => MISPLACED,
-        // Its master has no second copy until it is told the new address.
+        // Its master has no second copy until the replica learns the new address.
         "replica.astray" | MAINTENANCE => OUTAGE,
         _ if trouble.severity == Severity::Critical => OUTAGE,
         _ => grace.harmless,

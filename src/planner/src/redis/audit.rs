@@ -1,5 +1,7 @@
-//! Checks each automatic step against the safety rules. It reads only the record and the nodes' own replies, and shares no rule with the
-//! planner, so a defect there is refused here.
+//! Checks each automatic step against the safety rules.
+//!
+//! Inputs: only the committed record and the nodes' own replies. It shares no rule with the planner, so a defect there
+//! is refused here. Invariant: no automatic step breaks a rule listed in `Violation`.
 
 use std::fmt;
 
@@ -18,15 +20,15 @@ pub enum Violation {
     Halted,
     /// It promotes or forgets a node in maintenance mode.
     Maintenance,
-    /// It replaces a master that answers, without a handover.
+    /// It replaces a reachable master without a handover.
     MasterAlive,
-    /// It promotes a node that is no complete replica of that master.
+    /// It promotes a node that is not a fully synchronized replica of that master.
     NoCopy,
     /// It promotes a replica that may be too far behind.
     Stale,
     /// Another replica has more data.
     NotBest,
-    /// It loses data, and the policy or the commit for that is missing.
+    /// It loses data without both the `cache` policy and a committed approval.
     UnapprovedLoss,
     /// It erases data that may have no other copy.
     OnlyCopy,
@@ -96,6 +98,8 @@ pub fn audit(record: &Record<Redis>, sights: &Sights, step: &Step) -> Result<(),
     }
 }
 
+/// Checks that the candidate has at least the data of a replica that is recent enough, and that no promotable replica
+/// is ahead of it.
 fn takeover(record: &Record<Redis>, sights: &Sights, candidate: &View, master: &NodeId) -> Result<(), Violation> {
     let own = &candidate.replication;
     let comparable = || {
@@ -123,6 +127,8 @@ fn takeover(record: &Record<Redis>, sights: &Sights, candidate: &View, master: &
     )
 }
 
+/// Whether a node's data can be overwritten: it is an empty master, or its master or another complete replica is
+/// reachable.
 fn is_redundant(sights: &Sights, node: &View) -> bool {
     let Some(master) = node.master() else {
         return node.keys == 0;
@@ -137,6 +143,7 @@ fn replica<'a>(sights: &'a Sights, node: &NodeId, master: &NodeId) -> Result<&'a
         .ok_or(Violation::NoCopy)
 }
 
+/// Whether a replica has completed a synchronization since it started and is not in another full one.
 const fn has_copy(replica: &View) -> bool {
     let stream = &replica.replication;
     !stream.syncing && (stream.link_up || stream.down_ms.is_some())

@@ -1,4 +1,9 @@
-//! Which replica may take over from a dead master. Redis checks nothing of this when it is told to.
+//! Chooses the replica that takes over from a dead master. `CLUSTER FAILOVER TAKEOVER` itself checks none of this.
+//!
+//! Inputs: the replicas' replication state, annotated with their lag behind the master's last observed offset. Rule: at
+//! least one replica must be eligible (see `objection`); then the complete replica with the highest offset wins, and
+//! the lowest node ID breaks ties. Invariant: the chosen replica is not known to lag by more than `STALE_MAX_MS`, and
+//! no reachable, promotable replica with the same replication ID is ahead of it.
 
 use std::cmp::Reverse;
 
@@ -7,10 +12,11 @@ use quorate_model::redis::{Exclusion, NodeId, Sight, View};
 use super::migrations::bound_for;
 use super::picture::Picture;
 
-/// How long before its master's end a replica's stream may have broken. Others hear of each other only every few seconds.
+/// How long before its master's failure a replica's link may have broken. Nodes exchange pings only every few seconds,
+/// which limits the precision.
 pub(super) const STALE_MAX_MS: u64 = 3_000;
 
-/// The best replica, or why there is none.
+/// The best replica, or the reason that none can be promoted.
 pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a NodeId, String> {
     let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
     let mut fit: Vec<(&'a NodeId, &'a View)> = Vec::new();
@@ -21,7 +27,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
             Some(why) => unfit.push(format!("{id} {why}")),
         }
     }
-    // Whoever has the history in which the master was seen last is ahead of all others, whatever their offsets are.
+    // Replicas with the master's last observed replication ID are ahead of all others, regardless of offsets.
     if fit.iter().any(|(_, view)| view.replication.behind_ms.is_some()) {
         fit.retain(|(_, view)| view.replication.behind_ms.is_some());
     }
@@ -42,7 +48,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
         .iter()
         .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
     let (best, view) = *best.ok_or_else(String::new)?;
-    // Whatever is known against a replica, it loses less than an eligible one that is behind it.
+    // An ineligible replica that is ahead of an eligible one loses less data, so it is preferred.
     let ahead = picture
         .views
         .iter()
@@ -67,6 +73,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
     }
 }
 
+/// Whether `other` is a complete replica of `master` with the same replication ID as `eligible` and a higher offset.
 fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
     let stream = &other.replication;
     let is_whole = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
@@ -74,14 +81,14 @@ fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
     other.master() == Some(master) && is_whole && is_ahead && knows_slots(other, master)
 }
 
-/// Whether a replica is known to lack more than it may.
+/// Whether a replica is known to lack writes and is ineligible.
 pub(super) fn is_stale(picture: &Picture<'_>, master: &NodeId, replica: &View) -> bool {
     let stream = &replica.replication;
     (stream.behind_bytes > Some(0) || stream.excluded == Some(Exclusion::Lagging))
         && objection(picture, master, replica).is_some()
 }
 
-/// One whose process is there: it may have confirmed what the others lack.
+/// A replica of `master` that is running but unresponsive. It may have acknowledged writes that the others lack.
 pub(super) fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &NodeId| picture.most_say(id, |line| line.master() == Some(master));
     picture
@@ -89,7 +96,7 @@ pub(super) fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Opti
         .find(|id| picture.sight(id) == Some(&Sight::Silent) && follows(id))
 }
 
-/// The replica that has most, however much it lacks.
+/// The replica with the most data, however much it lacks.
 pub(super) fn least_bad<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
     let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(picture, view));
@@ -106,9 +113,11 @@ fn knows_slots(replica: &View, master: &NodeId) -> bool {
     replica.nodes.get(master).is_some_and(|line| !line.slots.is_empty())
 }
 
-/// A replica that was told to follow another master keeps its keys and its offset until its first copy from that one.
+/// Whether a replica holds another shard's data. A reassigned replica keeps its keys and offset until its first full
+/// synchronization with the new master.
 fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
-    // Its own master was seen with this history. Another one may have it too: a replica that left the shard, and leads elsewhere now.
+    // Its own master was observed with this replication ID. Another master may share the ID, if it is a former replica
+    // of this shard.
     if replica.replication.behind_ms.is_some() {
         return false;
     }
@@ -121,7 +130,8 @@ fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
     others.any(|(id, view)| view.master().is_none() && shares(view) && !picture.slots_of(Some(id)).is_empty())
 }
 
-/// Why this replica would lose more than the last moment.
+/// The reason that a replica is ineligible, if any: it is in maintenance mode, or may lack more than the last few
+/// writes.
 fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<String> {
     let replication = &view.replication;
     if is_in_maintenance(view) {
@@ -130,7 +140,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if replication.syncing {
         return Some("has not finished its initial full sync".to_owned());
     }
-    // A master that was started again begins at 0: its replica has everything there too.
+    // A restarted master begins at offset 0, so a replica with keys can be complete at offset 0.
     if replication.offset == 0 && view.keys == 0 {
         return Some("has no replication offset: it was never in sync, or nothing was ever written".to_owned());
     }
@@ -140,11 +150,13 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if !knows_slots(view, master) {
         return Some("does not know that it serves any slots".to_owned());
     }
-    // Whoever barred it had seen the master's offset. A single look, as that of `quorate redis fix`, has not.
+    // The bar was set with knowledge of the master's offset. A single poll, such as that of `quorate redis fix`, lacks
+    // that knowledge.
     if replication.barred && replication.behind_bytes.is_none() {
         return Some("is barred from elections because it may lack writes".to_owned());
     }
-    // A mover or an agent has seen a later offset than anybody else. A mover marks only the replica that it waits for.
+    // A slot migration or an agent has seen a later offset than any poll. A migration marks only the replica that it
+    // waits for, so one mark applies to all replicas.
     let marked = picture
         .views
         .values()
@@ -156,7 +168,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     }
     let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {
-        // A server that drops its stream while it is paused forgets its offset.
+        // A server that drops its replication link while it is paused forgets its offset.
         return Some(match replication.offset {
             0 => "has an unknown replication offset".to_owned(),
             _ => lacks(behind, "it was lagging"),
@@ -165,7 +177,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if replication.excluded == Some(Exclusion::Lagging) {
         return Some("is recorded as lagging and was not seen to catch up".to_owned());
     }
-    // Keys that a move has brought are gone at their sender, however old they are.
+    // The gap may hold migrated keys of any age, which their source has already deleted.
     if let Some(bytes @ 1..) = replication.behind_bytes
         && bound_for(picture, master).next().is_some()
     {
@@ -173,7 +185,8 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
             "lacks {bytes} bytes, which may be keys that were migrating to its master"
         ));
     }
-    // An impostor at the master's address: it may have handed on its emptiness already.
+    // The link is up, so another server has the master's address. If that server is empty, it may already have wiped
+    // this replica.
     if replication.link_up {
         return (view.keys == 0).then(|| "now replicates from another master, and is empty".to_owned());
     }

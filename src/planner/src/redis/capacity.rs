@@ -1,6 +1,6 @@
 //! Whether migrated keys fit into their target.
 
-/// A migration leaves one part in so many of `maxmemory` free, for buffers, estimation errors and concurrent writes.
+/// A migration leaves 1/n of `maxmemory` free, for buffers, estimation errors and concurrent writes.
 const RESERVE_DIVISOR: u64 = 20;
 
 /// The bytes that may be migrated to a master that uses `used` of its `maxmemory`.

@@ -1,4 +1,4 @@
-//! A new cluster out of empty nodes.
+//! Plans a new cluster from empty nodes.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,14 @@ use quorate_model::redis::{
     Examination, Map, Members, NodeId, NodeLine, Repair, Role, SLOTS, Sight, Sights, SlotSet, Step, View,
 };
 
-/// Fewer masters cannot elect anybody.
+/// With fewer masters, no majority remains to elect a replica.
 const MASTERS_MIN: usize = 3;
 
-/// The steps that make one cluster of the nodes at these addresses, the first `masters` of which get the slots. The others become replicas
-/// once all know each other: [`super::examine`] says how.
+/// The steps that join the nodes at these addresses into one cluster and divide the slots among the first `masters` of
+/// them. Once all nodes know each other, [`super::examine`] plans making the others replicas.
 ///
 /// # Errors
-/// Says which address cannot be used, and why.
+/// An address cannot be used; the message gives the reason.
 pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<Vec<Step>, String> {
     if masters < MASTERS_MIN || masters > addresses.len() {
         return Err(format!(
@@ -34,7 +34,7 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
     let mut shares = shares(masters);
     for (address, view) in &views {
         let share = shares.next().unwrap_or_default();
-        // What an interrupted run has done is taken as it is.
+        // Accept the assignments and handshakes of an interrupted earlier run.
         let is_named = |line: &NodeLine| line.handshake || views.iter().any(|(_, other)| other.id == line.id);
         let has = view.own().map(|own| own.slots.clone()).unwrap_or_default();
         if !view.nodes.values().all(is_named) || view.master().is_some() || !(has.is_empty() || has == share) {
@@ -84,7 +84,7 @@ pub fn await_creation(found: &mut Examination, sights: &Sights, committed: Optio
     }
 }
 
-/// The first ones on different machines, as far as there are so many: they get the slots.
+/// Orders the nodes so that the first ones, which get the slots, are on different machines where possible.
 fn spread(views: &mut [(&String, &View)]) {
     let machine = |(address, view): &(&String, &View)| {
         let announced = view.own().and_then(|own| own.host.clone());
@@ -100,7 +100,7 @@ fn spread(views: &mut [(&String, &View)]) {
     views.sort_by_key(|(address, _)| turns.get(*address).copied());
 }
 
-/// A node that nobody would miss.
+/// The view of the node at `address`, provided that it has no keys and belongs to no cluster.
 pub(super) fn empty<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, String> {
     if let Some(Sight::Answers(view)) = sight
         && belongs(view)
@@ -139,7 +139,7 @@ fn keyless<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, Stri
     Ok(view)
 }
 
-/// All slots in equal shares.
+/// Divides all slots into equal ranges.
 fn shares(masters: usize) -> impl Iterator<Item = SlotSet> {
     let all = usize::from(SLOTS);
     (0..masters).map(move |nth| {

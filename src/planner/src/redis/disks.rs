@@ -1,4 +1,4 @@
-//! Disks that fill up (R29). A server whose disk is full refuses writes, and ends when its `nodes.conf` grows.
+//! Rules for disks that are filling. A server with a full disk refuses writes, and exits when its `nodes.conf` grows.
 
 use quorate_model::Severity;
 use quorate_model::redis::{Repair, Trouble};
@@ -6,9 +6,9 @@ use quorate_model::redis::{Repair, Trouble};
 use super::picture::Picture;
 use super::trouble::{named, trouble};
 
-/// From here on a master hands over.
+/// The disk usage at which a master hands over to a replica.
 const FULL_PERCENT: u64 = 95;
-/// A successor must be clearly better off, or the role would go back and forth.
+/// A successor must have clearly more free space, or the role would move back and forth.
 const SUCCESSOR_PERCENT_MAX: u64 = 90;
 
 pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
@@ -27,13 +27,14 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     }
 }
 
-/// Whether a master whose disk is so full looks for a successor, in percent.
+/// Whether a master should hand over at this disk usage, in percent.
 #[must_use]
 pub const fn is_nearly_full(percent: u64) -> bool {
     percent >= FULL_PERCENT
 }
 
-/// Whether a replica has room enough to take over from such a master. `percent`: of its disk, if that is filling.
+/// Whether a replica has enough space to take over from a nearly full master. `percent` is its disk usage, if its disk
+/// is filling.
 #[must_use]
 pub fn has_room(percent: Option<u64>) -> bool {
     percent.is_none_or(|percent| percent <= SUCCESSOR_PERCENT_MAX)

@@ -1,4 +1,8 @@
-//! The whole examination: every rule in turn.
+//! Builds the health report of a cluster.
+//!
+//! Inputs: one poll, the configured number of servers and the policy. Rule: every check runs on the same cluster view,
+//! and findings are sorted by severity. Invariant: no repair is proposed if fewer than half of the nodes are reachable,
+//! two servers share a node ID, or the nodes form several clusters of which none has a majority.
 
 use quorate_model::Severity;
 use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
@@ -7,13 +11,13 @@ use super::picture::Picture;
 use super::trouble::trouble;
 use super::{disks, map, masters, members, migrations, ownership, placement, replicas, users};
 
-/// Examines a cluster by what was seen at its addresses.
+/// Examines a cluster from one poll, under the `store` policy.
 #[must_use]
 pub fn examine(sights: &Sights) -> Examination {
     examine_declared(sights, usize::MAX, Policy::Store)
 }
 
-/// The same under a policy, and where it is declared how many servers belong to it: once so many are there, nobody misses those that are gone.
+/// Examines a cluster under `policy`. Once `declared` servers are reachable, dead nodes are considered surplus.
 #[must_use]
 pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Examination {
     let picture = Picture::new(sights);
@@ -21,7 +25,7 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
     let serving = shards.iter().filter(|shard| shard.serves);
     let held = migrations::held(&picture);
-    // Others may send clients there for slots that it refuses.
+    // Other nodes may redirect clients to a master for slots that it refuses.
     let refused = |shard: &&Shard| {
         let own = picture.views.get(&shard.master).and_then(|view| view.own());
         own.map_or(0, |own| {
@@ -58,7 +62,8 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
     }
 }
 
-/// Why nothing may be done: less than half of the nodes are seen, which is more likely our fault than theirs, or it is more than one cluster.
+/// The finding that forbids all repairs, if any: a duplicate node ID, more than one cluster, or fewer than half of the
+/// nodes reachable, which suggests that the observer is the one partitioned.
 fn blind(picture: &Picture<'_>) -> Option<Trouble> {
     if let Some((node, address)) = picture.twins().next() {
         let problem = format!("{address} and another server both report the node ID {node}");

@@ -1,12 +1,15 @@
-//! Whether a master whose replicas are gone may go on taking writes.
+//! Decides whether a master that has lost its replicas may continue to accept writes.
 //!
-//! A master cannot tell a replica that died from one that took its place: both end their stream. The other nodes can.
+//! A master cannot distinguish a replica that died from one that replaced it, because both close the replication link.
+//! Inputs: a poll of the whole cluster, since the other nodes can. Invariant: the master stays fenced while any
+//! evidence suggests that it has been or is being replaced.
 
 use quorate_model::redis::{Failing, NodeId, Sight, Sights};
 
 use super::picture::Picture;
 
-/// Whether at least half of the nodes answer, and none of them has replaced `own` or is about to. `sights` are those of the whole cluster.
+/// Whether at least half of the nodes are reachable, and none of them has replaced `own` or is about to. `sights`
+/// covers the whole cluster.
 #[must_use]
 pub fn may_write_alone(own: &NodeId, sights: &Sights) -> bool {
     let picture = Picture::new(sights);
@@ -27,7 +30,8 @@ pub fn may_write_alone(own: &NodeId, sights: &Sights) -> bool {
         && !may_be_replaced(&picture, own)
 }
 
-/// A replica that takes over ends its stream, syncs a file, and only then tells anybody. One that is frozen keeps its stream.
+/// Whether an unresponsive replica may be in the middle of a takeover. Such a replica closes its link and syncs a file
+/// before it announces anything, whereas a frozen replica keeps its link.
 fn may_be_replaced(picture: &Picture<'_>, own: &NodeId) -> bool {
     picture.views.get(own).is_some_and(|view| {
         let replicas = view.nodes.values().filter(|it| it.master() == Some(own));

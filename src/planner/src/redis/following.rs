@@ -1,9 +1,12 @@
-//! Whom a replica follows.
+//! Chooses the master for a replica.
 
 use quorate_model::redis::{NodeId, Step};
 
 use super::picture::Picture;
 
+/// The step that makes `node` a replica of `master`, or else of the reachable master with the fewest replicas. Ties
+/// prefer a master on another machine, then one without a replica on this node's machine, then the one with the most
+/// slots.
 pub(super) fn attach(picture: &Picture<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
     let mut shards = picture.shards();
     shards

@@ -1,7 +1,11 @@
-//! Whether a server may start, and who goes on when it ends.
+//! The agent's decisions about starting, stopping and killing its server.
 //!
-//! A master that starts without its data is the worst that can happen to a shard: its replicas copy what it has, which is nothing. And one
-//! that starts with its data lacks the last second of it, which its replicas have. So whoever was a master lets a replica lead first.
+//! A master that starts without its data wipes its replicas, which copy the empty data set. One that starts with its
+//! data may lack the last second of writes, which its replicas have.
+//!
+//! Inputs: a poll of the other nodes, and the server's `nodes.conf`. Rule: a former master starts only after an
+//! eligible replica has taken over; without one, it starts if it has its data. Invariant: an empty master never starts
+//! while a replica may have its keys.
 
 use std::collections::BTreeSet;
 
@@ -12,24 +16,24 @@ use super::examine::examine;
 use super::masters::BACK;
 use super::picture::Picture;
 
-/// What a server that is about to start should do.
+/// Whether a server may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Gate {
     /// Start.
     Open {
-        /// Why it does no harm.
+        /// The reason that starting is safe.
         why: &'static str,
     },
-    /// Start once this is done: supervisors do it within a second, if there are any.
+    /// Start after this step. Supervisors, if there are any, execute it within a second.
     After(Step),
-    /// Not yet: only others have the data, and they cannot take over now.
+    /// Do not start yet: only other nodes have the data, and they cannot take over.
     Closed {
-        /// What is missing.
+        /// The reason for waiting.
         why: String,
     },
 }
 
-/// Whether the server of `own` may start. `data` says whether it has any. `sights` are those of the other nodes.
+/// Whether the server of `own` may start. `data` is whether it has any data. `sights` covers the other nodes.
 #[must_use]
 pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
     let picture = Picture::new(sights);
@@ -52,7 +56,8 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
         }),
         Err(_) if data => open("it has its data, and no replica can be promoted"),
         Err(why) => {
-            // The others learn from a replica itself whom it follows. One that hangs may not have said it to all of them, or to any.
+            // Nodes learn a replica's master from the replica itself. One that hangs may not have announced it to all
+            // of them, or to any, and then appears as a master without slots.
             let idle = |line: &NodeLine| line.role == Role::Master && line.slots.is_empty() && line.address.is_some();
             let may_follow = |id: &NodeId| match picture.views.get(id) {
                 Some(view) => view.master() == Some(own),
@@ -75,7 +80,8 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
     }
 }
 
-/// What makes the others believe that the master `own` is back, if some still take it for dead. `sights` are those of the whole cluster.
+/// The steps that clear the `fail` flag of the returned master `own` on nodes that still have it set. `sights` covers
+/// the whole cluster.
 #[must_use]
 pub fn believe(own: &NodeId, sights: &Sights) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
@@ -88,7 +94,8 @@ pub fn believe(own: &NodeId, sights: &Sights) -> Vec<Step> {
     steps.flatten().filter(concerns).cloned().collect()
 }
 
-/// The master that leads all that a server led when it stopped; none if that is not one, or does not answer.
+/// The master that owns all slots that a server had when it stopped; `None` if there is no single such master or it is
+/// unreachable.
 #[must_use]
 pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     let picture = Picture::new(sights);
@@ -103,14 +110,15 @@ pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
 }
 
-/// Whether any slot of a stopped master has a newer owner, even one that does not answer. Its start would delete those keys.
+/// Whether any slot of a stopped master has a newer owner, even an unreachable one. Starting the master would delete
+/// its keys in those slots.
 #[must_use]
 pub fn is_replaced(own: &NodeLine, sights: &Sights) -> bool {
     rivals(&Picture::new(sights), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
 }
 
-/// Whether all slots of a stopped server's shard went to other shards meanwhile. Its start would delete keys that nobody else may have.
-/// `known` is its `nodes.conf`.
+/// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
+/// may have no other copy. `known` is its `nodes.conf`.
 #[must_use]
 pub fn is_given_away(known: &Nodes, sights: &Sights) -> bool {
     let picture = Picture::new(sights);
@@ -124,8 +132,8 @@ pub fn is_given_away(known: &Nodes, sights: &Sights) -> bool {
     !master.slots.is_empty() && master.slots.iter().all(is_taken)
 }
 
-/// Masters whose claims would win against those of `master`. Redis goes by the epoch, however few have heard of a claim. Others may be behind,
-/// so their word counts only for a node that does not answer.
+/// Masters whose claims would win against those of `master`. Redis decides by config epoch, however few nodes know of a
+/// claim. Reports from other nodes may be outdated, so they count only for an unreachable node.
 fn rivals<'a>(picture: &Picture<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
     let silent = picture.known().filter(|id| !picture.views.contains_key(id));
     let hearsay = silent.flat_map(|id| picture.others(id)).map(|(_, line)| line);
@@ -133,8 +141,8 @@ fn rivals<'a>(picture: &Picture<'a>, master: &NodeLine) -> impl Iterator<Item = 
     lines.filter(|it| it.id != master.id && it.role == Role::Master && it.config_epoch > master.config_epoch)
 }
 
-/// Whether a server that does not run can do without its data: it would copy all of it anew from a master that serves. `sights` are those of
-/// the whole cluster.
+/// Whether a stopped server's data can be discarded, because it would fully resynchronize from a serving master.
+/// `sights` covers the whole cluster.
 #[must_use]
 pub fn is_expendable(own: &NodeLine, sights: &Sights) -> bool {
     let picture = Picture::new(sights);
@@ -145,9 +153,11 @@ pub fn is_expendable(own: &NodeLine, sights: &Sights) -> bool {
         && master.is_some_and(|view| view.ok && view.master().is_none() && view.keys > 0)
 }
 
-/// Masters with slots that are nowhere any more, and were at `address` if anywhere. `sights` are those of the whole cluster.
+/// Unreachable masters that own slots and whose last address is `address` or unknown. `sights` covers the whole
+/// cluster.
 ///
-/// Their replicas ask whoever is there now for a copy, as soon as they wake up: a new server that gave it would delete all that they have.
+/// As soon as their replicas resume, they request a full synchronization from the server at that address. A new, empty
+/// server there would wipe them.
 #[must_use]
 pub fn deserted(address: &str, sights: &Sights) -> BTreeSet<NodeId> {
     let picture = Picture::new(sights);
@@ -158,21 +168,21 @@ pub fn deserted(address: &str, sights: &Sights) -> BTreeSet<NodeId> {
     picture.known().filter(is_gone).cloned().collect()
 }
 
-/// What to do with a master that stands still: it may wake up and confirm writes that others never see.
+/// The action for a frozen master, which could resume and acknowledge writes that no other node receives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Standstill {
-    /// Let a replica lead first.
+    /// Promote a replica first.
     Replace(Step),
-    /// End it: nothing is lost with it.
+    /// Kill it, which loses no data.
     Kill {
-        /// Why that is so.
+        /// The reason that no data is lost.
         why: &'static str,
     },
-    /// It may be the only one with its data.
+    /// Wait, because it may have the only copy of its data.
     Wait,
 }
 
-/// What to do with the server of `own`, which stands still. `sights` are those of the other nodes.
+/// Chooses the action for the frozen server of `own`. `sights` covers the other nodes.
 #[must_use]
 pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
     let picture = Picture::new(sights);
@@ -189,7 +199,7 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
             from: own.clone(),
         });
     }
-    // A replica in its first copy is empty too, but its master is not.
+    // A replica in its initial synchronization is empty even if its master is not.
     let mut replicas = picture
         .views
         .values()
@@ -203,7 +213,7 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
     Standstill::Wait
 }
 
-/// Who takes over from a master that is about to stop, while it still answers; none if it leads nothing or nobody is fit.
+/// The handover for a reachable master that is about to stop; `None` if it has no slots or no replica is eligible.
 #[must_use]
 pub fn successor(own: &NodeId, sights: &Sights) -> Option<Step> {
     let picture = Picture::new(sights);

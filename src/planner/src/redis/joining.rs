@@ -1,4 +1,4 @@
-//! Servers that come to a cluster, and that leave it.
+//! Plans the addition and removal of nodes.
 
 use quorate_model::redis::{NodeId, Role, Sight, Sights, SlotSet, Step};
 
@@ -8,10 +8,11 @@ use super::layout::sound;
 use super::migrations::{bound_for, call_off};
 use super::picture::Picture;
 
-/// How an empty server gets to know the cluster. Once it does, [`follow`] lets it follow somebody, unless it shall be a master.
+/// The steps that join an empty server to the cluster. Afterwards [`follow`] makes it a replica, unless it is to be a
+/// master.
 ///
 /// # Errors
-/// If it is not empty, or the cluster must be mended first.
+/// The server is not empty, or the cluster must be repaired first.
 pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
     let new = empty(address, sights.get(address))?;
     let picture = sound(sights)?;
@@ -29,10 +30,10 @@ pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
     Ok(vec![meeting, functions])
 }
 
-/// How many keys a server has that is no member of the cluster, and could be emptied without harm to that.
+/// The number of keys on a server that is not a member of the cluster, and can therefore be emptied without harming it.
 ///
 /// # Errors
-/// If it is one, or it cannot be told which the cluster is.
+/// The server is a member or is unreachable, or it is ambiguous which nodes form the cluster.
 pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
     let picture = Picture::new(sights);
     if let Some((one, other)) = picture.apart() {
@@ -48,7 +49,8 @@ pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
     }
 }
 
-/// What would be seen if the server at `address` had lost its keys and its cluster: all that would then be refused can be refused before.
+/// The observations as they would be after a reset of the server at `address`, so that later checks can run before any
+/// data is deleted.
 #[must_use]
 pub fn emptied(sights: &Sights, address: &str) -> Sights {
     let mut sights = sights.clone();
@@ -62,15 +64,16 @@ pub fn emptied(sights: &Sights, address: &str) -> Sights {
     sights
 }
 
-/// Whom a replica shall follow: the named master, or the one that lacks replicas most, on another machine if there is one.
+/// The step that assigns a replica to the given master, or else to the one with the fewest replicas, preferably on
+/// another machine.
 ///
 /// # Errors
-/// If the named one has no slots, or there is no master.
+/// The given master has no slots, or there is no master.
 pub fn follow(sights: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
     attach(&Picture::new(sights), node, master)
 }
 
-/// The one of a master's former `replicas` that has slots now.
+/// The first of a master's former `replicas` that owns slots.
 #[must_use]
 pub fn replaced_by(replicas: &[NodeId], sights: &Sights) -> Option<NodeId> {
     let picture = Picture::new(sights);
@@ -80,10 +83,11 @@ pub fn replaced_by(replicas: &[NodeId], sights: &Sights) -> Option<NodeId> {
         .cloned()
 }
 
-/// How a node without slots leaves: its replicas follow others, it forgets everything, and everybody forgets it.
+/// The steps that remove a node without slots: its replicas move to other masters, it is reset, and all other nodes
+/// forget it.
 ///
 /// # Errors
-/// If it has slots, or may have the only copy of their keys.
+/// The node has slots, or may have the only copy of its shard's keys.
 pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     let picture = Picture::new(sights);
     let slots = picture.slots_of(Some(node));
@@ -109,7 +113,7 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
     if !picture.views.contains_key(node) {
         steps.extend(bound_for(&picture, node).flat_map(|(slot, owner)| call_off(&picture, slot, owner)));
     }
-    // First: a Valkey that still runs would come back to those that have forgotten it.
+    // Reset it first: a running Valkey would reconnect to the nodes that have forgotten it.
     if picture.views.contains_key(node) {
         steps.push(Step::Reset { node: node.clone() });
     }

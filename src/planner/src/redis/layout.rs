@@ -1,4 +1,8 @@
-//! Which slots change hands, so that every master has its share.
+//! Plans the slot migrations for rebalancing, resharding and removing a master.
+//!
+//! Inputs: one poll and the requested distribution. Rule: masters above their share give slots to those below it.
+//! Invariant: no migration is planned while a slot is open, the cluster has a critical finding other than a master
+//! refusing writes, or the target could refuse or lose the keys.
 
 use std::collections::BTreeMap;
 
@@ -10,26 +14,27 @@ use super::masters::REFUSES;
 use super::picture::Picture;
 use super::trouble::named;
 
-/// With fewer masters that have slots nobody is elected when one dies.
+/// With fewer masters that own slots, no majority remains to elect a replica when one fails.
 const MASTERS_MIN: usize = 3;
-/// Fewer digits of a name are too easily a mistake.
+/// The shortest accepted prefix of a node ID. A shorter one is too likely to be a mistake.
 const NAME_MIN: usize = 4;
-/// A share that differs by less than one part in so many is left as it is.
+/// No rebalancing is done if every master is within 1/n of its share.
 const TOLERANCE: usize = 50;
 
-/// What shall go to a master.
+/// The slots that a master should receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wanted {
-    /// So many, from these masters, or from all others if none is named. Whoever has most gives first.
+    /// This many slots from these masters, or from all others if the list is empty. The master with the most slots
+    /// gives first.
     Number(usize, Vec<NodeId>),
-    /// These.
+    /// Exactly these slots.
     Slots(SlotSet),
 }
 
-/// The node at an address, or the one whose name begins so.
+/// The node with this address or ID prefix.
 ///
 /// # Errors
-/// If there is none, or more than one.
+/// No node matches, or several do.
 pub fn find(sights: &Sights, name: &str) -> Result<NodeId, String> {
     let picture = Picture::new(sights);
     let by_address = picture.known().find(|id| picture.address(id) == Some(name));
@@ -46,10 +51,10 @@ pub fn find(sights: &Sights, name: &str) -> Result<NodeId, String> {
     }
 }
 
-/// The moves after which every master that answers has its share of the slots, by weight; a weight is 1 unless it is given.
+/// The migrations that give every reachable master its weighted share of the slots. The default weight is 1.
 ///
 /// # Errors
-/// If the cluster must be mended first, or too few masters would be left.
+/// The cluster must be repaired first, or too few masters would remain.
 pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<Shift>, String> {
     let picture = sound(sights)?;
     let masters = masters(&picture);
@@ -69,7 +74,7 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
         .keys()
         .map(|id| (*id, usize::from(SLOTS) * weight(id) / all.max(1)))
         .collect();
-    // What is left over stays where most are.
+    // The remainder of the division goes to the masters with the most slots.
     let mut order: Vec<&NodeId> = masters.keys().copied().filter(|id| weight(id) > 0).collect();
     order.sort_by_key(|id| std::cmp::Reverse(masters[*id].len()));
     let rest = usize::from(SLOTS) - wanted.values().sum::<usize>();
@@ -83,7 +88,8 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
     accepted(&picture, level(masters, &wanted))
 }
 
-/// What is left of a [`rebalance`] that began with these `masters`. A weight passes to the replica that has replaced its master.
+/// The remainder of a [`rebalance`] that began with these `masters`. A weight passes to the replica that has replaced
+/// its master.
 ///
 /// # Errors
 /// As [`rebalance`].
@@ -94,17 +100,17 @@ pub fn resume_rebalance(
 ) -> Result<Vec<Shift>, String> {
     let picture = Picture::new(sights);
     let holder = |(id, weight): (&NodeId, &u32)| match picture.views.get(id).and_then(|view| view.master()) {
-        // A master that gives away its last slot follows the one that got it.
+        // A master that gives away its last slot becomes a replica of the receiver, which must not inherit its weight.
         Some(master) if masters.contains(master) => None,
         master => Some((master.unwrap_or(id).clone(), *weight)),
     };
     rebalance(sights, &weights.iter().filter_map(holder).collect())
 }
 
-/// The moves that bring a master what is wanted.
+/// The migrations that bring the `wanted` slots to the master `to`.
 ///
 /// # Errors
-/// If the cluster must be mended first, or somebody has not got what shall go.
+/// The cluster must be repaired first, or the sources do not have enough slots.
 pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shift>, String> {
     let picture = sound(sights)?;
     let mut masters = masters(&picture);
@@ -152,10 +158,11 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
     accepted(&picture, shifts.filter(|shift| !shift.slots.is_empty()).collect())
 }
 
-/// What is left of `begun`, the moves of a [`reshard`] whose receiver `had` this slot. Whoever has taken over from the receiver gets them.
+/// The remainder of `begun`, the migrations of a [`reshard`] whose target owned the slot `had`. If the target has
+/// failed over, its successor receives the slots.
 ///
 /// # Errors
-/// If the cluster must be mended first, or nobody leads in the receiver's place.
+/// The cluster must be repaired first, or the target is no longer a master and has no successor.
 pub fn resume(sights: &Sights, had: Option<u16>, begun: &[Shift]) -> Result<Vec<Shift>, String> {
     let Some(Shift { to, .. }) = begun.first() else {
         return Ok(Vec::new());
@@ -166,7 +173,7 @@ pub fn resume(sights: &Sights, had: Option<u16>, begun: &[Shift]) -> Result<Vec<
     let follows = picture.views.get(to).and_then(|view| view.master());
     let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match had {
         Some(slot) => slots.contains(slot),
-        // One without slots may have been told to follow anybody.
+        // A target without slots may have been made a replica of any master.
         None => {
             let gives = begun.iter().any(|shift| shift.from == ***id);
             follows == Some(**id) && !gives && slots.iter().all(|slot| coming.contains(slot))
@@ -177,10 +184,10 @@ pub fn resume(sights: &Sights, had: Option<u16>, begun: &[Shift]) -> Result<Vec<
     reshard(sights, to, &Wanted::Slots(coming))
 }
 
-/// The moves after which a master has no slots: they go to whoever has fewest.
+/// The migrations that move all of a master's slots to the masters with the fewest.
 ///
 /// # Errors
-/// If the cluster must be mended first, or too few masters would be left.
+/// The cluster must be repaired first, or too few masters would remain.
 pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
     let picture = sound(sights)?;
     let masters = masters(&picture);
@@ -201,7 +208,8 @@ pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
     accepted(&picture, level(masters, &wanted))
 }
 
-/// The moves, if everybody who gets something takes it and keeps it: a slot would be stuck half way at a full master.
+/// Returns the migrations if every target can accept and keep the keys. A slot would be stuck half migrated at a full
+/// master.
 fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, String> {
     if let Some(full) = picture
         .views
@@ -222,8 +230,9 @@ fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, Str
     refusal.map_or(Ok(shifts), Err)
 }
 
-/// A replica that has only just fallen behind may still take over, and would lack keys of any age that were moved meanwhile. One that is
-/// dead or in its first copy cannot.
+/// Describes a lagging replica of `master`, unless another replica is in sync. A replica that has only just fallen
+/// behind can still take over, and would lack keys of any age that were migrated meanwhile. A dead replica, or one in
+/// its initial synchronization, cannot take over.
 fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
     let follows = |id: &&NodeId| picture.most_say(id, |line| line.master() == Some(master));
     let replicas: Vec<&NodeId> = picture.known().filter(follows).collect();
@@ -249,10 +258,10 @@ fn too_few() -> String {
     format!("fewer than {MASTERS_MIN} masters would have slots, too few to elect a replica when one fails")
 }
 
-/// What is seen, if nothing is in the way of a move.
+/// The cluster view, provided that no finding blocks a migration.
 pub(super) fn sound(sights: &Sights) -> Result<Picture<'_>, String> {
     let found = examine(sights);
-    // Moving slots away from a full master is what helps it.
+    // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
     let in_the_way = |trouble: &&Trouble| {
         (trouble.severity == Severity::Critical && trouble.code != REFUSES) || trouble.code.starts_with("slot.")
     };
@@ -266,19 +275,20 @@ pub(super) fn sound(sights: &Sights) -> Result<Picture<'_>, String> {
     }
 }
 
-/// Masters that answer, also those without slots.
+/// The reachable masters, including those without slots.
 fn masters<'a>(picture: &Picture<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
     let leads = |id: &NodeId| {
         let own = picture.views.get(id).and_then(|view| view.own());
         own.is_some_and(|own| own.role == Role::Master)
     };
-    // One that nobody else knows is no part of the cluster yet.
+    // A node that no other node knows is not a member yet.
     let known = |id: &NodeId| picture.others(id).next().is_some();
     let masters = picture.views.keys().filter(|id| leads(id) && known(id));
     masters.map(|id| (*id, picture.slots_of(Some(id)))).collect()
 }
 
-/// Whoever has too many gives to whoever has too few; of whoever is not among the wanted all go.
+/// The migrations from masters above their `wanted` count to those below it. A master missing from `wanted` gives up
+/// all its slots.
 fn level(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>) -> Vec<Shift> {
     let lacks = |(id, slots): (&&NodeId, &SlotSet)| {
         let lacking = wanted.get(*id)?.checked_sub(slots.len())?;
@@ -305,7 +315,7 @@ fn level(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>)
     shifts
 }
 
-/// The first so many, and the rest.
+/// Splits the set after its `first` lowest slots.
 fn split(slots: &SlotSet, first: usize) -> (SlotSet, SlotSet) {
     (slots.iter().take(first).collect(), slots.iter().skip(first).collect())
 }

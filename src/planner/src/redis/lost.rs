@@ -1,4 +1,8 @@
-//! A master is dead, and no replica has all of its data.
+//! Handles a lost shard: its master is dead and no replica is known to have all of its data.
+//!
+//! Rule: under `store`, wait for the data and bar the replicas from Redis's elections. Under `cache`, promote the most
+//! advanced replica, or else reassign the slots without their keys. Invariant: steps that lose data are proposed only
+//! under `cache`.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Policy, Repair, Shard, Sight, Step, Trouble, View};
@@ -8,7 +12,7 @@ use super::members::idle_masters;
 use super::picture::Picture;
 use super::trouble::{named, trouble};
 
-/// `found` says what is dead, and `why` why no replica is fit.
+/// The `shard.lost` finding. `found` describes the dead master, and `why` the reason that no replica is eligible.
 pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> Trouble {
     let given_up = match policy {
         Policy::Store => None,
@@ -24,15 +28,16 @@ pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found:
     trouble("shard.lost", Severity::Critical, problem, repair)
 }
 
-/// Redis would elect a replica of a lost shard after its node timeout, however much that one lacks.
+/// Bars the replicas of a lost shard. Redis would elect one after its node timeout, however much data it lacks.
 pub(super) fn bar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    // An empty shard looks lost too, and there Redis's election is the way out.
+    // An empty shard also appears lost, and Redis's election is the right recovery for it.
     bar_if(picture, shard, |view| {
         view.keys > 0 || view.replication.behind_bytes > Some(0)
     })
 }
 
-/// A frozen master counts as dead only when Redis is about to elect, which is too late for a bar.
+/// Bars the stale replicas of an unresponsive master. A frozen master counts as dead only when Redis is about to elect,
+/// which is too late for a bar.
 pub(super) fn bar_stale(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     bar_if(picture, shard, |view| candidate::is_stale(picture, &shard.master, view))
 }
@@ -58,11 +63,11 @@ fn bar_if(picture: &Picture<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool
     (!steps.is_empty()).then(|| trouble("replica.stale", Severity::Critical, problem, Repair::Steps(steps)))
 }
 
-/// Barred replicas that have caught up with a living master.
+/// Readmits one barred replica that has caught up with its reachable master.
 pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    // A stream that drops all packets still counts as up. A sound one is acknowledged every second.
+    // A link that drops all packets is still reported as up. A healthy one is acknowledged every second.
     let receives = |view: &View| view.replication.is_in_sync() && picture.unacknowledged_s(view) <= 1;
-    // An offset that the master has not reached itself is of a former history.
+    // An awaited offset beyond the master's own belongs to an earlier replication ID and is ignored.
     let written = picture.views.get(&shard.master)?.replication.offset;
     let awaits =
         |view: &View| (1..=written.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes);
@@ -88,7 +93,8 @@ pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     ))
 }
 
-/// What is lost if this replica takes over, in words. Redis confirms writes before a replica has them, so the figure is a lower bound.
+/// Describes the loss if this replica takes over. Redis acknowledges writes before a replica has them, so the figure is
+/// a lower bound.
 pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
     let behind = picture
         .views
@@ -101,7 +107,7 @@ pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
     }
 }
 
-/// The step that gets the slots served, and what it costs.
+/// The step that makes the slots available again, and a description of the data that it loses.
 fn give_up(picture: &Picture<'_>, shard: &Shard) -> Option<(Step, String)> {
     let from = shard.master.clone();
     if let Some(node) = candidate::least_bad(picture, &from) {
@@ -117,7 +123,8 @@ fn give_up(picture: &Picture<'_>, shard: &Shard) -> Option<(Step, String)> {
     Some((step, "all of its keys are lost".to_owned()))
 }
 
-/// An empty master, or else the nearest one before or after these slots, so that ranges stay in one piece.
+/// The master that takes a lost shard's slots: an empty one, or else the nearest owner before or after these slots, so
+/// that ranges stay contiguous.
 fn heir<'a>(picture: &Picture<'a>, shard: &Shard) -> Option<&'a NodeId> {
     let first = shard.slots.iter().next()?;
     let neighbours = (0..first).rev().chain(first..quorate_model::redis::SLOTS);

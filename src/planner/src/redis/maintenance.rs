@@ -12,7 +12,7 @@ use super::trouble::{named, trouble};
 /// The code of a node that is in maintenance mode and not yet out of service.
 pub(super) const MAINTENANCE: &str = "maintenance.pending";
 
-/// Adapts an examination to the `nodes` in maintenance mode.
+/// Adapts a health report to the `nodes` in maintenance mode.
 pub fn respect_maintenance(found: &mut Examination, sights: &Sights, nodes: &BTreeSet<NodeId>) {
     if nodes.is_empty() || found.members.is_none() {
         return;

@@ -1,4 +1,4 @@
-//! What goes into the committed map, and what the map gives back.
+//! Derives the members of the committed map from a poll, and validates the map's addresses.
 
 use quorate_model::redis::{Member, Members, NodeId, NodeLine, Role, Sight};
 
@@ -7,7 +7,7 @@ use super::picture::Picture;
 /// Every node that the cluster knows, as most see it.
 pub(super) fn members(picture: &Picture<'_>) -> Option<Members> {
     let members: Members = picture.known().filter_map(|id| member(picture, id)).collect();
-    // Servers that all came back empty are no reason to forget what they were.
+    // If all servers restarted empty, keep the map of their earlier state.
     let has_slots = members.values().any(|member| !member.slots.is_empty());
     has_slots.then_some(members)
 }
@@ -31,13 +31,14 @@ fn member(picture: &Picture<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
     Some((id.clone(), member))
 }
 
-/// What others have heard last of a node that does not answer.
+/// The line with the highest config epoch that other nodes report for an unreachable node.
 fn newest<'a>(picture: &Picture<'a>, id: &NodeId) -> Option<&'a NodeLine> {
     let lines = picture.others(id).map(|(_, line)| line);
     lines.max_by_key(|line| line.config_epoch)
 }
 
-/// Whether the map's node `id` still is at its address. A server of another cluster may have got that address since.
+/// Whether the map's node `id` is still at its address. A server of another cluster may have received that address
+/// since.
 #[must_use]
 pub fn is_still_there(id: &NodeId, sight: &Sight) -> bool {
     matches!(sight, Sight::Answers(view) if view.id == *id)

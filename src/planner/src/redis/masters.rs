@@ -1,4 +1,8 @@
-//! Masters that are dead, and masters that are back and still taken for dead.
+//! Checks each shard's master.
+//!
+//! Rule: a dead master is replaced by its best eligible replica; without one, the shard is lost. A master that is
+//! unreachable but not known to be dead is waited for. A reachable master is checked for leftover `fail` flags and
+//! refused writes. Invariant: a takeover is proposed only if `is_dead` holds for the master.
 
 use quorate_model::Severity;
 use quorate_model::redis::{Failing, NodeId, Policy, Repair, Shard, Sight, Step, Trouble};
@@ -10,10 +14,11 @@ use super::{candidate, lost};
 /// The code of a master that refuses writes.
 pub(super) const REFUSES: &str = "master.refuses";
 
-/// The code of a master that is back.
+/// The code of a master that has returned but is still flagged as failed.
 pub(super) const BACK: &str = "master.back";
 
-/// A master that is back has answered somebody on the bus within this time. It is no longer than the shortest sensible node timeout.
+/// A master counts as returned if some node received its pong within this time, which does not exceed the shortest
+/// sensible node timeout.
 const HEARD_MAX_MS: u64 = 2000;
 
 pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], policy: Policy, troubles: &mut Vec<Trouble>) {
@@ -34,8 +39,8 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], policy: Policy, t
     }
 }
 
-/// Masters that still take the cluster for down when nothing else is wrong: Redis waits for up to five seconds before it trusts a majority
-/// that is back.
+/// Reports masters that still consider the cluster down when there is no other critical finding. Redis waits up to five
+/// seconds before it trusts a majority that has returned.
 pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
     if troubles.iter().any(|trouble| trouble.severity == Severity::Critical) {
         return;
@@ -55,7 +60,7 @@ pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut V
     }
 }
 
-/// It serves reads, and clients that write get errors.
+/// The finding for a master that serves reads but refuses writes.
 fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     let view = picture.views.get(&shard.master)?;
     let problem = format!(
@@ -64,7 +69,7 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
         view.refuses.as_deref()?
     );
     let can_write = |node: &&NodeId| picture.views.get(node).is_some_and(|view| view.refuses.is_none());
-    // Memory that is full would be so at its replica too.
+    // Hand over only for a disk failure: if memory is full, the replica's is full too.
     let repair = match shard.successor.as_ref().filter(|_| view.disk_fails).filter(can_write) {
         Some(node) => Repair::Steps(vec![Step::HandOver {
             node: node.clone(),
@@ -107,7 +112,7 @@ fn dead(picture: &Picture<'_>, shard: &Shard, policy: Policy) -> Trouble {
     }
 }
 
-/// It does not answer, but others reach it, or it says itself that it is busy.
+/// The finding for a master that did not answer the poll but is not known to be dead.
 fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
     let why = match picture.sight(&shard.master) {
         Some(Sight::Busy { why }) => format!("is busy ({why})"),
@@ -124,7 +129,8 @@ fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
     trouble("master.quiet", Severity::Warning, why, Repair::Wait { why: wait })
 }
 
-/// Redis takes back that a master with slots is dead only after twice its node timeout.
+/// The finding for a reachable master that other nodes still flag as failed. Redis clears the flag of a master with
+/// slots only after twice the node timeout; forgetting and meeting it again is faster.
 fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     let master = &shard.master;
     // A replica cannot forget its own master.
@@ -136,7 +142,8 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     if by.is_empty() {
         return None;
     }
-    // Forgotten, it could not be met again, and nobody would vote for its replica.
+    // If it were forgotten while its bus is unreachable, it could not be met again, and no master would vote for its
+    // replica.
     if picture.is_unheard(master, HEARD_MAX_MS) {
         let problem = format!(
             "{} is reachable from here, but not on the cluster bus",
@@ -157,7 +164,7 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     );
     let waits = picture.views.values().any(|view| view.valkey);
     let repair = match picture.places.get(master) {
-        // A Valkey would hand the forgetting on, and then not meet it again.
+        // Valkey propagates `CLUSTER FORGET` and would then refuse to meet the node again.
         Some(place) if !waits => {
             let forget = by.iter().map(|on| Step::Forget {
                 on: (*on).clone(),

@@ -1,4 +1,8 @@
-//! Who knows whom.
+//! Checks cluster membership.
+//!
+//! Rule: running members that have lost contact meet again, empty servers replace lost nodes, stale node IDs are
+//! forgotten, and idle masters become replicas of masters that have none. Invariant: a node that owns slots or is the
+//! target of an open migration is never forgotten here.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Role, Shard, Step, Trouble, View};
@@ -27,9 +31,11 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], declared: usize, 
     troubles.extend(idle(picture, shards));
 }
 
-/// Nodes that all live but do not find each other: they were forgotten by some, or came back at other addresses.
+/// The finding for running nodes that cannot reach each other, because some have forgotten them or their addresses
+/// changed.
 ///
-/// Each is told of each. Told to one node alone it does not spread: others may have been told to forget.
+/// Every such pair gets a `CLUSTER MEET`. Gossip from one node is not enough, because others ignore a node that they
+/// were recently told to forget.
 fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
     let mut meetings = Vec::new();
     for on in picture.views.keys() {
@@ -65,7 +71,7 @@ fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
     ))
 }
 
-/// A node that lost its `nodes.conf` and kept its data, or one of another cluster.
+/// The finding for a node that lost its `nodes.conf` but kept its data, or that belongs to another cluster.
 fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
     let problem = format!(
         "{address} does not know this cluster, and has {} keys: it lost its `nodes.conf`, or belongs to another cluster",
@@ -84,8 +90,9 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
     trouble("node.stray", Severity::Warning, problem, Repair::Person { remedy })
 }
 
-/// An empty server that came back in the place of a node which is gone: its disk was replaced. It joins, and follows whoever needs it most. Its
-/// address may be new, as that of a pod is: then it is needed where somebody has no replica.
+/// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
+/// the master with the fewest replicas. If its address is new, as a pod's is, it is admitted only when some master has
+/// no replica.
 fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
     let is_needed = shards.iter().any(|shard| shard.answers && shard.replicas.is_empty());
     let is_missed = |node: &&NodeId| is_ghost(picture, shards, node) || is_needed && is_gone(picture, shards, node);
@@ -114,22 +121,23 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
     ))
 }
 
-/// Whether a node is dead, and nobody misses it.
+/// Whether a node is dead, owns no slots and is not the target of a migration.
 fn is_gone(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
-    // To forget the receiver of a move ends the move, and the keys that have left would be lost.
+    // Forgetting the target ends a migration, which would lose the keys that have already moved.
     picture.is_dead(node)
         && shards.iter().all(|shard| shard.master != *node)
         && bound_for(picture, node).next().is_none()
 }
 
-/// Whether a name is known that nobody has any more.
+/// Whether a node ID is stale: the node is gone, and its address is unknown or used by another node.
 fn is_ghost(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
     let taken =
         |address: &str| picture.places.values().any(|place| *place == address) || picture.strays.contains_key(address);
     is_gone(picture, shards, node) && picture.address(node).is_none_or(taken)
 }
 
-/// The name of a node that lost its memory and came back under another one.
+/// The finding for a dead node without slots. It is forgotten if its ID is stale or all configured servers are
+/// reachable.
 fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &NodeId) -> Option<Trouble> {
     if !is_gone(picture, shards, node) {
         return None;
@@ -165,13 +173,13 @@ pub(super) fn idle_masters<'a>(picture: &Picture<'a>) -> Vec<&'a NodeId> {
                 .own()
                 .is_some_and(|own| own.role == Role::Master && own.slots.is_empty() && own.importing.is_empty())
     });
-    // One that nobody knows was taken out of the cluster.
+    // A node that no other node knows was removed from the cluster.
     let idle = idle.filter(|(id, _)| picture.others(id).next().is_some());
     let idle = idle.filter(|(id, _)| picture.slots_of(Some(id)).is_empty());
     idle.map(|(id, _)| *id).collect()
 }
 
-/// A master without slots while somebody lacks a replica.
+/// The findings for masters without slots. Each becomes a replica of a master that has none, if there is one.
 fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
     let idle = idle_masters(picture);
     let bare = shards.iter().filter(|shard| shard.answers && shard.replicas.is_empty());
@@ -194,9 +202,9 @@ fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
         .collect()
 }
 
-/// The masters in such an order that as few as possible share a machine with the node that gets them.
+/// Orders the masters so that as few as possible share a machine with the node at the same index in `nodes`.
 fn apart<'a>(picture: &Picture<'_>, nodes: &[&NodeId], mut masters: Vec<&'a NodeId>) -> Vec<&'a NodeId> {
-    // Two that change places are both better off, or one is and the other no worse.
+    // A swap is kept only if it reduces the number of pairs that share a machine.
     let together = |masters: &[&NodeId], nth: usize| {
         let pair = nodes.get(nth).zip(masters.get(nth));
         pair.is_some_and(|(node, master)| picture.share_a_machine(node, master))

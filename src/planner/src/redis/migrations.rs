@@ -1,4 +1,10 @@
-//! Slots that were on their way when whoever moved them stopped.
+//! Repairs interrupted slot migrations.
+//!
+//! Inputs: each node's migrating and importing flags, and the slots in which it has keys without owning them. Rule: a
+//! torn slot is reopened and finished immediately. Other open slots are left alone while a migration is running;
+//! otherwise they are finished if source and target agree, and their keys return to the owner if not. Invariant: each
+//! slot gets at most one repair, and a migration whose unreachable target may have the only copy of keys is not
+//! cancelled.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +27,7 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
     let open: BTreeSet<u16> = own
         .flat_map(|own| own.migrating.keys().chain(own.importing.keys()).copied())
         .collect();
-    // Two repairs of one slot would both be carried out, and the second would undo the first at only some nodes.
+    // Two repairs of one slot would both be executed, and the second would undo the first on only some nodes.
     let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
     let open = open.into_iter().filter(|slot| !is_torn(slot));
     let mut found: Vec<Trouble> = open.filter_map(|slot| of_slot(picture, slot)).collect();
@@ -55,7 +61,7 @@ pub fn open_migrations(sights: &Sights) -> Vec<Shift> {
         .collect()
 }
 
-/// The slots that routers hold, since their owner would call moved keys absent.
+/// The slots for which routers hold requests, because the owner would report migrated keys as missing.
 pub(super) fn held(picture: &Picture<'_>) -> BTreeSet<u16> {
     let unaware = torn(picture)
         .into_iter()
@@ -63,11 +69,12 @@ pub(super) fn held(picture: &Picture<'_>) -> BTreeSet<u16> {
     unaware.map(|(slot, ..)| slot).collect()
 }
 
-/// A slot, its sender, its receiver, and whose keys count.
+/// A slot, its source, its target, and the side whose copy of a key is kept.
 type Torn<'a> = (u16, &'a NodeId, &'a NodeId, Winner);
 
-/// Slots whose old or new master was replaced amid the move. The successor may know nothing of that, and answers for keys that have left, or are not
-/// there yet, that there are none. The other side takes the former master for the owner, and soon nobody: then it refuses.
+/// Slots whose source or target was replaced during the migration. The successor may not know of the migration, and
+/// then reports keys that are on the other side as missing. The other side still considers the former master the owner;
+/// soon it knows no owner and refuses the slot.
 fn torn<'a>(picture: &Picture<'a>) -> Vec<Torn<'a>> {
     let masters = || {
         let own = picture.views.iter().filter_map(|(id, view)| Some((*id, view.own()?)));
@@ -79,7 +86,8 @@ fn torn<'a>(picture: &Picture<'a>) -> Vec<Torn<'a>> {
             let owner = picture.owner(*slot).filter(|owner| *owner != to && *owner != from);
             let leads = owner.and_then(|owner| picture.views.get(owner)?.own());
             let winner = match leads {
-                // It learnt of the move when it took over, and never answered for keys that had left.
+                // The successor learnt of the migration when it took over, so it never served keys that had already
+                // moved.
                 Some(own) if own.migrating.contains_key(slot) => Winner::Sender,
                 _ => Winner::Receiver,
             };
@@ -92,7 +100,7 @@ fn torn<'a>(picture: &Picture<'a>) -> Vec<Torn<'a>> {
     }
     for (from, own) in masters() {
         for (slot, to) in &own.migrating {
-            // Of one that does not answer: whoever has inherited its part in the move.
+            // The successor of an unreachable target is the master that has inherited its importing flag.
             let heir = || masters().find(|(_, other)| other.importing.get(slot) == Some(from));
             let successor = match picture.views.get(to) {
                 Some(view) => view.master(),
@@ -122,7 +130,7 @@ fn mend_torn(picture: &Picture<'_>, torn: &[Torn<'_>]) -> Option<Trouble> {
         from: (*from).clone(),
         to: (*to).clone(),
     });
-    // At once: later nothing tells whose keys are the younger ones.
+    // Finish immediately: later there is no way to tell which copy of a key is newer.
     let finishes = torn.iter().map(|(slot, from, to, winner)| Step::Finish {
         slot: *slot,
         from: (*from).clone(),
@@ -157,7 +165,7 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
             to: to.clone(),
             winner: Winner::Sender,
         }],
-        // Whoever else has such a flag may hold keys that belong to the owner.
+        // Any other node that is importing the slot may hold keys that belong to the owner.
         _ => {
             let astray = picture
                 .views
@@ -170,8 +178,8 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
                         from: (*node).clone(),
                         to: owner.clone(),
                     }),
-                    // Replicas of a Valkey have the flags of their master, and keep those of a former one: only a master may clear them,
-                    // and what it does reaches them.
+                    // Valkey replicas have their master's flags and keep those of a former master. Only a master can
+                    // clear them, and its command is replicated.
                     Some(master) => (!expects(master)).then(|| Step::Settle {
                         node: master.clone(),
                         slot,
@@ -187,7 +195,7 @@ fn of_slot(picture: &Picture<'_>, slot: u16) -> Option<Trouble> {
             steps
         }
     };
-    // Of an owner that does not answer it is not known whether it sends clients after the keys.
+    // Whether an unreachable owner redirects clients to the migrated keys is unknown.
     let denies = picture.views.contains_key(owner) && leaves_for.is_none() && !steps.is_empty();
     if let Some(holder) = holders(picture, slot, owner).next().filter(|_| denies) {
         let (holder, owner) = (named(picture, holder), named(picture, owner));
@@ -208,7 +216,7 @@ fn holders<'a>(picture: &Picture<'a>, slot: u16, owner: &NodeId) -> impl Iterato
     others.filter_map(move |(id, view)| view.orphans.contains(slot).then_some(*id))
 }
 
-/// The slots that leave for a node, each with its owner.
+/// The slots that are migrating to a node, each with its owner.
 pub(super) fn bound_for<'a>(picture: &Picture<'a>, to: &NodeId) -> impl Iterator<Item = (u16, &'a NodeId)> {
     let masters = picture.views.iter().filter(|(_, view)| view.master().is_none());
     let leaving = masters.flat_map(|(id, view)| {
@@ -218,7 +226,7 @@ pub(super) fn bound_for<'a>(picture: &Picture<'a>, to: &NodeId) -> impl Iterator
     leaving.filter_map(move |(slot, from, receiver)| (receiver == to).then_some((slot, from)))
 }
 
-/// Ends a move, and takes back what other masters have of the slot.
+/// The steps that cancel a migration and return the slot's keys from other masters to the owner.
 pub(super) fn call_off(picture: &Picture<'_>, slot: u16, owner: &NodeId) -> Vec<Step> {
     let settle = Step::Settle {
         node: owner.clone(),
@@ -232,7 +240,8 @@ pub(super) fn call_off(picture: &Picture<'_>, slot: u16, owner: &NodeId) -> Vec<
     std::iter::once(settle).chain(returns).collect()
 }
 
-/// The keys that have left are with `to`, or with a replica that Redis has elected in its place. Only its keys tell which master that is.
+/// The finding for an open slot whose target is unreachable. The migrated keys are on `to`, or on a replica that Redis
+/// has elected in its place, which can be identified only by those keys.
 fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeId, problem: String) -> Trouble {
     let receiver = named(picture, to);
     if !picture.slots_of(Some(to)).is_empty() {
@@ -243,7 +252,7 @@ fn without_receiver(picture: &Picture<'_>, slot: u16, owner: &NodeId, to: &NodeI
         let steps = call_off(picture, slot, owner);
         return trouble("slot.open", Severity::Warning, problem, Repair::Steps(steps));
     }
-    // A master that had no slots yet has no successor either.
+    // A master that had no slots yet cannot have a successor.
     let problem =
         format!("slots were migrating to {receiver}, which is unreachable and has the only copy of the migrated keys");
     let remedy = format!(

@@ -1,4 +1,8 @@
-//! What one supervisor remembers between polls. All of it may be lost: the replicated record has what safety depends on.
+//! The state that one supervisor keeps between polls. It may be lost at any time, because safety depends only on the
+//! replicated record.
+//!
+//! Rule: a replica is recorded as lagging when its lag exceeds `LAGGING`, and readmitted only when it is in sync with a
+//! reachable master and its measured lag is at most `CAUGHT_UP_MS`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,14 +26,15 @@ pub struct PollHistory {
     pub offsets: Offsets,
     stalls: Stalls,
     restarts: RestartGrace,
-    /// What each replica last reported.
+    /// The last reported replication state of each node.
     streams: BTreeMap<NodeId, Replication>,
-    /// Since when the offset of each replica of a live master has been unknown, or of another history.
+    /// For each replica of a reachable master, the time since which its offset has been unknown or under another
+    /// replication ID.
     incomparable: BTreeMap<NodeId, Moment>,
 }
 
 impl PollHistory {
-    /// Takes in a poll, and adds to it what earlier polls have shown.
+    /// Records a poll, and annotates it with information from earlier polls.
     pub fn observe(&mut self, sights: &mut Sights, policy: Policy, now: Moment) {
         self.stalls.correct(sights, now);
         self.offsets.compare(sights, now);

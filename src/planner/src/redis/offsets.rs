@@ -1,7 +1,8 @@
-//! How far behind a replica was when its master was seen last.
+//! Measures how far a replica was behind when its master was last observed.
 //!
-//! A replica tells since when its stream is broken, and not whether it had everything before. One whose machine stood still for a while lacks all
-//! of that time, and finds its stream whole, or broken just now, when it wakes up. So it is compared with what its master said of itself.
+//! A replica reports how long its link has been down, but not whether it was current before that. After its machine was
+//! suspended it lacks all writes of that period, yet reports its link as up or only just broken. Rule: compare its
+//! offset with the offsets that the master reported in recent polls. The result is a lower bound on the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,21 +11,21 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::redis::{Eligibility, Exclusion, NodeId, Replication, Sight, Sights, View};
 
-/// Positions of a master that are remembered; more than twenty seconds of looks.
+/// The number of positions kept for each master, which covers more than twenty seconds of polls.
 const POSITIONS_MAX: usize = 64;
 
 /// With a longer pause between a master's last answer and the next poll, the observer may have missed any number of writes.
 const UNOBSERVED_MAX: Duration = Duration::from_secs(5);
 
-/// Where masters were of late.
+/// The recent replication offsets of each master.
 #[derive(Debug, Clone, Default)]
 pub struct Offsets {
     masters: BTreeMap<NodeId, Vec<Position>>,
-    /// When each of them was first found not to answer.
+    /// The time of the first missed poll of each unreachable master.
     missed: BTreeMap<NodeId, Moment>,
 }
 
-/// A master's position, and when it was there.
+/// A master's replication position, with the first and last time that it was observed.
 #[derive(Debug, Clone)]
 struct Position {
     history: String,
@@ -33,7 +34,7 @@ struct Position {
     until: Moment,
 }
 
-/// Where a new master went on, beside where the former one was seen last.
+/// The offset at which a new master continued, compared with the former master's last observed offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
     /// The former master's offset in the replication stream, in bytes.
@@ -43,7 +44,7 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Bytes that are lost for certain. Whatever was written after the last look may be lost as well.
+    /// The bytes that are certainly lost. Writes after the last poll may be lost as well.
     #[must_use]
     pub const fn bytes(self) -> u64 {
         self.seen.saturating_sub(self.kept)
@@ -61,7 +62,8 @@ impl fmt::Display for Gap {
 }
 
 impl Offsets {
-    /// What the takeover by `new` has cost; none if `former` was never seen in the history that `new` continues.
+    /// The offset gap of the takeover by `new`; `None` unless `former` was last observed with the replication ID that
+    /// `new` continues.
     #[must_use]
     pub fn gap(&self, former: &NodeId, new: &View) -> Option<Gap> {
         let (history, kept) = new.replication.inherited.as_ref()?;
@@ -72,7 +74,7 @@ impl Offsets {
         })
     }
 
-    /// Takes in what masters say, and notes for each replica of one that does not answer how far behind it is.
+    /// Records the masters' offsets, and sets the lag of each replica whose master is unreachable.
     pub fn compare(&mut self, sights: &mut Sights, now: Moment) {
         for view in answers(sights).filter(|view| view.master().is_none()) {
             self.note(view, now);
@@ -114,13 +116,15 @@ impl Offsets {
         }
     }
 
-    /// A lower bound on a replica's lag, in milliseconds. None unless `master` was last seen in the replica's history.
+    /// A lower bound on a replica's lag, in milliseconds. `None` unless `master` was last observed with the replica's
+    /// replication ID.
     #[must_use]
     pub fn lag_ms(&self, master: &NodeId, replica: &Replication) -> Option<u64> {
         behind(self.masters.get(master)?, replica)
     }
 
-    /// The same if it is more than a bound: the master was observed from the replica's offset until now, or until it failed.
+    /// The lag, if it is a measurement rather than a bound: the master was polled without a long pause from the
+    /// replica's offset until now, or until it failed.
     pub(super) fn measured_lag_ms(&self, master: &NodeId, replica: &Replication) -> Option<u64> {
         let positions = self.masters.get(master)?;
         let reached = positions
@@ -153,7 +157,7 @@ impl Offsets {
     }
 }
 
-/// The nodes that answer.
+/// The views of the reachable nodes.
 pub fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
     sights.values().filter_map(|sight| match sight {
         Sight::Answers(view) => Some(view.as_ref()),
@@ -161,7 +165,8 @@ pub fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
     })
 }
 
-/// For how long its master had had something that it lacks, in milliseconds, at least. None where histories differ, and cannot be compared.
+/// A lower bound on how long the master had writes that the replica lacks, in milliseconds. `None` if the replication
+/// IDs differ, so that offsets cannot be compared.
 fn behind(positions: &[Position], replica: &Replication) -> Option<u64> {
     let last = positions.last().filter(|last| last.history == replica.history)?;
     let mut same = positions.iter().filter(|position| position.history == replica.history);
@@ -187,7 +192,7 @@ mod tests {
             offset,
             ..Replication::default()
         };
-        // Nobody looked for nine seconds: what it lacks may have been written just now.
+        // There was no poll for nine seconds, so the missing writes may be very recent.
         let seen = [at(0, 100), at(9, 200), at(10, 300)];
         assert_eq!(behind(&seen, &replica(300)), Some(0));
         assert_eq!(behind(&seen, &replica(199)), Some(1000));

@@ -1,4 +1,8 @@
-//! Slots that nobody serves, that two claim, or whose owner has given them up without telling anybody.
+//! Repairs slot ownership.
+//!
+//! Rule: an unassigned slot goes to the master that has its keys, or else to the owner of the preceding slot, and only
+//! when all nodes are reachable. An owner claims again the slots that it dropped without the others learning of it. A
+//! master withdraws a claim on part of another's slots. The last two checks are skipped during a migration.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +22,15 @@ pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
         };
         troubles.push(trouble("slots.unowned", Severity::Critical, problem, repair));
     }
-    // Amid a move the old owner has given up what the new one has not claimed yet.
+    // During a migration the source can give up a slot before the target has claimed it.
     if !picture.views.values().any(|view| view.moving) {
         troubles.extend(picture.views.keys().filter_map(|node| given_up(picture, node)));
         troubles.extend(contested(picture));
     }
 }
 
-/// Who takes slots that belong to nobody: whoever has their keys, and otherwise the master before them. What to do if that cannot be told.
+/// Assigns each unassigned slot to the master that has its keys, or else to the owner of the preceding slot. If that is
+/// ambiguous, the error is advice for the operator.
 fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
     if let Some(away) = picture.known().find(|node| !picture.views.contains_key(node)) {
         return Err(format!("start {} first: it may have their keys", named(picture, away)));
@@ -65,11 +70,11 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
     Ok(claims.collect())
 }
 
-/// The owner says that it has not got them; all others still send everybody there.
+/// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
 fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
     let view = picture.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
-    // Whoever became a replica a moment ago did not give up anything.
+    // A node that has just become a replica has not dropped any slots.
     if own.role != Role::Master {
         return None;
     }
@@ -77,7 +82,7 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
     if theirs == own.slots {
         return None;
     }
-    // What it handed over to somebody is that one's, also if that one died before it could tell the others.
+    // A slot that it handed over belongs to the target, even if the target died before announcing that.
     let receiver = |slot: u16| view.nodes.values().find(|line| line.slots.contains(slot));
     let is_declined = |to: &NodeLine, slot: u16| {
         let other = picture
@@ -99,7 +104,7 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         "{} does not claim slots {slots}, but all other nodes list it as their owner",
         named(picture, node)
     );
-    // Each of the two sends clients to the other one, and either may have keys.
+    // Each of the two redirects clients to the other, and either may have keys.
     let returns = slots.iter().filter_map(|slot| {
         Some(Step::Return {
             slot,
@@ -120,7 +125,8 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
     ))
 }
 
-/// A master claims some slots of another one with a higher epoch. That one deletes its keys there as soon as it hears of it.
+/// The finding for a master that claims some of another's slots with a higher config epoch. The owner deletes its keys
+/// in those slots as soon as it learns of the claim.
 fn contested(picture: &Picture<'_>) -> Option<Trouble> {
     let masters = || {
         picture
@@ -152,7 +158,8 @@ fn contested(picture: &Picture<'_>) -> Option<Trouble> {
     ))
 }
 
-/// Both also claim a slot at the end of its move, and all slots after a takeover. Those are rightful claims.
+/// The slots that `claimant` wrongly claims from `owner`. Two masters also claim the same slot at the end of its
+/// migration, and all slots after a takeover; those claims are legitimate.
 fn usurped(claimant: &NodeLine, owner: &NodeLine) -> Option<SlotSet> {
     if claimant.config_epoch <= owner.config_epoch || !owner.migrating.is_empty() {
         return None;

@@ -1,34 +1,39 @@
-//! Who is there and who serves what, by most voices.
+//! Combines the views of all reachable nodes into one view of the cluster.
+//!
+//! Rule: a slot belongs to the master that most views name, and the higher config epoch breaks ties. Nodes outside the
+//! majority's connected component are set apart as strays. Invariant: a node is not declared dead only because this
+//! observer cannot reach it; the other nodes must confirm that, unless its address is unknown or used by another node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use quorate_model::redis::{Exclusion, Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight, Sights, SlotSet, View};
 
-/// Of a machine that lost its power the others' connections still stand. After so long without a word it is taken for gone.
+/// After a machine loses power, the other nodes' connections to it stay open. It counts as dead once none of them has
+/// received a pong for this long.
 const UNHEARD_MIN_MS: u64 = 3000;
-/// The same once a ping to it is unanswered: then the silence is not for want of a question.
+/// The shorter limit that applies once a ping is outstanding, because the silence is then not due to a lack of pings.
 const UNANSWERED_MIN_MS: u64 = 1000;
 /// Replicas acknowledge every second, and the count is in whole seconds.
 const UNACKNOWLEDGED_MAX_S: u64 = 4;
 
-/// What all views say together.
+/// The combined view of all reachable nodes.
 #[derive(Debug)]
 pub(super) struct Picture<'a> {
-    /// The nodes that answer.
+    /// The views of the reachable members.
     pub(super) views: BTreeMap<&'a NodeId, &'a View>,
-    /// Where they do.
+    /// The addresses at which they answered.
     pub(super) places: BTreeMap<&'a NodeId, &'a str>,
-    /// Nodes that answer and belong elsewhere, by address: they lost their memory, or are of another cluster.
+    /// Reachable non-members by address: they lost their `nodes.conf` or belong to another cluster.
     pub(super) strays: BTreeMap<&'a str, &'a View>,
     sights: &'a Sights,
-    /// What is said of each node, by whom.
+    /// For each node, the lines that describe it, each with the reporting node.
     said: BTreeMap<&'a NodeId, Vec<(&'a NodeId, &'a NodeLine)>>,
-    /// Who owns what, in the order of the slots.
+    /// Slot ownership, in slot order.
     owned: Vec<Owned<'a>>,
 }
 
-/// Slots in a row with one owner, or with none.
+/// A range of slots with the same owner, or with none.
 #[derive(Debug)]
 struct Owned<'a> {
     range: RangeInclusive<u16>,
@@ -71,29 +76,29 @@ impl<'a> Picture<'a> {
         picture
     }
 
-    /// The nodes that have told what they know of all others.
+    /// The views that include a complete `CLUSTER NODES`.
     fn witnesses(&self) -> impl Iterator<Item = &'a View> + '_ {
         self.views.values().copied().filter(|view| !view.brief)
     }
 
-    /// Every node that anybody knows.
+    /// Every node that appears in any view.
     pub(super) fn known(&self) -> impl Iterator<Item = &'a NodeId> + '_ {
         self.said.keys().copied()
     }
 
-    /// What the others that answer say of a node.
+    /// The lines that other reachable nodes report for `node`, each with the reporting node.
     pub(super) fn others(&self, node: &NodeId) -> impl Iterator<Item = (&'a NodeId, &'a NodeLine)> + '_ {
         let said = self.said.get(node).into_iter().flatten().copied();
         said.filter(|(_, line)| !line.myself)
     }
 
-    /// The owner of a slot, as most say.
+    /// The owner of a slot, according to most views.
     pub(super) fn owner(&self, slot: u16) -> Option<&'a NodeId> {
         let at = self.owned.partition_point(|owned| *owned.range.end() < slot);
         self.owned.get(at)?.owner
     }
 
-    /// The slots of a node, as most say; of none those that belong to nobody.
+    /// The slots of a node according to most views, or the unassigned slots for `None`.
     pub(super) fn slots_of(&self, node: Option<&NodeId>) -> SlotSet {
         let mut slots = SlotSet::default();
         let owned = self.owned.iter().filter(|owned| owned.owner == node);
@@ -101,7 +106,7 @@ impl<'a> Picture<'a> {
         slots
     }
 
-    /// The address of a node: where it answers, or where most look for it.
+    /// The address at which a node answered, or else the one that most views list for it.
     pub(super) fn address(&self, node: &NodeId) -> Option<&'a str> {
         if let Some(place) = self.places.get(node) {
             return Some(place);
@@ -110,7 +115,7 @@ impl<'a> Picture<'a> {
         most(addresses)
     }
 
-    /// Whether two nodes are on one machine, as far as addresses and announced names tell.
+    /// Whether two nodes are on one machine, judging by their addresses and announced host names.
     pub(super) fn share_a_machine(&self, one: &NodeId, other: &NodeId) -> bool {
         let same = |of: &dyn Fn(&NodeId) -> Option<&'a str>| of(one).is_some() && of(one) == of(other);
         let ip = |id: &NodeId| self.address(id)?.rsplit_once(':').map(|(host, _)| host);
@@ -124,32 +129,33 @@ impl<'a> Picture<'a> {
             .as_deref()
     }
 
-    /// What is seen at the address of a node that does not answer as itself.
+    /// The observation at a node's address, which shows why the node did not answer.
     pub(super) fn sight(&self, node: &NodeId) -> Option<&'a Sight> {
         self.sights.get(self.address(node)?)
     }
 
-    /// Whether most of the others that answer agree on something about a node.
+    /// Whether the predicate holds for the line of `node` in a majority of the other complete views.
     pub(super) fn most_say(&self, node: &NodeId, what: impl Fn(&NodeLine) -> bool) -> bool {
         let others = self.witnesses().filter(|view| view.id != *node).count();
         let agree = self.others(node).filter(|(_, line)| what(line)).count();
         others > 0 && agree * 2 > others
     }
 
-    /// Whether a node is dead, and not only silent towards us: nobody else reaches it either.
+    /// Whether a node is dead, rather than only unreachable from this observer.
     pub(super) fn is_dead(&self, node: &NodeId) -> bool {
         if self.views.contains_key(node) {
             return false;
         }
         match self.sight(node) {
-            // A script, or a long load: it lives.
+            // It replied, so it is alive: it is running a script, loading data or rejecting this client.
             Some(Sight::Busy { .. } | Sight::Denies { .. }) => false,
-            // Frozen, or busy with one long command: a takeover would lose what it does. Redis waits for a while before it says so.
+            // It is frozen or running one long command, whose writes a takeover would lose. Wait until Redis flags it
+            // after the node timeout.
             Some(Sight::Silent) => self.most_say(node, |line| line.failing != Failing::No),
-            // `noaddr`, or somebody else answers there.
+            // It has no address (`noaddr`), or another node answers there.
             None | Some(Sight::Answers(_)) => true,
             Some(Sight::Refuses) => self.most_say(node, |line| !line.connected || line.failing != Failing::No),
-            // Its machine, or only our way to it.
+            // Either its machine is down, or only this observer's route to it.
             Some(Sight::Unreachable { .. }) => {
                 self.most_say(node, |line| !line.connected || line.failing != Failing::No)
                     || self.is_unheard(node, UNHEARD_MIN_MS)
@@ -158,7 +164,8 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// Whether no other node has heard from it for so long. Together they ask each node about once a second.
+    /// Whether no other node has received a pong from it for `ms`. Together, the nodes ping each node about once a
+    /// second.
     pub(super) fn is_unheard(&self, node: &NodeId, ms: u64) -> bool {
         let ages = self.others(node).filter_map(|(speaker, line)| {
             let now = self.views.get(speaker)?.at_unix_ms;
@@ -167,12 +174,13 @@ impl<'a> Picture<'a> {
         ages.min().is_some_and(|age| age > ms)
     }
 
-    /// Whether a replica's master hears nothing from it. Both take such a stream for sound until `repl-timeout`, a minute.
+    /// Whether a replica has stopped acknowledging. Both sides report such a link as up until `repl-timeout`, which is
+    /// a minute.
     pub(super) fn is_stalled(&self, replica: &View) -> bool {
         self.unacknowledged_s(replica) > UNACKNOWLEDGED_MAX_S
     }
 
-    /// For how long its master has heard nothing from it; 0 if that does not tell.
+    /// The seconds since the master's last acknowledgement from this replica; 0 if the master does not report it.
     pub(super) fn unacknowledged_s(&self, replica: &View) -> u64 {
         let master = replica.master().and_then(|master| self.views.get(master));
         let seconds = master.and_then(|master| master.replication.unacknowledged_s.get(*self.places.get(&replica.id)?));
@@ -187,7 +195,7 @@ impl<'a> Picture<'a> {
         })
     }
 
-    /// Masters with slots, as most say, and who follows them by their own word.
+    /// The masters that own slots according to most views, each with the nodes that report themselves as its replicas.
     pub(super) fn shards(&self) -> Vec<Shard> {
         let mut slots: BTreeMap<&NodeId, SlotSet> = BTreeMap::new();
         for owned in &self.owned {
@@ -226,13 +234,13 @@ impl<'a> Picture<'a> {
             .collect()
     }
 
-    /// Of each slot the owner that most views name; of equally many the one with the higher claim.
+    /// Finds the owner of each slot: the master that most views name, or in a tie the one with the higher config epoch.
     fn count_owners(&self) -> Vec<Owned<'a>> {
         let masters = || {
             let lines = self.witnesses().flat_map(|view| view.nodes.values());
             lines.filter(|line| line.role == Role::Master)
         };
-        // Between two of these nothing changes in anybody's view, so the slots there are counted together.
+        // No view changes between two adjacent bounds, so those slots are counted together.
         let ranges = masters().flat_map(|line| line.slots.ranges());
         let mut bounds: Vec<u16> = ranges.flat_map(|range| [*range.start(), range.end() + 1]).collect();
         bounds.extend([0, SLOTS]);
@@ -257,7 +265,7 @@ impl<'a> Picture<'a> {
         owned.collect()
     }
 
-    /// The addresses of two nodes that do not belong together.
+    /// The addresses of two nodes that belong to different clusters, if there are any.
     pub(super) fn apart(&self) -> Option<(&'a str, &'a str)> {
         let [one, other, ..] = &families(&self.views)[..] else {
             return None;
@@ -266,7 +274,7 @@ impl<'a> Picture<'a> {
         Some((place(one)?, place(other)?))
     }
 
-    /// Names under which two processes answer, with one of their addresses.
+    /// Node IDs that are reported at two addresses, each with one of those addresses.
     pub(super) fn twins(&self) -> impl Iterator<Item = (&'a NodeId, &'a str)> + '_ {
         self.sights.iter().filter_map(|(address, sight)| match sight {
             Sight::Answers(view) => {
@@ -277,10 +285,10 @@ impl<'a> Picture<'a> {
         })
     }
 
-    /// Nodes of the same cluster that answer and are not known to this one, or are looked for in the wrong place.
+    /// Reachable nodes of the same cluster that this node does not know, or lists at a wrong address.
     ///
-    /// Of the same cluster is whoever one of the two still knows. Two clusters that met would become one, and half of the data would be
-    /// deleted.
+    /// Two nodes count as the same cluster only if one still knows the other. Two clusters that met would merge, and
+    /// half of the data would be deleted.
     pub(super) fn strangers_to(&self, speaker: &NodeId) -> BTreeSet<&'a NodeId> {
         let Some(view) = self.views.get(speaker).filter(|view| !view.brief) else {
             return BTreeSet::new();
@@ -296,9 +304,9 @@ impl<'a> Picture<'a> {
     }
 }
 
-/// Nodes in families: a chain of acquaintances leads from each to each. The largest family is first.
+/// The connected components of the graph of which nodes know each other, largest first.
 fn families<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a NodeId>> {
-    // One that was taken out knows nobody and owns nothing: it is no cluster.
+    // A removed node knows no other node and owns no slots, so it is not a cluster.
     let belongs = |view: &View| view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty());
     let mut rest: BTreeSet<&NodeId> = views
         .iter()
@@ -322,7 +330,8 @@ fn families<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a Node
     families
 }
 
-/// Nodes outside the family to which most belong. Without such a family there are none: nobody can say who is the cluster.
+/// The nodes outside the component that holds a majority. Empty if no component does, because the cluster is then
+/// ambiguous.
 fn outsiders<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<&'a NodeId> {
     let families = families(views);
     let all: usize = families.iter().map(BTreeSet::len).sum();
@@ -332,7 +341,7 @@ fn outsiders<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<&'a NodeId> {
     }
 }
 
-/// The value that comes most often.
+/// The most frequent value.
 fn most<'a>(values: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for value in values {

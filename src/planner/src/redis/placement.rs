@@ -1,4 +1,4 @@
-//! Where servers run, under whom, and with which settings.
+//! Checks the placement of servers on machines, their agents, and their coverage setting.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
@@ -7,7 +7,8 @@ use super::picture::Picture;
 use super::trouble::{few, named, trouble};
 
 pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
-    // Two shards have no second copy while their replicas swap. So there is one swap at a time, and none in a cluster that is not sound.
+    // Two shards have no second copy while their replicas swap, so only one swap runs at a time, and only in a healthy
+    // cluster.
     let mut may_swap = shards.iter().all(|shard| shard.serves && shard.successor.is_some());
     for shard in shards.iter().filter(|shard| is_on_one_machine(picture, shard)) {
         let problem = format!(
@@ -30,14 +31,15 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
     troubles.extend(requiring_coverage(picture));
 }
 
-/// Master and replicas all on one machine, while there are others.
+/// Whether a master and all its replicas share one machine although the cluster has other machines.
 fn is_on_one_machine(picture: &Picture<'_>, shard: &Shard) -> bool {
     let beside = |node: &NodeId| picture.share_a_machine(node, &shard.master);
     let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
     shard.answers && together && picture.views.keys().any(|node| !beside(node))
 }
 
-/// One of its replicas changes places with one of another shard, so that both end up apart from their masters.
+/// The steps that swap one of the shard's replicas with one of another shard, so that neither shares a machine with its
+/// master.
 fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<Step>> {
     let (own, _) = shard.replicas.first()?;
     let others = shards
@@ -52,7 +54,7 @@ fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<St
     Some(vec![follow(own, other), follow(theirs, shard)])
 }
 
-/// Servers that are not the child of `quorate redis serve`.
+/// The finding for servers that were not started by `quorate redis serve`.
 fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
     let servers = picture.views.iter().filter(|(_, view)| view.unattended);
     let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
@@ -68,7 +70,8 @@ fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
     (!all.is_empty()).then(|| trouble("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
 }
 
-/// Servers with Redis's default, by which one shard takes all others with it.
+/// The finding for servers with Redis's default `cluster-require-full-coverage yes`, with which one failed shard stops
+/// all others.
 fn requiring_coverage(picture: &Picture<'_>) -> Option<Trouble> {
     let servers = picture.views.iter().filter(|(_, view)| view.requires_coverage);
     let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();

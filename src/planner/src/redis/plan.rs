@@ -1,4 +1,8 @@
 //! Decides which repairs run now, and what each of the others waits for.
+//!
+//! Inputs: the committed record, a health report, and the other supervisors' votes. Rule: a repair is held, in this
+//! order, by `repair: manual` or a pause, by its grace period, by missing votes, and by a missing approval. Invariant:
+//! a step that loses data runs only after it is committed in the record.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +29,7 @@ pub struct Planned<'a> {
     pub hold: Option<Hold>,
 }
 
-/// What a repair waits for.
+/// The condition that a repair waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hold {
     /// The end of the cluster's pause.

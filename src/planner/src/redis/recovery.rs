@@ -1,4 +1,8 @@
-//! When a crashed master is restarted from its AOF instead of being replaced (docs/decisions/redis-failover.md).
+//! Decides when a crashed master is restarted from its AOF instead of being replaced
+//! (docs/decisions/redis-failover.md).
+//!
+//! Inputs: the replication offsets that the AOF covers, and those of the replicas. Rule: a restart is preferred only if
+//! the AOF has everything that the best replica has, and that replica is known to lack writes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +20,7 @@ const GAP_GRACE: Duration = Duration::from_secs(5);
 /// The same after a replica was unresponsive. That slows down polls, so a gap may have gone unobserved.
 const STALL_GRACE: Duration = Duration::from_secs(2);
 
-/// What is known about the AOF of a stopped master, in replication offsets.
+/// The known extent of a stopped master's AOF, in replication offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AofExtent {
     /// The replication ID.

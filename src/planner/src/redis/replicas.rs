@@ -1,4 +1,7 @@
-//! Whether a second copy is there.
+//! Checks that every master has a working replica.
+//!
+//! Rule: a replica that uses an outdated address is pointed at its master again. A master without a replica gets a
+//! spare one, but only from a shard that keeps another replica in sync.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Sight, Step, Trouble, View};
@@ -7,7 +10,7 @@ use super::candidate::is_in_maintenance;
 use super::picture::Picture;
 use super::trouble::{named, trouble};
 
-/// A stream that is down for longer is no passing matter.
+/// A replication link that is down for longer than this is reported.
 const DOWN_MAX_MS: u64 = 3_000;
 
 pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
@@ -30,7 +33,7 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
     }
 }
 
-/// A replica that does not receive.
+/// The finding for a replica that is not receiving its master's stream.
 fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Trouble> {
     let replication = &view.replication;
     let place = picture.places.get(master)?;
@@ -72,7 +75,8 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
     })
 }
 
-/// A replica that receives, and does not let us in: nobody knows how it is, and whoever it would lead is refused as well.
+/// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
+/// applications too.
 fn refusing(picture: &Picture<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Trouble> {
     let follows = |id: &NodeId| picture.others(id).any(|(_, line)| line.master() == Some(&shard.master));
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
@@ -109,7 +113,8 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
     })
 }
 
-/// A replica whose master has another one that receives: a former master may follow whoever took the last of its slots. Best on another machine.
+/// A replica in sync whose master has another one in sync, preferably on a different machine than `master`. Such spares
+/// arise when a former master follows the node that took its last slot.
 fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
     let receives = |(node, _): &&(NodeId, String)| {
         let view = picture.views.get(node);

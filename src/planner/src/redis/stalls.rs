@@ -1,6 +1,7 @@
-//! Tells a server that stalls from a machine that is gone.
+//! Distinguishes a stalled server from a machine that is down.
 //!
-//! The kernel takes connections for a busy server until their queue is full. From then on it drops them, as if the machine had no power.
+//! The kernel accepts connections for a busy server until the listen queue is full. After that it drops them, which
+//! looks like a machine without power.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,15 +9,15 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::redis::{Sight, Sights};
 
-/// For so long after its kernel has answered, a machine counts as running.
+/// A machine counts as running for this long after its kernel accepted a connection.
 const RUNNING_FOR: Duration = Duration::from_secs(3);
 
-/// When each server last took a connection without answering on it, by address.
+/// The last time that each server accepted a connection without replying, by address.
 #[derive(Debug, Clone, Default)]
 pub struct Stalls(BTreeMap<String, Moment>);
 
 impl Stalls {
-    /// Calls a server silent, and not unreachable, if it was silent a moment ago.
+    /// Reclassifies an unreachable server as unresponsive if it was unresponsive within `RUNNING_FOR`.
     pub fn correct(&mut self, sights: &mut Sights, now: Moment) {
         self.0.retain(|_, at| now.since(*at) < RUNNING_FOR);
         for (address, sight) in sights {

@@ -1,4 +1,4 @@
-//! How a trouble is told.
+//! Helpers for building and wording findings.
 
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Trouble};
@@ -9,13 +9,13 @@ pub(super) fn trouble(code: &str, severity: Severity, problem: String, repair: R
     Trouble::new(code, severity, problem, repair)
 }
 
-/// A node as people know it.
+/// A node's name in messages: its address and short ID.
 pub(super) fn named(picture: &Picture<'_>, node: &NodeId) -> String {
     let address = picture.address(node);
     address.map_or_else(|| node.to_string(), |address| format!("{address} ({node})"))
 }
 
-/// The first names of a list, and how many more there are.
+/// Lists the first few names and the number of remaining ones.
 pub(super) fn few(all: &[&str]) -> String {
     const NAMED_MAX: usize = 3;
     let names = all.get(..NAMED_MAX).unwrap_or(all).join(", ");

@@ -1,4 +1,5 @@
-//! ACL users that only some servers have. Redis does not replicate them, and a server forgets at its restart those that are not in its files.
+//! Finds ACL users that exist on only some servers. Redis does not replicate users, and a restart drops those that are
+//! not in the server's files.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,8 @@ use quorate_model::redis::{Repair, Trouble};
 use super::picture::Picture;
 use super::trouble::{few, trouble};
 
-/// Which list is the right one is not known: a user may have been deleted while a server was away. So a person decides.
+/// Leaves the repair to an operator, because the correct list is unknown: a user may have been deleted while a server
+/// was down.
 pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
     let lists = || {
         picture

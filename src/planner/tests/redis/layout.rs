@@ -25,7 +25,7 @@ fn after(scene: &Scene, shifts: &[Shift]) -> Vec<usize> {
     (1..=4).map(size).collect()
 }
 
-/// Node 4 leads now, without slots, and follows nobody.
+/// A cluster in which node 4 is a master without slots.
 fn with_an_empty_master() -> Scene {
     let mut scene = Scene::whole();
     scene.others_say(4, |line| line.role = Role::Master);
@@ -195,7 +195,8 @@ fn the_replica_of_a_silent_master_is_not_emptied() {
     assert!(dismiss(&scene.sights, &id(5)).is_ok());
 }
 
-/// On three machines with two servers each, as Kubernetes puts them: every address differs, and only the announced names tell.
+/// Three machines have two servers each, as in Kubernetes: every address differs, and only the announced names identify
+/// the machine.
 #[test]
 fn a_replica_is_on_another_machine_than_its_master() {
     let machine = |nth: usize| Some(format!("machine{}", nth % 3));

@@ -11,7 +11,7 @@ fn as_cache(scene: &Scene) -> Vec<String> {
     found.steps().map(ToString::to_string).collect()
 }
 
-/// Node `nth` says that it has these slots, under the highest epoch.
+/// Makes node `nth` claim these slots with the highest epoch.
 fn claims(scene: &mut Scene, nth: usize, slots: &str) {
     scene.view(nth, |view| {
         let own = view.nodes.get_mut(&id(nth)).unwrap();
@@ -147,7 +147,7 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
     assert_eq!(after(4, "0-5460", true), [false, false], "its own replica");
 }
 
-/// All others were told to forget it, and its slots had no owner from then on.
+/// Regression test: making all other nodes forget such a master would leave its slots without an owner.
 #[test]
 fn a_master_that_is_cut_off_on_the_bus_is_not_taken_for_one_that_is_back() {
     let mut scene = Scene::whole();

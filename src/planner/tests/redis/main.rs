@@ -232,7 +232,7 @@ fn nodes_of_two_clusters_never_meet() {
     assert!(steps(&scene).is_empty());
 }
 
-/// A backup was started for a look, beside the node that it is of.
+/// A backup is started for inspection while the original node is running.
 #[test]
 fn a_copy_of_a_node_stops_everything() {
     let mut scene = Scene::whole();
@@ -318,7 +318,7 @@ fn an_empty_master_becomes_the_replica_that_is_missing() {
         }));
 }
 
-/// What would be mended without being asked, `millis` after it was found first.
+/// The findings that are due for automatic repair `millis` after they were first observed.
 fn due_after(scene: &Scene, millis: u64) -> Vec<String> {
     due_with(Grace::default(), scene, millis)
 }
@@ -341,7 +341,7 @@ fn an_outage_is_mended_at_the_second_look_and_a_half_moved_slot_after_half_a_min
     assert_eq!(due_after(&scene, 0), Vec::<String>::new());
     assert_eq!(due_after(&scene, 500), ["master.dead"]);
 
-    // Somebody moves a slot.
+    // A slot is being migrated.
     let mut scene = Scene::whole();
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().migrating.insert(5, id(2));
@@ -358,7 +358,7 @@ fn an_outage_is_mended_at_the_second_look_and_a_half_moved_slot_after_half_a_min
     assert_eq!(due_with(short, &scene, 2_000), ["slot.open"]);
 }
 
-/// Whoever takes a node out resets it right after the others have forgotten it.
+/// A tool that removes a node resets it right after the others have forgotten it.
 #[test]
 fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
     let mut scene = Scene::whole();
@@ -512,7 +512,7 @@ fn a_master_without_data_never_starts_before_those_who_may_have_it() {
     assert!(matches!(gate(&id(1), false, &empty.sights), Gate::Open { .. }));
 }
 
-/// A replica that hangs asks nobody for a copy, until it wakes up.
+/// A hung replica requests no synchronization until it resumes.
 #[test]
 fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
     let at = scene::address(1);
@@ -528,7 +528,7 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
         assert_eq!(deserted(&at, &scene.sights), BTreeSet::from([id(1)]));
         assert!(matches!(gate(&id(1), false, &scene.sights), Gate::Closed { .. }));
     }
-    // It hung before it could say whom it follows.
+    // The replica hung before it could announce its master.
     let mut scene = Scene::whole();
     scene.loses_its_name(1);
     for who in [2, 3] {
@@ -536,7 +536,7 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
     }
     scene.sights.insert(scene::address(4), Sight::Silent);
     assert!(matches!(gate(&id(1), false, &scene.sights), Gate::Closed { .. }));
-    // Another machine's master that is only down keeps nobody waiting.
+    // A master that is down at another address does not delay this server.
     assert_eq!(deserted(&at, &without(2).sights), BTreeSet::new());
 }
 
@@ -553,7 +553,7 @@ fn a_master_that_stops_hands_over_to_a_replica_that_has_everything() {
     assert_eq!(successor(&id(1), &scene.sights), None);
 }
 
-/// `check` said that nobody went on with it, and `fix` took the slot over from whoever moved it.
+/// Regression test: `check` must not report a running migration as abandoned, nor `fix` take it over.
 #[test]
 fn a_move_that_goes_on_is_left_alone() {
     let mut scene = Scene::whole();
@@ -616,19 +616,19 @@ fn a_server_whose_disk_was_replaced_joins_again() {
     assert!(steps(&scene).contains(&meets), "{:?}", steps(&scene));
     assert_eq!(due_after(&scene, 1000), Vec::<String>::new());
     assert!(due_after(&scene, 5000).contains(&"node.replaced".to_owned()));
-    // Once it is known it follows whoever has no replica, and its old name is forgotten.
+    // Once it is a member, it replicates the master without a replica, and its old ID is forgotten.
     let mut scene = Scene::whole();
     scene.loses_its_name(4);
     let follows = format!("{} follows {}", id(9), id(1));
     assert!(steps(&scene).contains(&follows), "{:?}", steps(&scene));
-    // Somebody took a node out on purpose: there is no name without a node.
+    // An operator removed a node on purpose, so no stale ID remains.
     let mut scene = Scene::whole();
     scene.loses_its_disk(4);
     scene.others_forget(4);
     assert_eq!(codes(&scene), ["master.alone"]);
 }
 
-/// A former master follows whoever took the last of its slots, and not always whoever has no replica then.
+/// A former master follows the node that took its last slot, which may not be the master that lacks a replica.
 #[test]
 fn a_master_without_a_replica_gets_one_of_another_that_has_two() {
     let mut scene = Scene::whole();
@@ -657,7 +657,7 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     let meets = format!("{} meets {} at {elsewhere}", id(1), id(9));
     assert!(steps(&scene).contains(&meets), "{:?}", steps(&scene));
 
-    // It has joined: as many as declared are there.
+    // It has joined, so the declared number of servers is reachable.
     let mut scene = Scene::whole();
     scene.loses_its_name(4);
     scene.others_say(4, |line| line.address = Some("10.0.0.44:6379".to_owned()));
@@ -706,7 +706,7 @@ fn a_full_master_is_found_and_gets_no_more_slots() {
     assert_eq!(reshard(&scene.sights, &id(2), &few(1)).unwrap().len(), 1);
 }
 
-/// The next master answered for keys that had left that there were none, and the other one served nobody.
+/// Regression test: otherwise the new master reports migrated keys as missing, and the target refuses the slot.
 #[test]
 fn who_takes_over_amid_a_move_learns_of_it() {
     let mut scene = Scene::whole();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::{Failing, NodeId, NodeLine, Replication, Role, Sight, Sights, SlotSet, View};
 
-/// When everybody speaks.
+/// The time of every node's report.
 const NOW_MS: u64 = 1_800_000_000_000;
 const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
@@ -87,7 +87,7 @@ impl Scene {
         }
     }
 
-    /// What every node that answers says changes.
+    /// Changes the view of every reachable node.
     pub(crate) fn each(&mut self, mut change: impl FnMut(&mut View)) {
         for sight in self.sights.values_mut() {
             if let Sight::Answers(view) = sight {
@@ -96,7 +96,7 @@ impl Scene {
         }
     }
 
-    /// What one node says changes.
+    /// Changes the view of one node.
     pub(crate) fn view(&mut self, nth: usize, change: impl FnOnce(&mut View)) {
         let mut change = Some(change);
         self.each(|view| {
@@ -108,7 +108,7 @@ impl Scene {
         });
     }
 
-    /// What all others say of one changes.
+    /// Changes the line that all other nodes report for one node.
     pub(crate) fn others_say(&mut self, nth: usize, change: impl Fn(&mut NodeLine)) {
         self.each(|view| {
             if view.id != id(nth)
@@ -119,7 +119,7 @@ impl Scene {
         });
     }
 
-    /// Killed: connections break at once, and Redis itself says nothing yet.
+    /// Kills a node: its connections break immediately, and Redis has not flagged it yet.
     pub(crate) fn dies(&mut self, nth: usize) {
         self.sights.insert(address(nth), Sight::Refuses);
         self.others_say(nth, |line| line.connected = false);
@@ -174,7 +174,8 @@ impl Scene {
         });
     }
 
-    /// Started again at its own address with an empty folder: it is node 9 now, knows nobody, and nobody knows it.
+    /// Restarts a node at its address with an empty directory. It becomes node 9, which knows no other node and is
+    /// unknown to them.
     pub(crate) fn loses_its_disk(&mut self, nth: usize) {
         self.loses_its_name(nth);
         self.others_forget(9);
