@@ -1,4 +1,7 @@
-//! Carrying out steps.
+//! Executes repair steps on the nodes.
+//!
+//! A step is planned from an earlier poll, so steps that change ownership check their preconditions again at the
+//! servers and fail with `StepError::Changed` if those no longer hold.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -13,16 +16,16 @@ use crate::line::{Line, find};
 use crate::parse::{Info, replication};
 use crate::{Client, StepError};
 
-/// A replica that is told to take over, or a node that must ask others, may need longer than for a mere answer.
+/// The reply timeout for a step. A takeover, or a command that involves other nodes, can take longer than a query.
 pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
 /// The longest that a handover pauses writes at a time. It must outlast the takeover.
 pub const PAUSE_MAX: Duration = STEP_MAX;
-/// While a replica is on its way to lead.
+/// The polling interval while waiting for a replica to catch up or take over.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// Half of the time for which writes wait.
+/// The most polls in one wait, which add up to half of `PAUSE_MAX`.
 pub(crate) const LOOKS_MAX: u32 = 250;
 
-/// Whether a replica without a whole copy may take over.
+/// Whether a replica without a complete copy may take over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lacking {
     Refused,
@@ -30,10 +33,10 @@ enum Lacking {
 }
 
 impl Client {
-    /// Does one step of a repair. `sights` are those that it was planned on.
+    /// Executes one step of a repair. `sights` is the poll that the step was planned on.
     ///
     /// # Errors
-    /// If a node refuses, is gone, or is not any more what the step takes it for.
+    /// A node refuses a command or is unreachable, or a precondition of the step no longer holds.
     pub async fn carry_out(&self, step: &Step, sights: &Sights) -> Result<(), StepError> {
         match step {
             Step::TakeOver { node, from } => self.take_over(node, from, Lacking::Refused, sights).await,
@@ -46,7 +49,7 @@ impl Client {
             Step::Forget { on, node } => {
                 let mut line = self.line(on, sights, ANSWER_MAX).await?;
                 match line.cluster(&["FORGET", node.as_str()]).await {
-                    // Somebody else has handed it on already.
+                    // The node has already forgotten it.
                     Err(StepError::Refused { source, .. }) if source.to_string().contains("Unknown node") => Ok(()),
                     told => told.map(drop),
                 }
@@ -58,13 +61,14 @@ impl Client {
             Step::Settle { node, slot } => self.settle(node, *slot, sights).await,
             Step::Finish { slot, from, to, winner } => {
                 let mut mover = self.mover(from, to, sights).await?;
-                // After a failover either may have forgotten the move. The sender would take writes that the move's end deletes.
+                // After a failover either side may have lost its migration flag. The source would then accept writes
+                // that the end of the migration deletes.
                 self.reopen(*slot, from, to, sights).await?;
                 mover.finish(&[*slot], *winner).await.map(drop)
             }
             Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, sights).await,
             Step::Return { slot, from, to } => {
-                // It may take a master for the owner that is none any more, and then it refuses.
+                // The node may still list a former master as the owner, and would then refuse.
                 self.expect(from, *slot, to, sights).await?;
                 self.mover(from, to, sights)
                     .await?
@@ -75,7 +79,7 @@ impl Client {
             Step::Reset { node } => {
                 let mut line = self.line(node, sights, STEP_MAX).await?;
                 line.cluster(&["RESET", "HARD"]).await?;
-                // A reset empties a replica's memory only: its next start would load the old keys from its log.
+                // A reset empties only a replica's memory. Its next start would load the old keys from the AOF.
                 line.tell(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
             }
             Step::Functions { node, from } => self.functions(node, from, sights).await,
@@ -93,22 +97,23 @@ impl Client {
         let mut line = self.line(node, sights, STEP_MAX).await?;
         check_candidate(&mut line, node, from, lacking, sights).await?;
         let promotion = self.prepare_promotion(&mut line, node, from, sights).await?;
-        // That may have taken seconds.
+        // Check again, because the preparation may have taken seconds.
         check_candidate(&mut line, node, from, lacking, sights).await?;
         promotion.send(&mut line).await?;
         Box::pin(self.finish_promotion(&mut line, promotion, sights)).await;
         Ok(())
     }
 
-    /// As Redis's own manual failover, but without its election: masters vote once in a while only, and refuse for up to twice the node
-    /// timeout after another failover. Writes wait until the replica has everything and leads.
+    /// Performs the equivalent of Redis's manual failover without its election, in which masters refuse to vote for up
+    /// to twice the node timeout after another failover. Writes are paused until the replica has caught up and become
+    /// the master.
     async fn hand_over(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
         let mut master = self.line(from, sights, STEP_MAX).await?;
         let mut replica = self.line(node, sights, STEP_MAX).await?;
         let promoted = async {
             pause_writes(&mut master, &mut replica).await?;
             let promotion = self.prepare_promotion(&mut replica, node, from, sights).await?;
-            // Other nodes may have been so slow that the pause is over.
+            // Pause again: slow nodes may have delayed the preparation beyond the first pause.
             pause_writes(&mut master, &mut replica).await?;
             promotion.send(&mut replica).await.map(|()| promotion)
         };
@@ -153,9 +158,9 @@ impl Client {
         source.set_slots(&[slot], "MIGRATING", to).await
     }
 
-    /// A node is to serve whoever is sent there for a slot by its owner.
+    /// Marks a slot as importing on `node`, so that it serves the clients that `owner` redirects to it.
     async fn expect(&self, node: &NodeId, slot: u16, owner: &NodeId, sights: &Sights) -> Result<(), StepError> {
-        // If the slot has arrived at `node` since the look, it would be given up there, and belong to neither.
+        // If the slot has moved to `node` since the poll, `node` would give it up and neither would own it.
         if !self.claimed_by(owner, sights).await?.contains(slot) {
             return Err(StepError::Changed(format!("{owner} no longer owns slot {slot}")));
         }
@@ -179,7 +184,7 @@ impl Client {
     }
 }
 
-/// Makes writes wait at the master, and returns when the replica has got the rest.
+/// Pauses writes on the master and waits until the replica has caught up.
 async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
     let pause = PAUSE_MAX.as_millis().to_string();
     master
@@ -197,7 +202,7 @@ async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepE
     Err(behind(master, replica))
 }
 
-/// Whoever waits is told where to go now, or goes on here.
+/// Ends the write pause. Waiting clients are redirected to the new master, or continue here if there is none.
 async fn resume_writes(master: &mut Line) -> Result<(), StepError> {
     master
         .tell(cmd("CLIENT").arg("UNPAUSE"), "CLIENT UNPAUSE")
@@ -213,7 +218,7 @@ pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {
     ))
 }
 
-/// Waits until a former master has heard of its successor.
+/// Waits until a former master has become a replica.
 async fn follows(master: &mut Line) -> Result<(), StepError> {
     for _ in 0..LOOKS_MAX {
         if Info::of(&master.replication().await?).text("role") == Some("slave") {
@@ -237,7 +242,7 @@ async fn resolve(host: &str) -> Result<IpAddr, StepError> {
         .ok_or_else(|| StepError::Host { host: host.to_owned() })
 }
 
-/// Redis would promote an empty replica as well, and then delete what the others have: so it is looked at once more.
+/// Checks the candidate again. Redis would promote even an empty replica, which then wipes the other copies.
 async fn check_candidate(
     line: &mut Line,
     node: &NodeId,

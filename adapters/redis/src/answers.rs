@@ -1,28 +1,28 @@
-//! What a node answers to a look, and the view that it makes.
+//! Builds a node's view from its replies to a poll.
 //!
-//! Each node's list has a line for every node, so all lists of a thousand nodes are over 100 MB. In a large cluster only a few witnesses are
-//! asked for theirs, others each time, and every node that they disagree about.
+//! `CLUSTER NODES` has a line for every node, so the lists of a thousand nodes total over 100 MB. In a large cluster it
+//! is requested only from a few witnesses, which change with each poll, and from every node that they disagree about.
 
 use quorate_model::redis::{NodeId, NodeLine, Nodes, SlotSet, View};
 
 use crate::ParseError;
 use crate::parse::{Info, disk_fails, nodes, refuses_writes, replication};
 
-/// Up to so many addresses every node is a witness.
+/// With up to this many addresses, every node is a witness.
 const SMALL_MAX: usize = 32;
-/// Witnesses of one look at a larger cluster.
+/// The number of witnesses in one poll of a larger cluster.
 const WITNESSES: usize = 9;
-/// With fewer that answer, all nodes are asked.
+/// If fewer witnesses reply, `CLUSTER NODES` is requested from all nodes.
 const WITNESSES_MIN: usize = 3;
 
-/// The addresses that are asked for their lists in this round, spread evenly; none in a small cluster, where all are.
+/// The witnesses of this round, spread evenly over the addresses; `None` in a small cluster, where every node is one.
 #[must_use]
 pub fn witnesses(addresses: &[String], round: usize) -> Option<Vec<String>> {
     let stride = addresses.len().div_ceil(WITNESSES);
     (addresses.len() > SMALL_MAX).then(|| addresses.iter().skip(round % stride).step_by(stride).cloned().collect())
 }
 
-/// A node's answers, but for its list of nodes.
+/// A node's replies to a poll, except for `CLUSTER NODES`.
 #[derive(Debug, Clone)]
 pub struct Answers {
     /// `CLUSTER MYID`.
@@ -38,15 +38,16 @@ pub struct Answers {
 }
 
 impl Answers {
-    /// The view of a node that was asked at `address`, with its answer to `CLUSTER NODES`.
+    /// The view of the node polled at `address`, given its reply to `CLUSTER NODES`.
     ///
     /// # Errors
-    /// If a line of that cannot be read.
+    /// A line of that reply cannot be parsed.
     pub fn whole(&self, listed: &str, address: &str) -> Result<View, ParseError> {
         Ok(self.view(nodes(listed, address)?))
     }
 
-    /// The view without its list. None unless the witnesses agree on the node, and nothing in its own answers speaks against them.
+    /// The view without `CLUSTER NODES`. `None` unless the witnesses agree on the node and its own replies are
+    /// consistent with them.
     #[must_use]
     pub fn brief(&self, witnesses: &[View], address: &str) -> Option<View> {
         let (first, others) = witnesses.split_first().filter(|_| witnesses.len() >= WITNESSES_MIN)?;

@@ -1,4 +1,4 @@
-//! A connection as applications have it, through a router: for the lab, which shows what they notice of a failover.
+//! An application's connection through a router. The lab uses it to show how a failover affects applications.
 
 use std::time::Duration;
 
@@ -7,17 +7,17 @@ use redis::{AsyncCommands as _, cmd};
 
 use crate::{AskError, Client};
 
-/// Writes and reads numbers.
+/// A client that writes and reads numbers.
 #[derive(Debug, Clone)]
 pub struct Application {
     connection: MultiplexedConnection,
 }
 
 impl Client {
-    /// Connects as an application. Longer waits for an answer than `answer_max` are errors.
+    /// Connects as an application, with `answer_max` as the reply timeout.
     ///
     /// # Errors
-    /// If nobody answers at this address.
+    /// The connection or the login fails.
     pub async fn application(&self, address: &str, answer_max: Duration) -> Result<Application, AskError> {
         let connection = self.open(address, answer_max).await?;
         Ok(Application { connection })
@@ -28,15 +28,15 @@ impl Application {
     /// Sets a key.
     ///
     /// # Errors
-    /// If it may not have been written.
+    /// The write was not acknowledged, and may or may not have been applied.
     pub async fn write(&mut self, key: &str, value: u64) -> Result<(), AskError> {
         Ok(self.connection.set(key, value).await?)
     }
 
-    /// How many replicas have what was written last, after so many milliseconds at most (`WAIT`).
+    /// The number of replicas that have the last write, after waiting at most `wait_ms` (`WAIT`).
     ///
     /// # Errors
-    /// If nobody answers.
+    /// The request fails.
     pub async fn replicas(&mut self, wait_ms: u32) -> Result<u32, AskError> {
         Ok(cmd("WAIT")
             .arg(1)
@@ -48,7 +48,7 @@ impl Application {
     /// The value of a key.
     ///
     /// # Errors
-    /// If nobody answers, or it is no number.
+    /// The request fails, or the value is not a number.
     pub async fn read(&mut self, key: &str) -> Result<Option<u64>, AskError> {
         Ok(self.connection.get(key).await?)
     }

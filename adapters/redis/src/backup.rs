@@ -1,4 +1,5 @@
-//! Copies of keys that are on their way. `MIGRATE` deletes a key at its sender before the receiver's replica has it (docs/decisions/redis-slot-migration.md).
+//! Backups of keys during their migration. `MIGRATE` deletes a key at the source before the target's replica has it
+//! (docs/decisions/redis-slot-migration.md).
 
 use std::fmt;
 
@@ -9,13 +10,13 @@ use crate::act::STEP_MAX;
 use crate::line::{Line, views};
 use crate::{Client, StepError};
 
-/// Of a key that is copied, in bytes of its server's memory. Copies are held in this process.
+/// The largest key that is backed up, in bytes of server memory. Backups are held in this process.
 pub(crate) const VALUE_MAX: usize = 16 << 20;
 
-/// A key of database 0, as it was just before it left its sender.
+/// A key of database 0, as it was just before it left the source.
 pub struct Backup {
     key: Vec<u8>,
-    /// What `DUMP` said; none if the key is too large, or the account may not read it.
+    /// The reply to `DUMP`; `None` if the key is too large or the account may not read it.
     dump: Option<Vec<u8>>,
     /// 0 if it does not expire.
     expires_unix_ms: i64,
@@ -34,7 +35,7 @@ impl Backup {
         format!("\"{}\"", self.key.escape_ascii())
     }
 
-    /// A line for `redis-cli` that makes the key again unless it exists; none without its value.
+    /// A `redis-cli` command that restores the key unless it exists; `None` if the value was not backed up.
     #[must_use]
     pub fn restore_command(&self) -> Option<String> {
         let dump = self.dump.as_ref()?.escape_ascii();
@@ -45,7 +46,7 @@ impl Backup {
         ))
     }
 
-    /// In bytes.
+    /// The size of the dump in bytes.
     pub(crate) fn size(&self) -> usize {
         self.dump.as_ref().map_or(0, Vec::len)
     }
@@ -73,7 +74,8 @@ impl Line {
 }
 
 impl Client {
-    /// For each of these keys whether the owner of its slot has it; none if that does not tell, or sends on to another master.
+    /// For each key, whether the owner of its slot has it; `None` if the owner does not reply or redirects to another
+    /// master.
     pub async fn exist(&self, backups: &[Backup], sights: &Sights) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
         for owner in views(sights).filter_map(|view| view.own()) {

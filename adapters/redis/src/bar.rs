@@ -1,7 +1,8 @@
-//! A replica is barred from taking over. The mark is on the server, so that everybody who might promote it sees it.
+//! Bars a replica from promotion. The bar is stored on the server, so that every agent and supervisor sees it.
 //!
-//! `cluster-replica-no-failover` stops Redis's own election. `replica-priority` tells that Quorate set it: a cluster ignores that setting,
-//! and `INFO` shows it. It has 31 bits, so of an offset it holds the lower 30, which are compared as serial numbers (RFC 1982).
+//! `cluster-replica-no-failover` stops Redis's own election. `replica-priority` shows that Quorate set the bar: a
+//! cluster ignores that setting, and `INFO` reports it. It has 31 bits, so it holds only the lower 30 bits of an
+//! offset, which are compared as serial numbers (RFC 1982).
 
 use quorate_model::redis::{NodeId, Sights};
 use redis::cmd;
@@ -13,7 +14,7 @@ use crate::{Client, StepError};
 /// Redis's default.
 const ADMITTED: u64 = 100;
 const BARRED: u64 = 65_001;
-/// Priorities from here on hold an offset.
+/// Priorities from this value upwards encode an offset.
 const WITH_OFFSET: u64 = 1 << 30;
 
 /// Whether a replica may take over.
@@ -21,7 +22,7 @@ const WITH_OFFSET: u64 = 1 << 30;
 pub(crate) enum Bar {
     Lifted,
     Set,
-    /// It lacks writes or moved keys until it has reached this offset.
+    /// It lacks writes or migrated keys until it has reached this offset.
     Until(u64),
 }
 
@@ -29,7 +30,7 @@ impl Client {
     /// Bars a replica from promotion until it has reached `offset`, or lifts its bar.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// The replica is unreachable or refuses the command.
     pub async fn bar_until(&self, replica: &NodeId, offset: Option<u64>, sights: &Sights) -> Result<(), StepError> {
         let bar = offset.map_or(Bar::Lifted, Bar::Until);
         bar.apply(&mut self.line(replica, sights, STEP_MAX).await?).await

@@ -1,4 +1,4 @@
-//! Steps that change who owns slots, and move no key.
+//! Steps that change slot ownership without moving keys.
 
 use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
 use redis::cmd;
@@ -8,7 +8,7 @@ use crate::line::{Line, find, views};
 use crate::{Client, StepError};
 
 impl Client {
-    /// `node` takes the slots of the dead master `from`.
+    /// Assigns the slots of the dead master `from` to `node`.
     pub(crate) async fn reassign(
         &self,
         node: &NodeId,
@@ -26,21 +26,23 @@ impl Client {
         {
             return Err(StepError::Changed(format!("{from} is back")));
         }
-        // As one: in between a ping of anybody who still names the dead master could undo it.
+        // Use one transaction: between the commands, a message from a node that still lists the dead master could undo
+        // the change.
         let mut all = redis::pipe();
         all.atomic();
         all.cmd("CLUSTER").arg("DELSLOTSRANGE").arg(bounds(slots));
         all.cmd("CLUSTER").arg("ADDSLOTSRANGE").arg(bounds(slots));
         all.cmd("CLUSTER").arg("BUMPEPOCH");
         line.together(&all, "CLUSTER ADDSLOTSRANGE").await?;
-        // A meeting carries the claim at once; the next ping may be seconds away.
+        // `CLUSTER MEET` announces the claim immediately, whereas the next ping may be seconds away.
         for other in views(sights).filter(|other| other.id != *node && known.contains_key(&other.id)) {
             self.meet(node, &other.id, find(&other.id, sights)?.0, sights).await?;
         }
         Ok(())
     }
 
-    /// `node` gives up its claim, if only `owner` has keys there: otherwise the slots may have moved by right.
+    /// Withdraws the claim of `node`, provided that only `owner` has keys in the slots. Otherwise they may have been
+    /// migrated legitimately.
     pub(crate) async fn withdraw(
         &self,
         node: &NodeId,
@@ -57,7 +59,7 @@ impl Client {
             )));
         }
         claimant.set_slots(&slots, "NODE", owner).await?;
-        // Nobody hears that a claim has ended.
+        // Gossip does not announce the end of a claim, so update each master directly.
         let others = views(sights).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
         let others = others.filter(|view| ![node, owner].contains(&&view.id));
         for other in others {
@@ -67,13 +69,14 @@ impl Client {
         holder.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 
-    /// The slots that a node has now, by its own word.
+    /// The slots that a node currently reports as its own.
     pub(crate) async fn claimed_by(&self, node: &NodeId, sights: &Sights) -> Result<SlotSet, StepError> {
         let mut known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
         Ok(known.remove(node).map(|own| own.slots).unwrap_or_default())
     }
 
-    /// A look is not one moment: it may have seen a move's receiver before the move, and its sender after. A claim would delete what has moved.
+    /// Fails if another node now owns one of the slots. A poll is not atomic: it may have seen a migration's target
+    /// before the move and its source after it. A claim would then delete the migrated keys.
     async fn ensure_unclaimed(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
         let known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
@@ -89,8 +92,11 @@ impl Client {
         Ok(())
     }
 
-    /// Redis up to 7.0 remembers for ever that a master once did not claim a slot. A replica that takes over from it would then give the slot to
-    /// whoever claims it, the former master above all, and delete its keys. So replicas forget such slots, and learn them anew from the claim.
+    /// Makes `node` claim the slots.
+    ///
+    /// Redis up to 7.0 remembers indefinitely that a master once did not claim a slot. A replica that takes over would
+    /// then give the slot to any claimant, most likely the former master, and delete its keys. The replicas therefore
+    /// unassign these slots first and learn them again from the claim.
     pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
         self.ensure_unclaimed(node, slots, sights).await?;
         let views = || views(sights).filter(|view| !view.valkey);
@@ -98,7 +104,7 @@ impl Client {
             self.line(&replica.id, sights, STEP_MAX).await?.forget(slots).await?;
         }
         let mut line = self.line(node, sights, STEP_MAX).await?;
-        // Whoever has a slot moved to itself tells everybody at once.
+        // A node that finishes importing a slot broadcasts its slots immediately, so claim the last one that way.
         let is_peer = |view: &&View| view.id != *node && view.nodes.contains_key(node);
         let other = views().filter(is_peer).find(|view| view.master().is_none());
         if let Some((other, last)) = other.zip(slots.iter().last()) {
@@ -110,13 +116,13 @@ impl Client {
             }
         }
         line.add_slots(slots, node).await?;
-        // With a higher epoch than anybody's its claim is believed.
+        // The claim wins only with a config epoch above all others.
         line.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 }
 
 impl Line {
-    /// Takes slots that belong to nobody, as far as the server knows.
+    /// Assigns the slots to this server, even if its node table lists another owner.
     async fn add_slots(&mut self, slots: &SlotSet, own: &NodeId) -> Result<(), StepError> {
         if slots.is_empty() {
             return Ok(());
@@ -124,7 +130,7 @@ impl Line {
         let mut add = cmd("CLUSTER");
         add.arg("ADDSLOTSRANGE").arg(bounds(slots));
         match self.tell(&add, "CLUSTER ADDSLOTSRANGE").await {
-            // Its own table gives some of them to somebody else.
+            // Its node table assigns some of them to another node.
             Err(StepError::Refused { source, .. }) if source.to_string().contains("already busy") => {
                 let slots: Vec<u16> = slots.iter().collect();
                 self.set_slots(&slots, "NODE", own).await
@@ -147,7 +153,7 @@ impl Line {
         Ok(keys)
     }
 
-    /// Whose slots these are.
+    /// Unassigns these slots with `CLUSTER DELSLOTS`.
     async fn forget(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         for slot in slots.iter() {
             match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
@@ -159,7 +165,7 @@ impl Line {
     }
 }
 
-/// First and last slot of each range.
+/// The first and last slot of each range.
 fn bounds(slots: &SlotSet) -> Vec<u16> {
     slots
         .ranges()

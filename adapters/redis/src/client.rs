@@ -21,19 +21,21 @@ use tokio_util::task::TaskTracker;
 use crate::stalled::Origin;
 use crate::{Conflicts, Tls};
 
-/// For a connection, and for the login on it.
+/// The timeout for a TCP connection, and for a TLS handshake on it.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_millis(500);
-/// For a connection to an address that had none for the last look. A lost machine must not slow down every look.
+/// The connect timeout for an address that timed out in the last poll, so that a lost machine does not slow down every
+/// poll.
 const RECONNECT_MAX: Duration = Duration::from_millis(100);
-/// For an answer. A living server that is busy says so after half a second at the latest, if it is set up so.
+/// The reply timeout. A server that is running a script returns `BUSY` within half a second, if it is configured
+/// accordingly.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_millis(600);
 
-/// Who logs in.
+/// The credentials for logging in.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The user; none is `default`.
+    /// The user; `None` means `default`.
     pub user: Option<String>,
-    /// The password; none does not log in.
+    /// The password; without one, no login is sent.
     pub password: Option<String>,
 }
 
@@ -45,27 +47,28 @@ impl fmt::Debug for Account {
     }
 }
 
-/// A connection that tells of its end without being asked.
+/// A connection that signals when it is closed.
 #[derive(Debug, Clone)]
 pub(crate) struct Watched {
     pub(crate) connection: MultiplexedConnection,
-    /// How long the last look over it took.
+    /// The duration of the last poll on this connection.
     pub(crate) took: Duration,
     /// None without TLS.
     pub(crate) origin: Option<Arc<Origin>>,
     closed: CancellationToken,
 }
 
-/// Talks to the nodes of a cluster, to each on its own.
+/// A client for the nodes of a cluster, which connects to each node separately.
 #[derive(Debug, Clone, Default)]
 pub struct Client {
     pub(crate) account: Account,
     pub(crate) tls: Option<Tls>,
-    /// Carry what goes over encrypted connections; each ends with its connection.
+    /// The tasks that drive the connections; each ends with its connection.
     drivers: TaskTracker,
-    /// Connections of the last looks, by address; none unless it is [persistent](Self::persistent) or [polling](Self::polling).
+    /// The connections of the last polls, by address; `None` unless the client is [persistent](Self::persistent) or
+    /// [polling](Self::polling).
     kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
-    /// Addresses at which the last look of a persistent client timed out.
+    /// Addresses at which the last poll of a persistent client timed out.
     unreachable: Arc<Mutex<BTreeSet<String>>>,
     is_persistent: bool,
     pub(crate) conflicts: Arc<Mutex<Conflicts>>,
@@ -81,13 +84,14 @@ impl Client {
         }
     }
 
-    /// The same over encrypted connections.
+    /// Sets the TLS configuration.
     #[must_use]
     pub fn encrypted(self, tls: Option<Tls>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The same, and it keeps the connections of its looks until it is dropped: a TLS handshake costs both sides more than a look.
+    /// Keeps the connections of polls until the client is dropped, because a TLS handshake costs both sides more than a
+    /// poll.
     #[must_use]
     pub fn persistent(self) -> Self {
         Self {
@@ -116,7 +120,8 @@ impl Client {
         Some(self.kept.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Returns when a server closes a connection that was kept from a look, as a killed one does at once. Each is told only once.
+    /// Returns when a server closes a connection kept from a poll, as a killed server does immediately. Each close is
+    /// reported once.
     pub async fn connection_closed(&self) {
         let ends: Vec<_> = self.kept().map_or_else(Vec::new, |kept| {
             let ends = kept.values().map(|it| it.closed.clone().cancelled_owned());
@@ -131,7 +136,7 @@ impl Client {
         }
     }
 
-    /// A bare connection for a look.
+    /// Opens a TCP connection for a poll.
     pub(crate) async fn dial_for_look(&self, address: &str) -> io::Result<TcpStream> {
         let unreachable = || self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
         let limit = if unreachable().remove(address) {
@@ -150,7 +155,7 @@ impl Client {
         dialled
     }
 
-    /// A bare connection.
+    /// Opens a TCP connection.
     pub(crate) async fn dial(&self, address: &str) -> io::Result<TcpStream> {
         self.dial_within(address, CONNECT_MAX).await
     }
@@ -171,7 +176,7 @@ impl Client {
         Ok(opened.connection)
     }
 
-    /// Encrypts a bare connection, if that is wanted, and logs in.
+    /// Performs the TLS handshake, if TLS is configured, and logs in.
     pub(crate) async fn open_on(&self, stream: TcpStream, address: &str, answer_max: Duration) -> RedisResult<Watched> {
         match &self.tls {
             None => self.log_in(stream, answer_max).await,
@@ -179,7 +184,8 @@ impl Client {
         }
     }
 
-    /// The library's own limits begin after the login: a frozen server would never answer that.
+    /// Logs in with a timeout. The library's own timeouts start only after the login, which a frozen server never
+    /// answers.
     pub(crate) async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<Watched>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,

@@ -1,5 +1,5 @@
-//! Keys of which two masters of a move have different values. Only an application can merge them, so the value that does not count is
-//! kept under another name (docs/decisions/redis-slot-migration.md).
+//! Keys that have different values on the source and the target of a migration. Only the application can merge them, so
+//! the losing value is kept under another name (docs/decisions/redis-slot-migration.md).
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -12,14 +12,15 @@ use crate::line::Line;
 use crate::{Client, StepError};
 
 const PREFIX: &str = "quorate:conflict:";
-/// For how long such a value is kept, unless it would have expired sooner: a week.
+/// The TTL of a losing value, unless it would have expired sooner: one week.
 const KEPT_MS: i64 = 7 * 24 * 3600 * 1000;
-/// Of a value, in bytes of its server's memory: it passes through this process.
+/// The largest value that is kept, in bytes of server memory, because it passes through this process.
 const VALUE_MAX: usize = 32 << 20;
-/// Hash tags that are tried; every slot is among the first 200,000.
+/// The number of hash tags that are tried. The first 200,000 cover every slot.
 const TAGS_MAX: u32 = 200_000;
 
-/// What repairs have met. It names no keys: they may be secret, and this goes into logs.
+/// Counts of the conflicts that repairs have found. Key names are omitted, because they may be secret and this is
+/// logged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Conflicts {
     kept: usize,
@@ -51,13 +52,14 @@ impl fmt::Display for Conflicts {
 }
 
 impl Client {
-    /// What this client's steps have met since the last call, also those that failed.
+    /// The conflicts that this client's steps, including failed ones, have found since the last call.
     #[must_use]
     pub fn take_conflicts(&self) -> Option<Conflicts> {
         Some(std::mem::take(&mut *self.conflicts())).filter(|met| *met != Conflicts::default())
     }
 
-    /// Copies the value of `key` that does not count to the receiver, under another name, if the two differ. `masters`: sender and receiver.
+    /// Copies the losing value of `key` to the target under another name, if the two values differ. `masters` holds the
+    /// source and the target.
     pub(crate) async fn keep_conflict(
         &self,
         masters: [&mut Line; 2],
@@ -68,7 +70,7 @@ impl Client {
             Ok(Copied::TooLarge) => self.conflicts().dropped += 1,
             Ok(Copied::Kept) => self.conflicts().kept += 1,
             Ok(Copied::Equal) => {}
-            // The server would refuse again, and the whole slot is out of use until the repair ends.
+            // A retry would be refused too, and the whole slot is unavailable until the repair ends.
             Err(StepError::Refused { source, .. }) if matches!(source.code(), Some("NOPERM" | "OOM" | "ERR")) => {
                 self.conflicts().dropped += 1;
             }
@@ -82,7 +84,7 @@ impl Client {
     }
 }
 
-/// What became of the value that does not count.
+/// The outcome for the losing value.
 enum Copied {
     Kept,
     Equal,
@@ -108,7 +110,7 @@ async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> R
         return Ok(Copied::Equal);
     };
     let ttl_ms = ttl_ms.filter(|ms| *ms >= 0).map_or(KEPT_MS, |ms| ms.clamp(1, KEPT_MS));
-    // What `MIGRATE` sends, so the account may.
+    // `MIGRATE` sends this command too, so the account is allowed to run it.
     let mut restore = cmd("RESTORE-ASKING");
     restore.arg(name(key, &value)).arg(ttl_ms).arg(value).arg("REPLACE");
     target.tell(&restore, "RESTORE-ASKING").await.map(|_| Copied::Kept)
@@ -122,7 +124,7 @@ async fn is_too_large(line: &mut Line, key: &[u8]) -> Result<bool, StepError> {
     Ok(size.iter().any(|size| *size > Some(VALUE_MAX)))
 }
 
-/// At either master of a move. The sender says `ASK` of a key that it has no more.
+/// Reads a key on either side of a migration. The source returns `ASK` for a key that it no longer has.
 async fn read<T: FromRedisValue>(line: &mut Line, command: &str, key: &[u8]) -> Result<Option<T>, StepError> {
     line.tell(&cmd("ASKING"), "ASKING").await?;
     match line.ask(cmd(command).arg(key), command).await {
@@ -131,7 +133,8 @@ async fn read<T: FromRedisValue>(line: &mut Line, command: &str, key: &[u8]) -> 
     }
 }
 
-/// In the key's slot. A repair that is repeated finds the same name, and another value of that key gets another one.
+/// The name for a losing value, in the key's slot. A repeated repair produces the same name, and a different value a
+/// different one.
 fn name(key: &[u8], value: &[u8]) -> Vec<u8> {
     let slot = key_slot(key);
     let tag = (0..TAGS_MAX).find(|tag| key_slot(tag.to_string().as_bytes()) == slot);

@@ -1,5 +1,5 @@
-//! Keys that were on their way when their sender or their receiver died. Both shards have them, and the receiver's copy would be served
-//! after a deletion.
+//! Removes duplicates of keys that were in flight when their source or target died. Both shards have such a key, and
+//! the target's copy would reappear after a deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,19 +12,20 @@ use crate::line::Line;
 use crate::mover::UNCOPIED_MAX;
 use crate::{Client, StepError};
 
-/// Keys of one slot that are compared. The takeover waits for it.
+/// The most keys of one slot that are compared. The takeover waits for the comparison.
 const LISTED_MAX: usize = 10_000;
-/// Slots that are compared. A mover is at one slot at a time.
+/// The most slots that are compared. A migration moves the keys of one slot at a time.
 const SLOTS_MAX: usize = 4;
-/// For how long a new master may stand still for the receiver, which has just answered.
+/// The longest that a new master may block in `MIGRATE` on a target that has just replied.
 const PATIENCE_MAX: Duration = Duration::from_millis(500);
-/// For the comparison of values. The takeover waits for it too.
+/// The time limit for comparing values, which also delays the takeover.
 const COMPARISON_MAX: Duration = Duration::from_secs(2);
-/// For an answer of the other side of a move, during a takeover. Without it keys seem to be gone, so it is worth some delay.
+/// The reply timeout for the other side of a migration during a takeover. Without its reply keys would appear to be
+/// missing, which justifies some delay.
 pub(crate) const PARTNER_MAX: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// The senders of the `arriving` slots send again what `receiver`, which has just taken over, has too.
+    /// Makes the sources of the `arriving` slots resend the keys that `receiver`, which has just taken over, also has.
     pub(crate) async fn resend_to(
         &self,
         receiver: &NodeId,
@@ -42,9 +43,11 @@ impl Client {
         Ok(())
     }
 
-    /// The commands with which `sender`, once it leads, sends again what both it and the receivers of its `open` slots have.
+    /// The `MIGRATE` commands with which `sender`, once it is the master, resends the keys that both it and the targets
+    /// of its `open` slots have.
     ///
-    /// They move keys and delete none, so they do no harm however late they come. What they would overwrite is kept now, if it differs.
+    /// They move keys and delete none, so they are safe however late they run. A different value that they would
+    /// overwrite is saved now.
     pub(crate) async fn resends(
         &self,
         sender: &mut Line,
@@ -71,8 +74,8 @@ impl Client {
         Ok(commands)
     }
 
-    /// Keeps the receiver's value of each of `keys` where the sender has another one. Says for how many of the first it is done; the rest
-    /// is compared when the move is finished.
+    /// Saves the target's value of each of `keys` that differs from the source's. Returns how many leading keys were
+    /// processed; the rest are compared when the migration is finished.
     async fn keep_conflicts(&self, [sender, receiver]: [&mut Line; 2], keys: &[Vec<u8>], deadline: Instant) -> usize {
         if !keys.is_empty() {
             let _only_a_replica_needs_it = sender.tell(&cmd("READONLY"), "READONLY").await;

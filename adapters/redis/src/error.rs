@@ -1,27 +1,27 @@
-//! What can go wrong.
+//! The errors of this crate.
 
 use std::path::{Path, PathBuf};
 
 use redis::RedisError;
 use thiserror::Error;
 
-/// An answer that is not what Redis sends.
+/// A reply that cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("cannot read `{what}` of {of}")]
 pub struct ParseError {
     /// The part that was not understood.
     pub what: String,
-    /// Which answer it was in.
+    /// The command whose reply contained it.
     pub of: &'static str,
 }
 
-/// Why a node did not tell.
+/// A failed query to a node.
 #[derive(Debug, Error)]
 pub enum AskError {
-    /// It refuses, or is gone.
+    /// The node returned an error or is unreachable.
     #[error("it does not answer")]
     Server(#[from] RedisError),
-    /// It answered something else.
+    /// The reply cannot be parsed.
     #[error(transparent)]
     Parse(#[from] ParseError),
 }
@@ -36,37 +36,37 @@ impl AskError {
         }
     }
 
-    /// Whether the node has only said nothing in time.
+    /// Whether the query timed out.
     #[must_use]
     pub fn is_timeout(&self) -> bool {
         matches!(self, Self::Server(error) if error.is_timeout())
     }
 }
 
-/// Why a step was not carried out.
+/// A failed step.
 #[derive(Debug, Error)]
 pub enum StepError {
-    /// A node that the step names does not answer any more.
+    /// A node that the step names is no longer reachable.
     #[error("{node} is no longer reachable; check the cluster again")]
     Gone {
-        /// Its name.
+        /// The node ID.
         node: String,
     },
-    /// The server refused.
+    /// The command or the connection failed.
     #[error("{address} refused `{command}`")]
     Refused {
-        /// Where.
+        /// The server's address.
         address: String,
-        /// What it was told, without keys and passwords.
+        /// The command, without keys and passwords.
         command: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: RedisError,
     },
-    /// What the step rests on is not so any more.
+    /// A precondition of the step no longer holds.
     #[error("{0}; look again")]
     Changed(String),
-    /// Somebody else is at it.
+    /// Another migration or promotion is in progress.
     #[error("{0}")]
     Busy(&'static str),
     /// The target of a slot migration has reached `maxmemory`.
@@ -95,7 +95,7 @@ pub enum StepError {
     /// A slot migration cannot be rolled back while clients use the slots.
     #[error("{0}; stop the slots' clients and run `quorate redis rollback --offline`")]
     Irreversible(&'static str),
-    /// A host name that leads nowhere. Redis takes addresses only.
+    /// A host name does not resolve. Redis accepts only IP addresses.
     #[error("`{host}` has no address")]
     Host {
         /// The name.

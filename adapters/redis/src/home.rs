@@ -1,4 +1,4 @@
-//! What a server that does not run has on its disk.
+//! The configuration and data directory of a server, accessed without its process.
 
 mod checkpoint;
 mod content;
@@ -22,33 +22,33 @@ use content::has_keys;
 pub use log::LogEnd;
 pub use quarantine::Divergence;
 
-/// Files that settings include, one in the other.
+/// The deepest nesting of `include` directives that is followed.
 const INCLUDES_MAX: usize = 8;
 
-/// A server's settings, as far as they say where things are.
+/// The settings that locate a server's address and files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Home {
-    /// `host:port` where it will answer.
+    /// The `host:port` on which it will listen.
     pub address: String,
     dir: PathBuf,
-    /// Names in `dir`: of the cluster's state, the snapshot, and the log's folder.
+    /// The name of `nodes.conf` in `dir`. The next two fields name the snapshot and the AOF directory.
     state: String,
     snapshot: String,
     log: String,
-    /// The name of the log itself, if it keeps one (`appendonly`).
+    /// The base name of the AOF, if `appendonly` is on.
     log_name: Option<String>,
     clustered: bool,
-    /// Whether `address` takes encrypted connections.
+    /// Whether `address` is a TLS port.
     encrypted: bool,
-    /// The file of its certificate.
+    /// The path of its certificate.
     certificate: Option<String>,
     /// The configuration file, its includes and the `aclfile`.
     config_files: Vec<PathBuf>,
-    /// Of [`COPIES`].
+    /// The configured values of the [`COPIES`] settings.
     copies: [String; COPIES.len()],
 }
 
-/// The settings that say when a new replica gets its first copy, their defaults, and what they are while none gets any.
+/// The settings that delay a full synchronization: name, default, and the value that withholds it.
 const COPIES: [(&str, &str, &str); 3] = [
     ("repl-diskless-sync", "yes", "yes"),
     ("repl-diskless-sync-delay", "5", "2000000000"),
@@ -56,7 +56,7 @@ const COPIES: [(&str, &str, &str); 3] = [
 ];
 
 impl Home {
-    /// From a command line: the program, its configuration file if there is one, and `--setting value …`.
+    /// Parses a command line: the program, an optional configuration file, and `--setting value …`.
     #[must_use]
     pub fn of(command: &[String]) -> Self {
         let mut settings = Vec::new();
@@ -89,7 +89,7 @@ impl Home {
             "*" | "0.0.0.0" | "::" | "" => "127.0.0.1",
             host => host,
         };
-        // With both, the encrypted one is for everybody else.
+        // If both ports are set, clients and other nodes use the TLS port.
         let port = last("tls-port").filter(|port| port != "0");
         let included = settings.iter().filter(|(name, _)| name == "include");
         let included = included.filter_map(|(_, values)| values.first().map(PathBuf::from));
@@ -111,19 +111,19 @@ impl Home {
         }
     }
 
-    /// The folder of its files.
+    /// The data directory.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Whether it will be in a cluster and knows none: it is new there, or has lost its disk.
+    /// Whether it is in cluster mode and knows no other node, because it is new or has lost its disk.
     #[must_use]
     pub fn is_newcomer(&self) -> bool {
         self.clustered && self.cluster().is_none_or(|(_, others)| others.is_empty())
     }
 
-    /// Further arguments with which it starts and lets replicas wait for their first copy, which would delete what they have.
+    /// Additional start arguments that withhold full synchronizations, which would delete the replicas' data.
     pub fn without_copies() -> impl Iterator<Item = String> {
         let words = COPIES
             .into_iter()
@@ -131,21 +131,22 @@ impl Home {
         words.flatten()
     }
 
-    /// The settings with which it lets them have it.
+    /// The configured settings, which allow full synchronizations again.
     #[must_use]
     pub fn with_copies(&self) -> Vec<(&'static str, String)> {
         let names = COPIES.iter().map(|(name, ..)| *name);
         names.zip(self.copies.iter().cloned()).collect()
     }
 
-    /// Its certificate as the file has it now, and the setting that makes the running server take it up. None without TLS.
+    /// The current content of its certificate file, and the setting that makes the running server reload it. `None`
+    /// without TLS.
     #[must_use]
     pub fn certificate(&self) -> Option<(Vec<u8>, (&'static str, String))> {
         let file = self.certificate.clone()?;
         Some((fs::read(self.dir.join(&file)).ok()?, (CERTIFICATE, file)))
     }
 
-    /// What it knew of the cluster when it stopped: its own name and role, and where the others are. None if it never was in one.
+    /// Its own line and the other nodes' addresses from `nodes.conf`. `None` if that file is missing or unreadable.
     #[must_use]
     pub fn cluster(&self) -> Option<(NodeLine, Vec<String>)> {
         let nodes = self.nodes()?;
@@ -154,15 +155,15 @@ impl Home {
         Some((own, others.filter_map(|line| line.address).collect()))
     }
 
-    /// All of its `nodes.conf`.
+    /// All nodes in its `nodes.conf`.
     #[must_use]
     pub fn nodes(&self) -> Option<Nodes> {
         let text = fs::read_to_string(self.dir.join(&self.state)).ok()?;
         stored(&text, &self.address, self.encrypted).ok()
     }
 
-    /// Lets it start as a replica of the master that has taken its place. As a master it would claim its old slots for a moment, and up to Redis 7.0
-    /// others may believe it and delete their keys.
+    /// Rewrites `nodes.conf` so that the server starts as a replica of the master that replaced it. As a master it
+    /// would briefly claim its old slots, and up to Redis 7.0 other nodes may accept that claim and delete their keys.
     ///
     /// # Errors
     /// The file cannot be read or replaced.
@@ -175,7 +176,7 @@ impl Home {
         self.replace(&self.state, &text)
     }
 
-    /// Lets it start with the addresses and bus ports that these nodes have now.
+    /// Writes the current addresses and bus ports of these nodes to `nodes.conf`.
     ///
     /// # Errors
     /// The file cannot be read or replaced.
@@ -184,38 +185,39 @@ impl Home {
         self.replace(&self.state, &readdressed(&text, moved, self.encrypted))
     }
 
-    /// Replaces a file whole, or not at all.
+    /// Replaces a file atomically.
     fn replace(&self, name: &str, text: &str) -> io::Result<()> {
         quorate_fs::replace(&self.dir.join(name), text.as_bytes(), quorate_fs::Options::DEFAULT)
     }
 
-    /// Notes for the next start that its replicas lacked something when it ended: it goes on itself then.
-    /// `is_complete`: it shut down with all of its data on disk.
+    /// Records that the server was ahead of its replicas when it exited, so that it remains the master at its next
+    /// start. `is_complete` means that it shut down with all of its data on disk.
     ///
     /// # Errors
-    /// The note cannot be written.
+    /// The marker file cannot be written.
     pub fn note_ahead(&self, is_complete: bool) -> io::Result<()> {
         fs::write(self.dir.join(AHEAD), if is_complete { COMPLETE } else { "" })
     }
 
-    /// Whether that was noted with `is_complete`.
+    /// Whether the marker of `note_ahead` was written with `is_complete`.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         fs::read_to_string(self.dir.join(AHEAD)).is_ok_and(|text| text == COMPLETE)
     }
 
-    /// Whether that was noted.
+    /// Whether the marker of `note_ahead` exists.
     #[must_use]
     pub fn is_ahead(&self) -> bool {
         self.dir.join(AHEAD).exists()
     }
 
-    /// Forgets it, once the server runs again.
+    /// Removes that marker, once the server is running again.
     pub fn forget_ahead(&self) {
         let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD));
     }
 
-    /// Whether a server that has ended in order by `now` has left all of its data: it keeps a log, or has just written its snapshot.
+    /// Whether a server that has shut down cleanly by `now` saved all of its data: it has an AOF, or has just written
+    /// its snapshot.
     #[must_use]
     pub fn has_saved(&self, now: UnixMillis) -> bool {
         let written = fs::metadata(self.dir.join(&self.snapshot)).and_then(|it| it.modified());
@@ -223,23 +225,24 @@ impl Home {
         self.log_name.is_some() || written.is_ok_and(|written| written >= recently)
     }
 
-    /// Whether it would load any data. With a log it never loads its snapshot, which every former replica has.
+    /// Whether it would load any data. With the AOF enabled it never loads its snapshot, which every former replica
+    /// has.
     #[must_use]
     pub fn has_data(&self) -> bool {
         let Some(name) = &self.log_name else {
             return has_keys(&self.dir.join(&self.snapshot));
         };
-        // Up to Redis 6 a log was one file.
+        // Up to Redis 6 the AOF was a single file.
         self.log_paths().iter().any(|file| has_keys(file)) || has_keys(&self.dir.join(name))
     }
 }
 
-/// Setting it, even to what it is, makes a server read all its TLS files again.
+/// Setting this, even to its current value, makes a server reload all its TLS files.
 const CERTIFICATE: &str = "tls-cert-file";
-/// A note beside the data.
+/// The marker file of `note_ahead`, in the data directory.
 const AHEAD: &str = "quorate-ahead";
 const COMPLETE: &str = "complete";
-/// From the last write to a snapshot at a shutdown, over its sync, to the end of the process.
+/// The longest time from the last write to a shutdown snapshot, through its sync, to the process's exit.
 const SAVED_WITHIN: Duration = Duration::from_secs(10);
 
 fn read(file: &Path, settings: &mut Vec<(String, Vec<String>)>, includes: usize) {

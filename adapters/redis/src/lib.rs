@@ -1,8 +1,8 @@
-//! Redis Cluster and Valkey, node by node.
+//! A node-by-node client for Redis Cluster and Valkey.
 //!
-//! [`Client::look`] walks from any address to all nodes and says what each of them answers; [`Client::carry_out`] does one step.
-//! There is no policy here: what a sight means, and what follows from it, is the planner's matter. The cluster mode of the client
-//! library is not used: it would follow redirections and hide which node has said what.
+//! [`Client::look`] discovers all nodes from any address and returns an observation of each; [`Client::carry_out`]
+//! executes one step. This crate has no policy: the planner interprets the observations. The client library's cluster
+//! mode is not used, because it would follow redirections and hide which node sent a reply.
 
 mod act;
 mod answers;

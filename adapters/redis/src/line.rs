@@ -1,4 +1,4 @@
-//! One node's connection, for steps.
+//! A connection to one node, for executing steps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,10 +9,11 @@ use redis::{Cmd, FromRedisValue, Pipeline, RedisError, RedisResult, Value, cmd};
 
 use crate::{Client, StepError};
 
-/// Connections that move slots have a name that begins so. There is no lock in a cluster, but whoever moves can be seen, and is gone when it dies.
+/// The name prefix of connections that migrate slots. Redis Cluster has no lock, but a connection's name is visible to
+/// other clients and disappears when its owner dies.
 pub(crate) const MOVER: &str = "quorate-mover-";
 
-/// One node's connection.
+/// A connection to one node. Its errors name the address and the command.
 #[derive(Debug)]
 pub(crate) struct Line {
     address: String,
@@ -33,7 +34,7 @@ impl Line {
         self.ask(command, said).await
     }
 
-    /// Asks the same about several keys, without waiting in between. None where the reply is nil or an error.
+    /// Pipelines the command once for each key. A nil or error reply yields `None`.
     pub(crate) async fn ask_each<T: FromRedisValue>(
         &mut self,
         command: &Cmd,
@@ -64,7 +65,7 @@ impl Line {
         self.ask(cmd("INFO").arg("replication"), "INFO replication").await
     }
 
-    /// Says the same of several slots, without waiting in between. A server writes its configuration to disk once for all that it has read.
+    /// Pipelines `CLUSTER SETSLOT` for several slots, so that the server writes `nodes.conf` once for the whole batch.
     pub(crate) async fn set_slots(&mut self, slots: &[u16], what: &str, node: &NodeId) -> Result<(), StepError> {
         let mut all = redis::pipe();
         for slot in slots {
@@ -74,13 +75,13 @@ impl Line {
         told.map(drop).map_err(|source| self.refused("CLUSTER SETSLOT", source))
     }
 
-    /// Of these slots those that it has keys of.
+    /// The given slots in which the node has keys.
     pub(crate) async fn filled(&mut self, slots: &[u16]) -> Result<SlotSet, StepError> {
         let found = filled(&mut self.connection, slots).await;
         found.map_err(|source| self.refused("CLUSTER COUNTKEYSINSLOT", source))
     }
 
-    /// Carries out commands as one.
+    /// Sends a pipeline or transaction and discards its replies.
     pub(crate) async fn together(&mut self, all: &Pipeline, said: &str) -> Result<(), StepError> {
         self.ask_all::<Value>(all, said).await.map(drop)
     }
@@ -91,7 +92,7 @@ impl Line {
         replies.map_err(|source| self.refused(said, source))
     }
 
-    /// Ends the connections of those who move slots: they cannot go on.
+    /// Kills the connections of running slot migrations, which stops them.
     pub(crate) async fn stop_movers(&mut self) -> Result<(), StepError> {
         let clients: String = self.ask(cmd("CLIENT").arg("LIST"), "CLIENT LIST").await?;
         let moves = |line: &&str| line.split(' ').any(|word| word.starts_with(&format!("name={MOVER}")));
@@ -121,7 +122,7 @@ impl Line {
 }
 
 impl Client {
-    /// A connection to the node where it was seen.
+    /// Connects to a node at the address where the poll found it.
     pub(crate) async fn line(&self, node: &NodeId, sights: &Sights, answer_max: Duration) -> Result<Line, StepError> {
         self.line_to(find(node, sights)?.0, answer_max).await
     }
@@ -140,7 +141,7 @@ impl Client {
     }
 }
 
-/// Of these slots those that a server has keys of.
+/// The given slots in which a server has keys.
 pub(crate) async fn filled(connection: &mut MultiplexedConnection, slots: &[u16]) -> RedisResult<SlotSet> {
     if slots.is_empty() {
         return Ok(SlotSet::default());
@@ -154,7 +155,7 @@ pub(crate) async fn filled(connection: &mut MultiplexedConnection, slots: &[u16]
     Ok(filled.map(|(slot, _)| *slot).collect())
 }
 
-/// The names of those who move slots to or from a node now.
+/// The names of the connections that are migrating slots to or from a node.
 pub(crate) async fn movers(connection: &mut MultiplexedConnection) -> RedisResult<BTreeSet<String>> {
     names(connection, MOVER).await
 }
@@ -170,7 +171,7 @@ pub(crate) async fn names(connection: &mut MultiplexedConnection, prefix: &str) 
         .collect())
 }
 
-/// The nodes that answer.
+/// The views of the reachable nodes.
 pub(crate) fn views(sights: &Sights) -> impl Iterator<Item = &View> {
     sights.values().filter_map(|sight| match sight {
         Sight::Answers(view) => Some(view.as_ref()),
@@ -178,7 +179,7 @@ pub(crate) fn views(sights: &Sights) -> impl Iterator<Item = &View> {
     })
 }
 
-/// Where a node answers, and what it said.
+/// The address and view of a reachable node.
 pub(crate) fn find<'a>(node: &NodeId, sights: &'a Sights) -> Result<(&'a str, &'a View), StepError> {
     let mut answers = sights.iter().filter_map(|(address, sight)| match sight {
         Sight::Answers(view) => Some((address.as_str(), view.as_ref())),

@@ -1,4 +1,4 @@
-//! Looking at every node of a cluster.
+//! Polls every node of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -18,26 +18,28 @@ use crate::parse::Info;
 use crate::stalled::Tracked;
 use crate::{Answers, Client, witnesses};
 
-/// Addresses looked at; the largest clusters have a thousand nodes.
+/// The most addresses in one poll. The largest clusters have a thousand nodes.
 const ADDRESSES_MAX: usize = 4096;
-/// Sections of `INFO` that say all that is needed.
+/// The sections of `INFO` that a poll needs.
 const INFO: [&str; 5] = ["server", "replication", "memory", "persistence", "stats"];
-/// Looked at together.
+/// The number of nodes polled concurrently.
 const AT_ONCE: usize = 64;
-/// For a whole look over a kept connection; by so much a silent node is noticed later.
+/// The minimum timeout for a poll on a reused connection. It delays the detection of an unresponsive node by this much.
 const KEPT_MIN: Duration = Duration::from_millis(100);
-/// A slow node gets so many times what its last look took: a TLS handshake for each look would slow it down further.
+/// A slow node gets this multiple of its last poll's duration, because a TLS handshake for each poll would slow it down
+/// further.
 const KEPT_FACTOR: u32 = 4;
-/// Looks in a row at a node that says nothing: three seconds.
+/// The most consecutive polls while a node is unresponsive, about three seconds in total.
 const SILENT_LOOKS_MAX: usize = 5;
 
 impl Client {
-    /// What every node answers, found by way of these addresses. Takes about a second where nodes are silent.
+    /// Polls every node that can be discovered from these addresses. Takes about a second if nodes are unresponsive.
     pub async fn look(&self, seeds: &[String]) -> Sights {
         self.walk(seeds, Arc::default()).await
     }
 
-    /// The same for those who decide on one look: it is repeated while a node is silent, which may only be syncing a file.
+    /// Polls for callers that decide on a single result. Retries while a node is unresponsive, since it may only be
+    /// syncing a file.
     pub async fn look_patiently(&self, seeds: &[String]) -> Sights {
         for _ in 1..SILENT_LOOKS_MAX {
             let sights = self.look(seeds).await;
@@ -48,7 +50,8 @@ impl Client {
         self.look(seeds).await
     }
 
-    /// As [`Client::look`], but of a large cluster only the [`witnesses`] of this round are asked for their lists of nodes.
+    /// Like [`Client::look`], but in a large cluster `CLUSTER NODES` is requested only from the [`witnesses`] of this
+    /// round.
     pub async fn sample(&self, seeds: &[String], round: usize) -> Sights {
         let asked = witnesses(seeds, round).unwrap_or_default();
         let seen = join_all(asked.iter().map(|address| self.look_at(address))).await;
@@ -79,7 +82,7 @@ impl Client {
                 });
             }
             let Some(looked) = looks.join_next().await else { break };
-            // A look that panicked is one that saw nothing.
+            // A poll that panicked yields no observation.
             let Ok((address, sight)) = looked else { continue };
             if let Sight::Answers(view) = &sight {
                 let others = view.nodes.values().filter_map(|line| line.address.clone());
@@ -96,13 +99,14 @@ impl Client {
         sights
     }
 
-    /// What one address answers.
+    /// Polls one address.
     pub async fn look_at(&self, address: &str) -> Sight {
         self.look_beside(address, &[]).await
     }
 
     async fn look_beside(&self, address: &str, witnesses: &[View]) -> Sight {
-        // Only good news count from a kept connection. A new one tells a dead machine from a dead or a frozen server.
+        // Only a reply counts on a reused connection. After a failure, a new connection distinguishes a dead machine
+        // from a dead or frozen server.
         let kept = self.kept().and_then(|mut kept| kept.remove(address));
         if let Some(connection) = kept
             && let limit = (connection.took * KEPT_FACTOR).clamp(KEPT_MIN, ANSWER_MAX)
@@ -150,7 +154,7 @@ impl Client {
     }
 
     async fn observe(connection: &mut MultiplexedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
-        // One round trip. Unlike in a pipeline, each keeps its own error.
+        // This takes one round trip and, unlike a pipeline, keeps each command's own error.
         let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
             biased;
             ask::<String>(connection, "CLUSTER", &["MYID"]),
@@ -187,7 +191,7 @@ impl Client {
     }
 }
 
-/// The names of its ACL users; none if it refuses to tell them.
+/// The names of the node's ACL users; `None` if it refuses to list them.
 async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSet<String>>> {
     match ask::<Vec<Vec<u8>>>(connection, "ACL", &["USERS"]).await {
         Ok(names) => Ok(Some(
@@ -201,7 +205,7 @@ async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSe
     }
 }
 
-/// Of the slots without an owner those that it has keys of.
+/// The unassigned slots in which the node has keys.
 async fn orphans(connection: &mut MultiplexedConnection, nodes: &BTreeMap<NodeId, NodeLine>) -> RedisResult<SlotSet> {
     let owned = |slot: u16| nodes.values().any(|line| line.slots.contains(slot));
     let unowned: Vec<u16> = (0..SLOTS).filter(|slot| !owned(*slot)).collect();
@@ -222,8 +226,8 @@ fn judged(error: &RedisError) -> Sight {
     }
 }
 
-/// Some addresses are names of people's (`localhost`, a pod's): one process is one node. Of its addresses that one stays by which the other
-/// nodes call it, or it would seem to be elsewhere than its replicas look for it.
+/// Keeps one address for each process, since operators also use aliases (`localhost`, a pod's name). The address that
+/// most other nodes use is kept; otherwise the node would appear to have moved from where its replicas expect it.
 fn without_aliases(mut sights: Sights) -> Sights {
     let views = || {
         sights.values().filter_map(|sight| match sight {
@@ -287,7 +291,7 @@ mod tests {
         let left: Vec<String> = without_aliases(seen.into()).into_keys().collect();
         assert_eq!(left, ["10.1.0.4:6379", "10.1.0.5:6379"]);
     }
-    /// Its kernel takes the connection, and nobody answers the login.
+    /// The kernel accepts the connection, but the login is never answered.
     #[tokio::test]
     async fn a_frozen_server_is_silent_and_holds_nobody_up() {
         let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

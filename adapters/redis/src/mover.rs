@@ -1,11 +1,14 @@
-//! Slots on their way from one master to another.
+//! Migrates slots from one master to another.
 //!
 //! ```text
-//!   importing (to) ─► migrating (from) ─► the keys, a few at a time ─► the slot: to, from, all other masters
+//!   IMPORTING (target) ─► MIGRATING (source) ─► keys, in batches ─► NODE (target, then source and other masters)
 //! ```
 //!
-//! Clients are served all the time: a key that has left is answered by `ASK`. Wherever this ends, what is agreed stands in the flags of the two
-//! nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) goes on with it.
+//! Clients are served throughout: the source answers `ASK` for a key that has moved. If the migration is interrupted, its
+//! state remains in the flags of the two nodes, and [`Step::Finish`](quorate_model::redis::Step::Finish) continues it.
+//!
+//! Invariants: only one migration runs in a cluster at a time. If the target has a replica in sync, a slot changes its
+//! owner only after that replica has the migrated keys.
 
 mod capacity;
 mod durability;
@@ -29,15 +32,16 @@ use crate::{Client, StepError};
 
 pub use capacity::{Footprint, Memory};
 
-/// For one batch of keys on its way.
+/// The timeout for migrating one batch of keys.
 const MIGRATE_MAX: Duration = Duration::from_secs(10);
-/// `cluster-node-timeout` of a server that does not tell it to this account: that of our manifests.
+/// The `cluster-node-timeout` assumed if this account may not read it. It is the value in Quorate's manifests.
 const NODE_TIMEOUT_MS: u64 = 5000;
-/// Keys that move together. Both servers do nothing else meanwhile, and a value may have megabytes.
+/// The keys in one `MIGRATE`. Both servers block meanwhile, and a value can have megabytes.
 const BATCH: usize = 10;
-/// Keys that may have moved before the receiver's replica is waited for. The sender has deleted them, and so has its replica.
+/// The keys that may move before the migration waits for the target's replica. The source and its replica have already
+/// deleted them.
 pub(crate) const UNCOPIED_MAX: usize = 100;
-/// A replica that still lacks moved keys after so many looks is barred: a tenth of a second.
+/// A replica that still lacks migrated keys after this many polls, a tenth of a second, is barred.
 const LOOKS_BEFORE_BAR: u32 = 10;
 
 /// Moves slots between two masters.
@@ -46,21 +50,22 @@ pub struct Mover<'a> {
     client: &'a Client,
     source: Line,
     target: Line,
-    /// A replica of the target that was in sync when this began, and how many keys have moved since it had all.
+    /// A replica of the target that was in sync at the start. The next field counts the keys moved since it last caught
+    /// up.
     replica: Option<Line>,
     uncopied: usize,
-    /// Of those keys. Only [`Mover::slots`] makes them: a repair has nobody to hand them to.
+    /// Backups of those keys. Only [`Mover::slots`] makes them, because a repair has no operator to give them to.
     backups: Option<Vec<Backup>>,
-    /// The address of such a replica of the source, for a rollback.
+    /// The address of a replica of the source that was in sync, for a rollback.
     source_replica: Option<String>,
     has_valkey: bool,
-    /// All other masters, which are told where a slot is now.
+    /// All other masters, which are informed of each slot's new owner.
     others: Vec<Line>,
     from: &'a NodeId,
     to: &'a NodeId,
-    /// Those with keys: a Valkey may have several.
+    /// The databases that have keys. Valkey can have several.
     databases: BTreeSet<u32>,
-    /// For how long the source waits for the target.
+    /// The timeout of `MIGRATE`.
     patience: Duration,
 }
 
@@ -68,7 +73,7 @@ impl Client {
     /// Disconnects every running slot migration from the masters, which releases its lock.
     ///
     /// # Errors
-    /// If a master does not answer any more.
+    /// A master is no longer reachable.
     pub async fn disconnect_movers(&self, sights: &Sights) -> Result<(), StepError> {
         let masters: Vec<_> = views(sights).filter(|view| view.master().is_none()).collect();
         for master in masters {
@@ -77,17 +82,18 @@ impl Client {
         Ok(())
     }
 
-    /// A mover from one master to another. `sights` are those that the moves were planned on.
+    /// Connects a mover to all masters and takes the migration lock. `sights` is the poll that the migration was
+    /// planned on.
     ///
     /// # Errors
-    /// If a master does not answer any more.
+    /// A master is no longer reachable, or another migration is running.
     pub async fn mover<'a>(
         &'a self,
         from: &'a NodeId,
         to: &'a NodeId,
         sights: &Sights,
     ) -> Result<Mover<'a>, StepError> {
-        // A server that was taken out may still answer, and knows nobody.
+        // A removed server may still be reachable, but knows no other node.
         let masters =
             views(sights).filter(|view| view.master().is_none() && (view.brief || view.nodes.contains_key(to)));
         let masters = masters.map(|view| &view.id);
@@ -124,8 +130,9 @@ impl Client {
 }
 
 impl Mover<'_> {
-    /// Two that moved the same slot to different masters would delete each other's keys. So each shows itself first, and then looks for others:
-    /// of two that begin at the same time at least one sees the other.
+    /// Takes the migration lock. Two movers that sent one slot to different masters would delete each other's keys.
+    /// Each names its connections first and then checks for other names, so at least one of two concurrent movers sees
+    /// the other.
     async fn be_alone(&mut self) -> Result<(), StepError> {
         let name = format!("{MOVER}{:016x}", RandomState::new().build_hasher().finish());
         for line in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
@@ -141,10 +148,10 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Moves slots with their keys. Says how many keys there were.
+    /// Migrates slots with their keys, and returns the number of keys.
     ///
     /// # Errors
-    /// If a node refuses or is gone; the slots are then open, and can be finished later.
+    /// A node refuses a command or is unreachable. The slots are then left open and can be finished later.
     pub async fn slots(&mut self, slots: &[u16]) -> Result<usize, StepError> {
         self.backups.get_or_insert_default();
         self.target.set_slots(slots, "IMPORTING", self.from).await?;
@@ -164,9 +171,10 @@ impl Mover<'_> {
         }
     }
 
-    /// First the keys, then the slots: at the new owner, at the old one, and at everybody else.
+    /// Moves the keys, then assigns the slots: on the target first, then on the source and all other masters.
     async fn transfer(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
-        // A client may have begun another one since the last slots. These get no new keys here any more.
+        // A client may have started using another database since the last batch of slots. The source accepts no new
+        // keys in these slots.
         let databases = self.source.databases().await?;
         self.databases.extend(databases);
         self.target.sync_slots().await?;
@@ -181,7 +189,7 @@ impl Mover<'_> {
         let rest = std::iter::once(&mut self.source).chain(&mut self.others);
         for told in join_all(rest.map(|line| line.set_slots(slots, "NODE", self.to))).await {
             match told {
-                // Without any slot left it follows somebody by now.
+                // The node has lost its last slot and has already become a replica.
                 Err(StepError::Refused { source, .. }) if source.to_string().contains("only with masters") => {}
                 told => told?,
             }
@@ -189,12 +197,13 @@ impl Mover<'_> {
         Ok(keys)
     }
 
-    /// Moves the keys of a slot; the slot stays.
+    /// Moves the keys of a slot without changing its owner.
     pub(crate) async fn keys(&mut self, slot: u16, winner: Winner) -> Result<usize, StepError> {
         self.keys_durably(&[slot], winner).await
     }
 
-    /// If the migration is killed or loses a server, the target keeps the safer setting until it restarts.
+    /// Moves the keys with `appendfsync always` on the target. If the migration is killed or loses a server, the target
+    /// keeps that setting until it restarts.
     async fn keys_durably(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
         let former = self.target.sync_always().await?;
         let moved = Box::pin(self.all_keys(slots, winner)).await;
@@ -238,12 +247,12 @@ impl Mover<'_> {
                     "the keys of slot {slot} stay where they are"
                 )));
             }
-            // Beforehand: a `MIGRATE` that fails may have moved some.
+            // Back up first, because a `MIGRATE` that fails may have moved some keys.
             if let Some(backups) = self.backups.as_mut().filter(|_| database == 0) {
                 backups.extend(self.source.back_up(&keys).await?);
             }
             self.uncopied += keys.len();
-            // Never with `REPLACE` at first: the receiver may have keys of an earlier move that nobody knows of any more.
+            // The first attempt never uses `REPLACE`: the target may have keys left by an earlier, forgotten migration.
             match self
                 .source
                 .tell(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
@@ -272,13 +281,13 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// After an error: the keys of database 0 that only the receiver may have had.
+    /// After an error, the backups of the keys in database 0 that may have existed only on the target.
     #[must_use]
     pub fn into_backups(self) -> Vec<Backup> {
         self.backups.unwrap_or_default()
     }
 
-    /// The receiver has some of them.
+    /// Migrates a batch key by key and resolves conflicts, after the target has reported that some keys already exist.
     async fn one_by_one(&mut self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Result<(), StepError> {
         for key in keys {
             let one = std::slice::from_ref(key);
@@ -312,7 +321,7 @@ impl Mover<'_> {
 }
 
 impl Client {
-    /// The command that sends keys of a database to `target`, and waits for it for `patience`.
+    /// The `MIGRATE` command that sends keys of a database to `target`, with `patience` as its timeout.
     pub(crate) fn migrate(
         &self,
         target: &str,
@@ -338,8 +347,8 @@ impl Client {
     }
 }
 
-/// Waits until a replica has what its master has now; that one goes on writing. One that is late is barred until it has: nobody else knows
-/// yet that it lacks old keys.
+/// Waits until a replica has reached its master's current offset, while the master continues to accept writes. A slow
+/// replica is barred until then, because no other component knows yet that it lacks old keys.
 async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
     let written = replication(&Info::of(&master.replication().await?));
     for look in 0..LOOKS_MAX {
@@ -363,7 +372,7 @@ async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError
     Err(behind(master, replica))
 }
 
-/// Whether the receiver has a key of that name. The sender says it in its own error's text.
+/// Whether `MIGRATE` failed because the target has the key. The source reports this only in the text of its own error.
 fn has_key(error: &RedisError) -> bool {
     error.to_string().contains("BUSYKEY")
 }
@@ -382,8 +391,9 @@ impl Line {
         self.ask(&listed, "CLUSTER GETKEYSINSLOT").await
     }
 
-    /// A receiver that stands still is replaced after the node timeout. Awake again it confirms the keys in its socket, and loses them. So
-    /// the sender must have given up before, and kept them.
+    /// The timeout for `MIGRATE`, below the node timeout. A frozen target is replaced after the node timeout; when it
+    /// resumes, it acknowledges the keys in its socket buffer and then loses them. The source must have given up by
+    /// then, and so kept the keys.
     pub(crate) async fn patience(&mut self) -> Duration {
         let said = self
             .ask(cmd("CONFIG").arg(&["GET", "cluster-node-timeout"]), "CONFIG GET")

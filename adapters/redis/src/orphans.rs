@@ -1,4 +1,4 @@
-//! Keys at a master that does not own their slot. Redis tells of them only when it is asked, slot by slot.
+//! Finds keys on a master that does not own their slot. Redis reveals them only when queried slot by slot.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,12 @@ use crate::client::ANSWER_MAX;
 use crate::line::{Line, views};
 use crate::{Client, StepError};
 
-/// In one pipeline, which has the time of one answer. A thousand took longer on a busy machine.
+/// The slots in one pipeline, which must finish within one reply timeout. A thousand took longer on a busy machine.
 const SLOTS_AT_ONCE: usize = 256;
 
 impl Client {
-    /// Adds to each master's `orphans` the slots of [broken moves](broken) that it has keys of. One that does not tell has none.
+    /// Adds to each master's `orphans` the slots of [interrupted migrations](broken) in which it has keys. A master
+    /// that does not reply gets none.
     pub(crate) async fn find_orphans(&self, sights: &mut Sights) {
         let slots = broken(sights);
         if slots.is_empty() {
@@ -38,18 +39,19 @@ impl Client {
         }
     }
 
-    /// Has a master that owns `slots` mark the others that it has keys of as arriving, so that the next look finds them.
+    /// On a master that owns `slots`, marks as importing every other slot in which it has keys, so that the next poll
+    /// finds them.
     ///
     /// # Errors
-    /// It refuses, or is gone.
+    /// The master refuses a command or is unreachable.
     pub async fn mark_orphans(&self, master: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
         self.line(master, sights, ANSWER_MAX).await?.mark_orphans(slots).await
     }
 
-    /// Those `slots` of the dead master `from` that were on their way to one that is gone too, each with that one or its successor.
-    /// `known` is what the replica that is to take over knows.
+    /// Finds the `slots` of the dead master `from` that were migrating to a master that has died too, each with that
+    /// target or its successor. `known` is the node table of the replica that will take over.
     ///
-    /// The flags of the move went with the two. Only the keys at the receiver's replica tell of it.
+    /// The migration flags were lost with the two masters, so the keys on the target's replica are the only evidence.
     pub(crate) async fn unflagged_moves(
         &self,
         (from, slots): (&NodeId, &SlotSet),
@@ -62,7 +64,7 @@ impl Client {
             return BTreeMap::new();
         }
         let replicas = views(sights).filter_map(|view| Some((&view.id, view.master().filter(|id| is_gone(id))?)));
-        // It may have taken over a moment ago, and not be marked yet.
+        // The master with the highest epoch may have just taken over from the target, and not be marked yet.
         let masters = views(sights).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
         let latest = masters.max_by_key(|view| view.own().map(|own| own.config_epoch));
         let slots: Vec<u16> = slots.iter().collect();
@@ -82,7 +84,8 @@ impl Client {
     }
 }
 
-/// Slots that leave for a node that does not answer, or are expected from nobody who sends them.
+/// The slots of interrupted migrations: those migrating to an unreachable node, and those importing without a migrating
+/// source.
 fn broken(sights: &Sights) -> SlotSet {
     if views(sights).any(|view| view.moving) {
         return SlotSet::default();
@@ -97,9 +100,10 @@ fn broken(sights: &Sights) -> SlotSet {
 }
 
 impl Line {
-    /// Marks the slots of others that a new master has keys of as arriving, as Redis does at a start. `slots` are its own.
+    /// Marks as importing the slots of other masters in which a new master has keys, as Redis does at a start. `slots`
+    /// are its own.
     ///
-    /// If both masters of a move are replaced, these keys are all that is left of it.
+    /// If both masters of a migration are replaced, these keys are the only trace of it.
     pub(crate) async fn mark_orphans(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         let others: Vec<u16> = (0..SLOTS).filter(|slot| !slots.contains(*slot)).collect();
         let mut found = SlotSet::default();

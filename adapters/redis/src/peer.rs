@@ -1,4 +1,4 @@
-//! One node, over a connection that stays.
+//! A persistent connection to one node.
 
 pub(crate) mod acl;
 pub(crate) mod sync;
@@ -14,12 +14,13 @@ use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, 
 use crate::stalled::Tracked;
 use crate::{AskError, Client};
 
-/// The name of the connection that a server's parent holds.
+/// The name of the connection that a server's agent holds.
 pub(crate) const PARENT: &str = "quorate-parent";
-/// Between that name and the percent of a disk that is filling. Redis has no other place where a client can leave a note for others.
+/// Separates that name from the usage percentage of a filling disk. A connection name is the only place where a client
+/// can publish a note to other clients without writing a key.
 pub(crate) const DISK: &str = "-disk-";
 
-/// A node that is asked again and again.
+/// A connection to a node that is queried repeatedly.
 #[derive(Debug, Clone)]
 pub struct Peer {
     address: String,
@@ -33,7 +34,7 @@ impl Client {
     /// Connects to a node.
     ///
     /// # Errors
-    /// If it does not answer, or refuses the account.
+    /// The node is unreachable or rejects the account.
     pub async fn peer(&self, address: &str) -> Result<Peer, AskError> {
         let stream = self.dial(address).await.map_err(RedisError::from)?;
         Ok(Peer {
@@ -46,60 +47,60 @@ impl Client {
 }
 
 impl Peer {
-    /// `ip:port` at the other end, written as in `CLUSTER NODES`.
+    /// The remote `ip:port`, formatted as in `CLUSTER NODES`.
     #[must_use]
     pub fn resolved_address(&self) -> String {
         format!("{}:{}", self.resolved.ip(), self.resolved.port())
     }
 
-    /// What it says of all nodes, itself included.
+    /// Its `CLUSTER NODES`, which includes the node itself.
     ///
     /// # Errors
-    /// If it does not answer, or not as Redis does.
+    /// The request fails, or the reply cannot be parsed.
     pub async fn nodes(&mut self) -> Result<BTreeMap<NodeId, NodeLine>, AskError> {
         let listed: String = cmd("CLUSTER").arg("NODES").query_async(&mut self.connection).await?;
         Ok(nodes(&listed, &self.address)?)
     }
 
-    /// Its commands, by their names in lower case.
+    /// Its commands, by lower-case name.
     ///
     /// # Errors
-    /// If it does not answer, or is older than Redis 7.0.
+    /// The request fails, or the server is older than Redis 7.0.
     pub async fn commands(&mut self) -> Result<BTreeMap<Vec<u8>, Command>, AskError> {
         let answer: Value = cmd("COMMAND").query_async(&mut self.connection).await?;
         Ok(commands(&answer)?)
     }
 
-    /// How many commands it has.
+    /// The number of its commands.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn command_count(&mut self) -> Result<usize, AskError> {
         Ok(cmd("COMMAND").arg("COUNT").query_async(&mut self.connection).await?)
     }
 
-    /// Addresses of those that copy from it, or ask to.
+    /// The addresses of its connected replicas, including those that are waiting for a synchronization.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn followers(&mut self) -> Result<Vec<String>, AskError> {
         let answer = self.info("replication").await?;
         Ok(followers(&Info::of(&answer)))
     }
 
-    /// Where it stands in its history.
+    /// Its replication state.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn replication(&mut self) -> Result<Replication, AskError> {
         let answer = self.info("replication").await?;
         Ok(replication(&Info::of(&answer)))
     }
 
-    /// How far it has written, and how far its replicas have acknowledged that. None if it is no master.
+    /// Its replication offset and those that its replicas have acknowledged. `None` if it is not a master.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn acknowledgements(&mut self) -> Result<Option<Acknowledgements>, AskError> {
         let answer: String = cmd("INFO")
             .arg(&["server", "replication"])
@@ -158,10 +159,10 @@ impl Peer {
         }
     }
 
-    /// Names this connection as that of the server's parent, by which supervisors know that it has one.
+    /// Names this connection as the agent's, which shows supervisors that the server has an agent.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// The request fails.
     pub async fn introduce_parent(&mut self) -> Result<(), AskError> {
         Ok(cmd("CLIENT")
             .arg("SETNAME")
@@ -181,10 +182,10 @@ impl Peer {
         Ok(name.exec_async(&mut self.connection).await?)
     }
 
-    /// Whether it has a replica, and whether it insists on one.
+    /// Whether it has a replica, and whether it requires one for writes.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn protection(&mut self) -> Result<Protection, AskError> {
         let answer = self.info("replication").await?;
         let info = Info::of(&answer);
@@ -195,20 +196,21 @@ impl Peer {
         })
     }
 
-    /// Whether its append-only log is switched off. A server that loads its log says so too, and that does not count.
+    /// Whether its AOF is disabled. A server that is loading also reports that, which is ignored.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn is_log_off(&mut self) -> Result<bool, AskError> {
         let answer = self.info("persistence").await?;
         let info = Info::of(&answer);
         Ok(info.number("aof_enabled") == Some(0) && info.number("loading") == Some(0))
     }
 
-    /// Whether it writes its append-only log anew, or is about to. After a full copy it has no other log until that ends.
+    /// Whether an AOF rewrite is running or scheduled. After a full synchronization the server has no valid AOF until
+    /// the rewrite ends.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn is_rewriting_log(&mut self) -> Result<bool, AskError> {
         let answer = self.info("persistence").await?;
         let info = Info::of(&answer);
@@ -216,36 +218,36 @@ impl Peer {
         Ok(fields.into_iter().any(|field| info.number(field) == Some(1)))
     }
 
-    /// Whether the last write to its append-only log has failed.
+    /// Whether the last write to its AOF failed.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn has_log_failed(&mut self) -> Result<bool, AskError> {
         let answer = self.info("persistence").await?;
         Ok(Info::of(&answer).text("aof_last_write_status") == Some("err"))
     }
 
-    /// Whether its last rewrite of that log has succeeded.
+    /// Whether its last AOF rewrite succeeded.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn has_rewritten_log(&mut self) -> Result<bool, AskError> {
         let answer = self.info("persistence").await?;
         Ok(Info::of(&answer).text("aof_last_bgrewrite_status") == Some("ok"))
     }
 
-    /// Begins to write its append-only log anew, from memory.
+    /// Starts an AOF rewrite (`BGREWRITEAOF`).
     ///
     /// # Errors
-    /// If it does not answer, refuses, or is doing so already.
+    /// The request fails, or a rewrite is already running.
     pub async fn rewrite_log(&mut self) -> Result<(), AskError> {
         Ok(cmd("BGREWRITEAOF").exec_async(&mut self.connection).await?)
     }
 
-    /// Changes settings while it runs.
+    /// Changes settings with `CONFIG SET`.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// The request fails.
     pub async fn set(&mut self, settings: &[(&str, String)]) -> Result<(), AskError> {
         let mut command = cmd("CONFIG");
         command.arg("SET");
@@ -255,10 +257,10 @@ impl Peer {
         Ok(command.exec_async(&mut self.connection).await?)
     }
 
-    /// Deletes all its data, and what it knows of any cluster, its own name included.
+    /// Deletes all its data, its node table and its node ID.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// A request fails.
     pub async fn empty(&mut self) -> Result<(), AskError> {
         self.connection.forbid_reuse();
         cmd("FLUSHALL").exec_async(&mut self.connection).await?;
@@ -266,17 +268,17 @@ impl Peer {
         Ok(reset.arg("RESET").arg("HARD").exec_async(&mut self.connection).await?)
     }
 
-    /// Makes the ACL users that `other` has and this one lacks, with their rules and password hashes. Its own users stay as they are.
-    /// Returns their names.
+    /// Creates the ACL users that `other` has and this node lacks, with their rules and password hashes, and returns
+    /// their names. Existing users are not changed.
     ///
     /// # Errors
-    /// If one of the two does not answer, or refuses `ACL`.
+    /// Either node is unreachable or refuses `ACL`.
     pub async fn copy_users(&mut self, other: &mut Self) -> Result<Vec<String>, AskError> {
         let own: Vec<Vec<u8>> = cmd("ACL").arg("USERS").query_async(&mut self.connection).await?;
         let lines: Vec<Vec<u8>> = cmd("ACL").arg("LIST").query_async(&mut other.connection).await?;
         let mut copied = Vec::new();
         for line in &lines {
-            // `user NAME RULE…`. The server joins the words of a selector in parentheses again.
+            // The format is `user NAME RULE…`. The server rejoins the words of a selector in parentheses.
             let words: Vec<&[u8]> = line.split(|byte| *byte == b' ').skip(1).collect();
             let Some(name) = words.first().filter(|name| !own.iter().any(|own| own == *name)) else {
                 continue;
@@ -296,10 +298,10 @@ impl Peer {
         Ok(cmd("ACL").arg("SAVE").exec_async(&mut self.connection).await?)
     }
 
-    /// Its process and its version.
+    /// Its run ID and version.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// The request fails.
     pub async fn about(&mut self) -> Result<About, AskError> {
         let answer = self.info("server").await?;
         let info = Info::of(&answer);
@@ -315,7 +317,7 @@ impl Peer {
     }
 }
 
-/// How far a master has written.
+/// A master's replication position and the size of its AOF buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WritePosition {
     pub(crate) history: String,
@@ -327,24 +329,24 @@ pub struct WritePosition {
 /// Offsets in a master's replication stream, in bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledgements {
-    /// The process in which they count.
+    /// The run ID of the process that the offsets belong to.
     pub run: String,
-    /// The master's own.
+    /// The master's own offset.
     pub written: u64,
-    /// What each replica that is online has acknowledged.
+    /// The offset that each online replica has acknowledged.
     pub replicas: Vec<u64>,
 }
 
-/// What a node says of its process.
+/// Information about a node's process, from `INFO server`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct About {
-    /// A name that it has had since its start, and no other one has.
+    /// The `run_id`, which is unique to this process.
     pub run: String,
-    /// The version of Redis that it is, or is compatible with: `7.0.15`.
+    /// The Redis version that it has or is compatible with, such as `7.0.15`.
     pub version: String,
 }
 
-/// What a server says of its replicas.
+/// A server's role and replica requirements, which determine its write fence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Protection {
     /// Whether it is a master.

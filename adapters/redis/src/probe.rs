@@ -1,4 +1,4 @@
-//! Questions that cost too much for every look.
+//! Checks that are too expensive for every poll.
 
 use std::time::Duration;
 
@@ -10,15 +10,17 @@ use crate::client::ANSWER_MAX;
 use crate::line::names;
 use crate::peer::{DISK, PARENT};
 
-/// A write that takes longer is held up.
+/// A test write that takes longer counts as blocked.
 const WRITE_MAX: Duration = Duration::from_secs(1);
-/// Names that are tried for a key in the right slot; every slot is among the first 200,000.
+/// The number of names tried to find a key in the right slot. The first 200,000 cover every slot.
 const KEYS_MAX: u32 = 200_000;
 
 impl Client {
-    /// Why the master of `slots` at `address` takes no write although it serves a read; none if it does, or if that cannot be told.
+    /// The reason that the master of `slots` at `address` serves reads but refuses writes; `None` if it accepts writes
+    /// or the result is inconclusive.
     ///
-    /// The write is `SET … XX` of a key that does not exist. It passes every check of a write, and changes nothing.
+    /// The test write is `SET … XX` on a key that does not exist, which passes through every write check and changes
+    /// nothing.
     pub async fn refused_write(&self, address: &str, slots: &SlotSet) -> Option<WriteRefusal> {
         let mut keys = (0..KEYS_MAX).map(|nth| format!("quorate:probe:{nth}"));
         let key = keys.find(|key| slots.contains(key_slot(key.as_bytes())))?;
@@ -43,7 +45,7 @@ impl Client {
         })
     }
 
-    /// Whether the server at `address` has `cluster-require-full-coverage yes`; none if it does not tell.
+    /// Whether the server at `address` has `cluster-require-full-coverage yes`; `None` if the query fails.
     pub async fn requires_coverage(&self, address: &str) -> Option<bool> {
         let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
         let mut question = cmd("CONFIG");
@@ -52,7 +54,7 @@ impl Client {
         Some(value == "yes")
     }
 
-    /// What the connections of the server at `address` tell of its parent; none if it does not list them.
+    /// The state of the server's agent, derived from the connection names at `address`; `None` if `CLIENT LIST` fails.
     pub async fn parent(&self, address: &str) -> Option<Parent> {
         let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
         let names = names(&mut connection, PARENT).await.ok()?;
@@ -73,11 +75,11 @@ pub struct WriteRefusal {
     pub lacks_replicas: bool,
 }
 
-/// A server's parent, as others see it.
+/// A server's agent, as seen in the server's client list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parent {
-    /// Whether the server is the child of `quorate redis serve`.
+    /// Whether the server runs under `quorate redis serve`.
     pub is_there: bool,
-    /// How full its disk is, if it is filling.
+    /// The disk usage in percent, if the disk is filling.
     pub disk_percent: Option<u64>,
 }

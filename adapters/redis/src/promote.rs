@@ -1,4 +1,9 @@
-//! A replica becomes a master, amid moves of slots too: in the same transaction it learns what it [inherits](quorate_model::redis::inherit).
+//! Promotes a replica, also during slot migrations.
+//!
+//! Rule: lock the shard, stop running migrations, and let the replica learn the highest epoch. Then one transaction
+//! takes over and applies the slots and migration flags that the replica [inherits](quorate_model::redis::inherit).
+//! Invariant: of concurrent promotions among a shard's reachable replicas at most one proceeds, and the new master does
+//! not claim slots that a reachable master reports as having moved away.
 
 use futures_util::future::join_all;
 use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Sights, inherit};
@@ -12,13 +17,14 @@ use crate::line::{Line, find, views};
 use crate::parse::{Info, nodes, replication};
 use crate::{Client, StepError};
 
-/// Connections of whoever promotes a replica have a name that begins so, and ends with that replica's.
+/// The name prefix of connections that promote a replica. The replica's ID follows it.
 const PROMOTER: &str = "quorate-promoter-";
 
-/// Half a second; then slots that are served count more than the epoch.
+/// The polls spent waiting for the replica to learn the epoch, half a second in total. After that, availability matters
+/// more.
 const EPOCH_LOOKS: u32 = 50;
 
-/// A takeover that is ready to be sent. No other replica of the shard is promoted while this lives.
+/// A takeover that is ready to be sent. No other replica of the shard is promoted while this value exists.
 pub(crate) struct Promotion<'a> {
     node: &'a NodeId,
     takeover: Pipeline,
@@ -29,14 +35,14 @@ pub(crate) struct Promotion<'a> {
 }
 
 impl Promotion<'_> {
-    /// `replica` leads.
+    /// Sends the takeover transaction, which makes `replica` the master.
     pub(crate) async fn send(&self, replica: &mut Line) -> Result<(), StepError> {
         replica.together(&self.takeover, "CLUSTER FAILOVER TAKEOVER").await
     }
 }
 
 impl Client {
-    /// Finds out all that `replica` needs to lead in the place of `from`. It can be given up at any time.
+    /// Locks the shard and prepares the takeover of `replica` from `from`. It can be abandoned at any time.
     pub(crate) async fn prepare_promotion<'a>(
         &self,
         replica: &mut Line,
@@ -48,7 +54,7 @@ impl Client {
         let lock = self.lock_shard(node, from, sights).await?;
         let masters = views(sights).filter(|view| view.master().is_none());
         let asked = join_all(masters.map(|master| self.settled(&master.id, sights))).await;
-        // What one does not tell now is found to be torn at the next look.
+        // If a master does not reply now, the next poll finds its migrations as torn slots.
         let masters: Vec<Nodes> = asked.into_iter().filter_map(Result::ok).collect();
         self.learn_epoch(replica, node, &masters, sights).await?;
         let known = replica.nodes().await?;
@@ -77,25 +83,26 @@ impl Client {
         })
     }
 
-    /// Sees to half-moved keys once `replica` leads. That may take a second.
+    /// Cleans up half-migrated keys once `replica` is the master. This can take a second.
     pub(crate) async fn finish_promotion(&self, replica: &mut Line, promotion: Promotion<'_>, sights: &Sights) {
-        // What fails here is sent when the move is finished.
+        // Keys that fail here are sent when the migration is finished.
         for resend in &promotion.resends {
             let _ = replica.tell(resend, "MIGRATE").await;
         }
         let _ = self
             .resend_to(promotion.node, &promotion.inheritance.arriving, sights)
             .await;
-        // A Valkey's replicas know of moves. The takeover stands whatever becomes of this; Redis does the same at its next start.
+        // Valkey replicas already know of migrations. A failure does not affect the takeover, and Redis marks these
+        // slots itself at its next start.
         if !promotion.is_valkey {
             let _ = replica.mark_orphans(&promotion.inheritance.slots).await;
         }
     }
 
-    /// Makes sure that no other replica of `from` is promoted until the result is dropped, and that none was.
+    /// Ensures that no other replica of `from` has been promoted, or will be until the result is dropped.
     ///
-    /// A parent, a leader and a former leader may each have chosen another one. Each puts its name on all replicas and then looks for other
-    /// names, so of two at least one sees the other. The higher name gives way.
+    /// An agent, the leader and a former leader may each have chosen a different replica. Each names a connection on
+    /// all replicas and then checks for other names, so at least one of any two sees the other. The higher name yields.
     async fn lock_shard(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<Vec<Line>, StepError> {
         let replicas: Vec<&NodeId> = views(sights)
             .filter(|view| view.master() == Some(from))
@@ -111,7 +118,7 @@ impl Client {
                 .await?;
             Ok::<_, StepError>(line)
         });
-        // One that has just died is promoted by nobody.
+        // Skip a replica that has just died, since it cannot be promoted.
         let mut lines: Vec<Line> = join_all(named).await.into_iter().flatten().collect();
         for line in &mut lines {
             line.outlast_rivals(&own).await?;
@@ -124,8 +131,11 @@ impl Client {
         Ok(lines)
     }
 
-    /// A takeover takes the next epoch that the replica knows of. If its master had raised its own unheard, the two would tie: others would keep
-    /// sending clients to the dead one, which might even win when it returns. A meeting carries the present epoch.
+    /// Waits briefly until the replica knows the highest config epoch.
+    ///
+    /// A takeover uses the next epoch that the replica knows of. If its master had raised its own epoch without the
+    /// replica learning of it, the two would tie: other nodes would keep redirecting clients to the dead master, which
+    /// might even win when it returns. `CLUSTER MEET` carries the current epoch.
     async fn learn_epoch(
         &self,
         replica: &mut Line,
@@ -144,7 +154,7 @@ impl Client {
                 break;
             }
             if let Some(teacher) = teacher.take() {
-                // Without it the next ping does the same.
+                // If this fails, the next ping carries the epoch.
                 let _ = self.meet(&teacher.id, node, replica.address(), sights).await;
             }
             sleep(LOOK_EVERY).await;
@@ -152,7 +162,7 @@ impl Client {
         Ok(())
     }
 
-    /// What a master says, after which nobody moves slots to or from it.
+    /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
     async fn settled(&self, master: &NodeId, sights: &Sights) -> Result<Nodes, StepError> {
         let own = find(master, sights)?.1.own();
         let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
@@ -163,7 +173,8 @@ impl Client {
     }
 }
 
-/// A takeover claims whatever the replica takes for its master's. So what that had not is taken from it before, and what it lacks is added after.
+/// Builds the takeover transaction. A takeover claims all slots that the replica attributes to its master, so wrongly
+/// attributed slots are deleted before it and missing ones are added after it.
 fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: bool) -> Pipeline {
     let Inheritance {
         slots,
@@ -202,7 +213,7 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
             .arg(other.as_str());
     };
     others().for_each(|(slot, owner)| set(slot, "NODE", owner));
-    // A Valkey's replicas know it already.
+    // Valkey replicas already have the migration flags.
     if !is_valkey {
         for (slot, to) in open {
             set(*slot, "MIGRATING", to);
@@ -215,6 +226,7 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
 }
 
 impl Line {
+    /// Waits until no other promoter is connected. Fails if one has a lower name or does not leave in time.
     async fn outlast_rivals(&mut self, own: &str) -> Result<(), StepError> {
         for _ in 0..LOOKS_MAX {
             match self.names(PROMOTER).await?.iter().find(|name| *name != own) {

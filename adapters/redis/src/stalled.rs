@@ -1,9 +1,10 @@
-//! Keeps TLS connections whose server is slow, so that a retry costs it no further handshake.
+//! Keeps TLS connections to slow servers, so that a retry needs no further handshake.
 //!
-//! A caller that times out or is cancelled leaves its handshake, login or connection here, and the next caller continues it.
-//! Otherwise an overloaded server spends all its time on handshakes for clients that have left, and never recovers.
+//! A caller that times out or is cancelled leaves its handshake, login or connection here, and the next caller
+//! continues it. Otherwise an overloaded server spends all its time on handshakes for clients that have left, and never
+//! recovers.
 //!
-//! Every attempt still opens a TCP connection, which tells a slow server from a dead one and from a lost host.
+//! Every attempt still opens a TCP connection, which distinguishes a slow server from a dead one and from a lost host.
 //! The client library discards late replies, so a caller receives only the replies to its own requests.
 
 use std::net::SocketAddr;
@@ -25,14 +26,14 @@ use crate::{Account, Client, Tls};
 
 /// A connection without progress is replaced after this time: the network may have dropped it silently.
 const STALL_MAX: Duration = Duration::from_secs(5);
-/// Stalled connections to all nodes.
+/// The most stalled connections that are kept, across all nodes.
 const ENTRIES_MAX: usize = 4096;
 
 /// Stalled connections that no caller waits for.
 #[derive(Clone, Default)]
 pub(crate) struct Stalled(Arc<Mutex<Vec<Entry>>>);
 
-/// What must be equal for one connection to replace another.
+/// The properties that must be equal for one connection to replace another.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Target {
     address: String,
@@ -52,7 +53,7 @@ enum Stage {
     Open(Watched),
 }
 
-/// Where a connection is kept if it stalls.
+/// The pool and key under which a connection is kept if it stalls.
 #[derive(Debug, Clone)]
 pub(crate) struct Origin {
     pool: Stalled,

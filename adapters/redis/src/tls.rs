@@ -17,7 +17,7 @@ use tokio_rustls::{Connect, TlsConnector};
 use crate::TlsError;
 use crate::stalled::Stalled;
 
-/// Whom nodes are believed, and who we are for them. Files that are replaced count from the next connection on.
+/// The trusted CA and the client certificate. Replaced files take effect with the next connection.
 #[derive(Debug, Clone)]
 pub struct Tls(Arc<Inner>);
 
@@ -33,11 +33,12 @@ struct Inner {
 }
 
 impl Tls {
-    /// `ca`: who signs the nodes' certificates. `own`: certificate and key for nodes that want one, as they do unless `tls-auth-clients` is off.
-    /// `name`: the one that every node's certificate has; none: it has the address at which the node is called.
+    /// Loads the TLS files. `ca` signs the nodes' certificates. `own` is the client certificate and key, which nodes
+    /// require unless `tls-auth-clients` is off. `name` is the name expected in every node's certificate; without it,
+    /// the node's address is expected.
     ///
     /// # Errors
-    /// If a file cannot be used.
+    /// A file cannot be used.
     pub fn load(ca: &Path, own: Option<(&Path, &Path)>, name: Option<&str>) -> Result<Self, TlsError> {
         let name = name.map(|name| {
             let parsed = ServerName::try_from(name.to_owned());
@@ -57,7 +58,7 @@ impl Tls {
     /// Encrypts a connection to the node at `address` (`host:port`).
     ///
     /// # Errors
-    /// If the node does not speak TLS, or one side does not believe the other.
+    /// The node does not support TLS, or either side rejects the other's certificate.
     pub async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         self.handshake(address, stream)?.await
     }
@@ -81,7 +82,7 @@ impl Tls {
     fn config(&self) -> Arc<ClientConfig> {
         let mut last = self.0.read.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = changed(&self.0.ca, self.0.own.as_ref());
-        // Half-replaced files, or none: those that were read before go on to count.
+        // If the files are missing or only partly replaced, keep the previous configuration.
         if changed.is_some()
             && changed != last.0
             && let Ok(config) = read(&self.0.ca, self.0.own.as_ref())
@@ -92,7 +93,7 @@ impl Tls {
     }
 }
 
-/// When the youngest of the files was written.
+/// The latest modification time of the files.
 fn changed(ca: &Path, own: Option<&(PathBuf, PathBuf)>) -> Option<SystemTime> {
     let own = own.into_iter().flat_map(|(cert, key)| [cert.as_path(), key.as_path()]);
     let times = own

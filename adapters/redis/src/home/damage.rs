@@ -1,4 +1,4 @@
-//! Files with which a server cannot start, as a power cut leaves them.
+//! Handles files that a power cut has damaged so that the server cannot start.
 
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -10,7 +10,7 @@ use super::Home;
 use crate::parse::stored;
 
 impl Home {
-    /// Keeps a copy of `nodes.conf` beside it, if that is whole and has changed. Redis 7.0 rewrites it in place.
+    /// Backs up `nodes.conf` if it is complete and has changed. Redis 7.0 rewrites it in place.
     ///
     /// # Errors
     /// The copy cannot be written.
@@ -21,8 +21,8 @@ impl Home {
         }
     }
 
-    /// Puts that copy in place of a `nodes.conf` that is damaged or missing, and tells whether it did. Whoever deletes the data too wants a
-    /// new node.
+    /// Restores a damaged or missing `nodes.conf` from its backup, and returns whether it did. If both the file and the
+    /// data are missing, the operator wants a new node and nothing is restored.
     ///
     /// # Errors
     /// The file cannot be replaced.
@@ -36,7 +36,7 @@ impl Home {
         }
     }
 
-    /// The list of the append-only log's files, which `redis-check-aof` takes; none without a log.
+    /// The path of the AOF manifest, which `redis-check-aof` takes; `None` without an AOF.
     #[must_use]
     pub fn log_manifest(&self) -> Option<PathBuf> {
         let mut files = fs::read_dir(self.dir.join(&self.log))
@@ -46,13 +46,13 @@ impl Home {
         files.find(|path| path.extension().is_some_and(|it| it == "manifest"))
     }
 
-    /// The files that this list names.
+    /// The files that the manifest lists.
     #[must_use]
     pub fn log_paths(&self) -> Vec<PathBuf> {
         self.log_files().into_iter().map(|file| file.path).collect()
     }
 
-    /// Renames the append-only log's folder, and tells its new name.
+    /// Renames the AOF directory and returns its new path.
     ///
     /// # Errors
     /// It cannot be renamed.
@@ -62,7 +62,7 @@ impl Home {
         Ok(kept)
     }
 
-    /// Moves its log and its snapshot into a folder of their own, and says which.
+    /// Moves the AOF and the snapshot into a quarantine directory and returns its path.
     ///
     /// # Errors
     /// They cannot be moved.
@@ -105,7 +105,7 @@ impl Home {
         format!("{}.backup", self.state)
     }
 
-    /// The text of a `nodes.conf` that names the server itself and has its last line.
+    /// The text of a `nodes.conf`, if it is complete: it lists the server itself and ends with the `vars` line.
     fn whole(&self, name: &str) -> Option<String> {
         let text = fs::read_to_string(self.dir.join(name)).ok()?;
         let nodes = stored(&text, &self.address, self.encrypted).ok()?;

@@ -1,14 +1,14 @@
-//! How far the append-only log reaches. A server loads one that was cut short without complaint, and its replicas then copy what is left.
+//! Detects a truncated AOF. A server loads one without an error, and its replicas then copy the incomplete data.
 
 use std::path::PathBuf;
 use std::{fs, io};
 
 use super::Home;
 
-/// A note beside the data: `sequence bytes`.
+/// The file in the data directory that records the AOF's end as `sequence bytes`.
 const NOTE: &str = "quorate-log-end";
 
-/// The end of a log. It only grows: a rewrite begins a file with a higher number.
+/// The end position of an AOF. It only grows, because a rewrite starts a file with a higher sequence number.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
     pub(super) sequence: u64,
@@ -16,7 +16,8 @@ pub struct LogEnd {
 }
 
 impl LogEnd {
-    /// The least that the next rewrite leaves. Noted while writes go into no log, it makes the present one count as short.
+    /// The lowest end that the next rewrite can leave. Recording it while writes are not logged makes the current AOF
+    /// count as truncated.
     #[must_use]
     pub const fn rewritten(self) -> Self {
         Self {
@@ -29,12 +30,12 @@ impl LogEnd {
 /// A line of the manifest: `file appendonly.aof.2.incr.aof seq 2 type i`.
 pub(super) struct LogFile {
     pub(super) path: PathBuf,
-    /// Its number, if writes are appended to it.
+    /// Its sequence number, if it is an incremental file.
     increment: Option<u64>,
 }
 
 impl Home {
-    /// What the server would load: files that the manifest does not name are ignored.
+    /// The files that the server would load. Those that the manifest does not list are ignored.
     pub(super) fn log_files(&self) -> Vec<LogFile> {
         let folder = self.dir.join(&self.log);
         let manifest = self
@@ -61,7 +62,7 @@ impl Home {
             .filter_map(|file| file.increment.map(|_| file.path))
     }
 
-    /// Where its log ends now; none without one.
+    /// The current end of the AOF; `None` without one.
     #[must_use]
     pub fn log_end(&self) -> Option<LogEnd> {
         self.increment_ends().max()
@@ -78,36 +79,39 @@ impl Home {
         self.log_files().into_iter().filter_map(end)
     }
 
-    /// Notes an end for the next start. The AOF is synced first, so that no power cut leaves it shorter than the note.
+    /// Records an AOF end for the next start. The AOF is synced first, so that a power cut cannot leave it shorter than
+    /// the record.
     ///
     /// # Errors
-    /// The note cannot be written.
+    /// The record cannot be written.
     pub fn note_log_end(&self, end: LogEnd) -> io::Result<()> {
         self.increments()
             .try_for_each(|path| fs::File::open(path)?.sync_data())?;
         self.replace(NOTE, &format!("{} {}\n", end.sequence, end.bytes))
     }
 
-    /// For a server that starts with the log as it is.
+    /// Removes the recorded end, for a server that starts with its AOF as it is.
     pub fn forget_log_end(&self) {
-        // Mostly there is none. One that stays makes a later start more careful.
+        // The file is usually absent. If it cannot be removed, a later start is only more cautious.
         let _ = fs::remove_file(self.dir.join(NOTE));
         let _ = self.first_increment().map(fs::remove_file);
     }
 
-    /// Where writes go while the first log after a full copy is written, or after `appendonly` was switched on. No start loads this file.
+    /// The temporary file that receives writes during the first rewrite after a full synchronization or after
+    /// `appendonly` was enabled. Redis never loads it at a start.
     fn first_increment(&self) -> Option<PathBuf> {
         let name = self.log_name.as_ref()?;
         Some(self.dir.join(&self.log).join(format!("temp-{name}.incr")))
     }
 
-    /// Whether the log that a start would load is the one from before the last full copy. That lasts as long as a snapshot takes.
+    /// Whether the AOF that a start would load predates the last full synchronization. This lasts until the rewrite
+    /// finishes.
     #[must_use]
     pub fn is_log_superseded(&self) -> bool {
         self.first_increment().is_some_and(|file| file.exists())
     }
 
-    /// Whether its log ends before the place that was noted, or is superseded.
+    /// Whether the AOF ends before the recorded position, or is superseded.
     #[must_use]
     pub fn is_log_short(&self) -> bool {
         let noted = fs::read_to_string(self.dir.join(NOTE)).ok().and_then(|text| {

@@ -12,11 +12,11 @@ use quorate_model::UnixMillis;
 use super::Home;
 
 const PREFIX: &str = "quarantine-";
-/// `POSITION FILE`: the new master had every write before this place in the AOF.
+/// A file with `POSITION FILE`: the new master had every write before this position in the AOF.
 const REPLICATED: &str = "replicated";
-/// The AOF from that place on.
+/// The part of the AOF from that position on.
 const TAIL: &str = "tail.aof";
-/// Most AOFs that are kept whole, however small.
+/// The most AOFs that are kept in full, however small they are.
 const DIRECTORIES_MAX: usize = 8;
 
 /// Why an AOF is preserved.

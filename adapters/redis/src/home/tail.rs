@@ -1,4 +1,5 @@
-//! Removes what a power cut leaves at the end of an AOF: half a command, and on ext4 zeros, with which Redis refuses to start.
+//! Removes the torn tail that a power cut leaves in an AOF: a partial command and, on ext4, zeros, with which Redis
+//! refuses to start.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read as _};

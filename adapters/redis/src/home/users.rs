@@ -30,7 +30,7 @@ impl Home {
         files.iter().flat_map(|file| file.lines()).filter_map(user).collect()
     }
 
-    /// When one of those files was last modified.
+    /// The latest modification time of those files.
     #[must_use]
     pub fn configured_at(&self) -> Option<UnixMillis> {
         let latest = self

@@ -17,7 +17,7 @@ const SLOT_SAMPLES_MAX: usize = 10_000;
 /// Commands in one pipeline.
 const PIPELINE_MAX: usize = 256;
 
-/// What a master stores in some slots.
+/// The keys and memory that a master has in a set of slots.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Footprint {
     /// The number of keys.
@@ -38,20 +38,20 @@ pub struct Memory {
 }
 
 impl Client {
-    /// Measures what `node` stores in `slots`.
+    /// Measures the keys that `node` stores in `slots`.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// The node is unreachable or refuses a command.
     pub async fn footprint(&self, node: &NodeId, slots: &[u16], sights: &Sights) -> Result<Footprint, StepError> {
         let mut line = self.line(node, sights, MIGRATE_MAX).await?;
         let databases = line.databases().await?;
         line.footprint(slots, &databases).await
     }
 
-    /// The memory of `node`; none if it has no limit.
+    /// The memory usage of `node`; `None` if it has no limit.
     ///
     /// # Errors
-    /// If it does not answer, or refuses.
+    /// The node is unreachable or refuses the command.
     pub async fn memory(&self, node: &NodeId, sights: &Sights) -> Result<Option<Memory>, StepError> {
         self.line(node, sights, MIGRATE_MAX).await?.memory().await
     }

@@ -25,14 +25,14 @@ impl Mover<'_> {
         self.exchange_roles(slots).await?;
         self.reverse(replica);
         self.share_epoch().await?;
-        // Where both have a key, clients have been using that of the original source.
+        // If both have a key, clients have been using the original source's copy.
         self.transfer(slots, Winner::Receiver).await
     }
 
-    /// The same after [`StepError::Irreversible`]. Migrated keys read as missing until they are back.
+    /// Rolls back after [`StepError::Irreversible`]. Migrated keys read as missing until they are back.
     ///
     /// # Errors
-    /// If a node refuses or is gone. The repair of `slot.stranded` returns the remaining keys.
+    /// A node refuses a command or is unreachable. The repair of `slot.stranded` returns the remaining keys.
     pub async fn roll_back_offline(&mut self, slots: &[u16]) -> Result<(), StepError> {
         let replica = self.connect_source_replica().await?;
         self.reverse(replica);

@@ -1,4 +1,4 @@
-//! `COMMAND`: what a server says of its own commands.
+//! Parses the reply to `COMMAND`.
 //!
 //! ```text
 //! name arity [flags] first last step [categories] [tips] [[key specification] …] [[subcommand] …]
@@ -11,7 +11,7 @@ use redis::Value;
 
 use crate::ParseError;
 
-/// Every command by its name in lower case. A server before 7.0 does not say enough.
+/// Every command by its lower-case name. Fails for servers before 7.0, which report no key specifications.
 pub(crate) fn commands(answer: &Value) -> Result<BTreeMap<Vec<u8>, Command>, ParseError> {
     let commands: Option<BTreeMap<_, _>> = items(answer).map(|all| all.iter().filter_map(command).collect());
     commands
@@ -66,7 +66,8 @@ fn command(value: &Value) -> Option<(Vec<u8>, Command)> {
     Some((name.into_bytes(), command))
 }
 
-/// Keys whose place the server itself calls unknown are left out: it checks them, and they are never the only ones.
+/// Parses a key specification. Those of type `unknown` are skipped: the server checks such keys itself, and they are
+/// never a command's only keys.
 fn key_spec(value: &Value) -> Option<KeySpec> {
     let spec = fields(value);
     let begin = fields(spec.get("begin_search")?);
@@ -124,7 +125,7 @@ fn words(value: &Value) -> Vec<String> {
     items(value).unwrap_or_default().iter().filter_map(text).collect()
 }
 
-/// Names and values in turn.
+/// Reads an array of alternating names and values.
 fn fields(value: &Value) -> BTreeMap<String, &Value> {
     let pairs = items(value).unwrap_or_default().chunks_exact(2);
     let pairs = pairs.filter_map(|pair| Some((text(pair.first()?)?, pair.get(1)?)));

@@ -1,6 +1,6 @@
-//! Fuzzing of the parsers of `CLUSTER NODES` and `INFO`: generated answers, valid and damaged.
+//! Fuzzes the parsers of `CLUSTER NODES` and `INFO` with generated replies, both valid and damaged.
 //!
-//! `cargo test` tries a few hundred cases; `make fuzz` goes on for as long as it is told.
+//! `cargo test` tries a few hundred cases; `make fuzz` runs for the requested time.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
 use super::{Info, followers, following, nodes, refuses_writes, replication, stored};
 
-/// Where the speaker was asked.
+/// The address at which the reporting node was polled.
 const OWN: &str = "own:1";
 
-/// What is inserted: the formats' own signs, and numbers at the limits.
+/// The tokens that are inserted: the formats' delimiters and keywords, and boundary numbers.
 const TOKENS: [&str; 24] = [
     " ",
     "\n",
@@ -43,7 +43,7 @@ const TOKENS: [&str; 24] = [
     "999999999999999",
 ];
 
-/// A valid answer with up to three changes, each of which removes some characters and may insert a token.
+/// A valid reply with up to three changes, each of which removes some characters and may insert a token.
 fn damaged(valid: impl Strategy<Value = String>) -> impl Strategy<Value = String> {
     let removed = prop_oneof![4 => 0_usize..3, 1 => 0_usize..200];
     let change = (any::<Index>(), removed, option::weighted(0.8, select(&TOKENS[..])));
@@ -88,7 +88,7 @@ fn cluster() -> impl Strategy<Value = BTreeMap<NodeId, NodeLine>> {
     vec(node(), 1..5).prop_map(|all| all.into_iter().map(|node| (node.id.clone(), node)).collect())
 }
 
-/// As a server prints it.
+/// Formats a line as a server does.
 fn printed(node: &NodeLine) -> String {
     let master = match &node.role {
         Role::Master => "-",

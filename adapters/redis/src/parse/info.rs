@@ -1,4 +1,4 @@
-//! `INFO` and `CLUSTER INFO`: a field a line.
+//! Parses `INFO` and `CLUSTER INFO`, which have one field per line.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use quorate_model::redis::Replication;
 
 use crate::bar::awaited;
 
-/// The fields of an answer.
+/// The fields of a reply.
 #[derive(Debug)]
 pub(crate) struct Info<'a>(BTreeMap<&'a str, &'a str>);
 
@@ -20,7 +20,7 @@ impl<'a> Info<'a> {
         self.0.get(field).copied()
     }
 
-    /// The fields that there are.
+    /// The names of all fields.
     pub(crate) fn names(&self) -> impl Iterator<Item = &'a str> {
         self.0.keys().copied()
     }
@@ -30,7 +30,7 @@ impl<'a> Info<'a> {
     }
 }
 
-/// `INFO replication`. A master reports its own position; a replica that was never in sync says so by -1.
+/// Parses `INFO replication`. A replica that was never in sync reports a link downtime of -1, which becomes `None`.
 pub(crate) fn replication(info: &Info<'_>) -> Replication {
     let master = info.text("role") == Some("master");
     let source = info.text("master_host").zip(info.text("master_port"));
@@ -73,7 +73,7 @@ pub(crate) fn followers(info: &Info<'_>) -> Vec<String> {
     replicas(info).filter_map(address).collect()
 }
 
-/// Programs that copy without being a server have none.
+/// The address of a replica. Tools that replicate without being a server have none.
 fn address(replica: &str) -> Option<String> {
     let port = field(replica, "port").filter(|port| *port != "0")?;
     Some(format!("{}:{port}", field(replica, "ip")?))
@@ -83,10 +83,10 @@ fn online<'a>(info: &Info<'a>) -> impl Iterator<Item = &'a str> {
     replicas(info).filter(|line| field(line, "state") == Some("online"))
 }
 
-/// Whether a replica of this master is online and has confirmed something within the last second or two.
+/// Whether a replica of this master is online and has sent an acknowledgement within the last second or two.
 pub(crate) fn has_timely_replica(info: &Info<'_>) -> bool {
     let is_timely = |line| field(line, "state") == Some("online") && matches!(field(line, "lag"), Some("0" | "1"));
-    // After a long command of its own the server goes by its old count for up to a second.
+    // After a long command, the server enforces its outdated count of good replicas for up to a second.
     info.number("min_slaves_good_slaves") != Some(0) && replicas(info).any(is_timely)
 }
 
@@ -113,12 +113,12 @@ fn field<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     fields.find(|(found, _)| *found == name).map(|(_, value)| value)
 }
 
-/// Whether the last write to the append-only log failed.
+/// Whether the last write to the AOF failed.
 pub(crate) fn disk_fails(info: &Info<'_>) -> bool {
     info.text("aof_last_write_status") == Some("err")
 }
 
-/// Why a server that serves refuses writes, as far as its `INFO` tells.
+/// The reason that a serving node refuses writes, as far as its `INFO` shows one.
 pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
     let number = |field| info.number(field).unwrap_or(0);
     let (max, used) = (
@@ -135,7 +135,7 @@ pub(crate) fn refuses_writes(info: &Info<'_>) -> Option<String> {
     if disk_fails(info) {
         return Some("it cannot write its AOF: check its disk".to_owned());
     }
-    // The field is there only with `min-replicas-to-write`.
+    // This field is present only if `min-replicas-to-write` is set.
     if info.text("role") == Some("master") && info.number("min_slaves_good_slaves") == Some(0) {
         return Some("`min-replicas-to-write` is set, and too few replicas are in sync".to_owned());
     }

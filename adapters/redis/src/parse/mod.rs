@@ -1,4 +1,4 @@
-//! What Redis prints, read without guessing. Pure.
+//! Strict parsers for Redis's replies, without I/O.
 
 mod commands;
 #[cfg(test)]

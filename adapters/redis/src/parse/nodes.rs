@@ -1,4 +1,4 @@
-//! `CLUSTER NODES`: a node a line.
+//! Parses and rewrites `CLUSTER NODES` and `nodes.conf`, which have one node per line.
 //!
 //! ```text
 //! 7d33… 127.0.0.1:27001@37001,host.name,shard-id=… myself,master - 0 1797879358000 1 connected 0-5460 [7->-de35…]
@@ -11,18 +11,19 @@ use quorate_model::redis::{Failing, NodeId, NodeLine, Role, SLOTS, SlotSet};
 
 use crate::ParseError;
 
-/// All lines of an answer. `own` is the address at which the speaker was asked: it may not know its own.
+/// Parses a reply. `own` is the address at which the node was polled, since it may not know its own address.
 pub(crate) fn nodes(text: &str, own: &str) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
     read(text, own, false)
 }
 
-/// The same from a server's file, which names both ports of a node that has two. `encrypted`: the one for encrypted connections counts.
+/// Parses `nodes.conf`, which lists both ports of a node that has two. `encrypted` selects the TLS port.
 pub(crate) fn stored(text: &str, own: &str, encrypted: bool) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("vars ")).collect();
     read(&lines.join("\n"), own, encrypted)
 }
 
-/// A server's file in which it follows the one that leads its slots by now. None if the file names no such node.
+/// Rewrites `nodes.conf` so that the server is a replica of `leader`, which receives its slots. `None` if the file does
+/// not list that node.
 pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
     let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split(' ').collect()).collect();
     let is_own = |words: &&Vec<&str>| {
@@ -66,7 +67,7 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
     found.then(|| changed.join("\n") + "\n")
 }
 
-/// A server's file in which the nodes of `moved` have their new addresses and bus ports. `encrypted` is as for [`stored`].
+/// Rewrites `nodes.conf` with the new addresses and bus ports of the `moved` nodes. `encrypted` is as for [`stored`].
 pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> String {
     let rewritten = |line: &str| {
         let [id, at, flags, rest] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else {
@@ -86,7 +87,7 @@ pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> S
     lines.map(|line| line + "\n").collect()
 }
 
-/// `word` changed so that [`place`] reads where `node` is.
+/// Rewrites the address field `word` so that [`place`] returns the address of `node`.
 fn new_place(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
     let (host, mut port) = node.address.as_ref()?.rsplit_once(':')?;
     let mut parts: Vec<String> = word.split(',').map(str::to_owned).collect();
@@ -98,7 +99,7 @@ fn new_place(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
     Some(parts.join(","))
 }
 
-/// Of each line, before the slots.
+/// The number of fields before the slots in each line.
 const LINE_WORDS: usize = 8;
 
 fn read(text: &str, own: &str, encrypted: bool) -> Result<BTreeMap<NodeId, NodeLine>, ParseError> {
@@ -167,7 +168,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
     Some(line)
 }
 
-/// `host:port@bus`, and what newer servers add after a comma.
+/// Parses `host:port@bus` and the fields that newer servers append after a comma.
 fn place(word: &str, encrypted: bool) -> Option<(Option<String>, u16)> {
     let mut parts = word.split(',');
     let word = parts.next()?;

@@ -127,7 +127,8 @@ fn versions(clients: &str, account: &str) -> BTreeMap<String, u64> {
     lists.flat_map(|list| list.split(',')).filter_map(entry).collect()
 }
 
-/// Of several such connections the slowest counts, so another client cannot shorten a wait.
+/// The published poll count. With several such connections the lowest counts, so that another client cannot shorten a
+/// wait.
 fn polls(clients: &str) -> Option<u64> {
     let count = |field: &str| {
         let entries = field.strip_prefix("name=")?.strip_prefix(VERSIONS)?;

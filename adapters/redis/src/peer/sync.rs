@@ -1,4 +1,4 @@
-//! How far a server is with loading, a full synchronization or an AOF rewrite.
+//! A server's progress in loading, a full synchronization or an AOF rewrite.
 
 use redis::cmd;
 
