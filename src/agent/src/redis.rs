@@ -6,7 +6,8 @@
 //!      └─ recovery (from AOF) ◄─┴─► failover (takeover)
 //! ```
 //!
-//! [`decision`] is pure; the other modules observe and act. The agent needs no supervisor. If it has any, their last order binds it.
+//! [`decision`] is pure; the other modules observe and act. The agent needs no supervisor, but obeys the last order that it
+//! has received from one.
 
 mod acl;
 mod addresses;

@@ -22,9 +22,9 @@ use tokio::time::sleep;
 use crate::host::error::ServeError;
 
 const FILE: &str = "quorate-users.json";
-/// Between attempts to reach a starting server, which lacks the recorded changes until then.
+/// The interval between attempts to reach a starting server, which lacks the recorded changes until then.
 const CONNECT_EVERY: Duration = Duration::from_millis(20);
-/// Between polls of the server's own users.
+/// The interval between polls of the server's own users.
 const POLL_EVERY: Duration = Duration::from_millis(250);
 /// Polls between comparisons with one other node.
 const COMPARE_EVERY: usize = 8;
@@ -34,7 +34,7 @@ const REFRESH_EVERY: usize = 1200;
 const PEERS_MAX: usize = 8;
 /// A change is published after this delay. A router sends it to every node, and a node that had copied it first would apply it twice.
 const SETTLE_MS: u64 = 3000;
-/// Between repetitions of a warning.
+/// The interval between repetitions of a warning.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// The content of [`FILE`].
@@ -55,7 +55,7 @@ pub(super) struct UserSync<'a> {
     warnings: LogLimit<()>,
 }
 
-/// Runs for as long as the server does.
+/// Keeps the server's ACL users in sync for as long as it runs.
 pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
     let Some(users) = users else { return pending().await };
     loop {
@@ -190,7 +190,7 @@ impl<'a> UserSync<'a> {
         join_all(read).await.into_iter().flatten().collect()
     }
 
-    /// The address may belong to a node of another cluster by now.
+    /// Connects to a node and verifies its ID, because the address may now belong to a node of another cluster.
     async fn connect(&self, node: &NodeLine) -> Option<Peer> {
         let mut peer = self.client.peer(node.address.as_ref()?).await.ok()?;
         (peer.id().await.ok()? == node.id).then_some(peer)

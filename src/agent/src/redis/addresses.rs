@@ -1,6 +1,6 @@
-//! Before a start, the agent writes the other servers' present addresses into `nodes.conf`.
+//! Writes the other servers' current addresses into `nodes.conf` before a start.
 //!
-//! All that guards a start asks the nodes of that file. With old addresses it would find nobody.
+//! All start checks poll the nodes listed in that file, and would reach none of them at outdated addresses.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use quorate_planner::redis::relocated;
 use quorate_redis::{Client, Home};
 use tokio::time::timeout;
 
-/// A name server that is down delays a start by so much.
+/// The longest that an unavailable DNS server delays a start.
 const LOOKUP_MAX: Duration = Duration::from_secs(1);
-/// Addresses that are asked together.
+/// The number of addresses polled concurrently.
 const AT_ONCE: usize = 64;
 
-/// Looks for the nodes of the file behind `names`, and notes those that have moved there.
+/// Polls the addresses of `names`, and records the new address of each known node that has moved to one of them.
 pub(super) async fn refresh(client: &Client, home: &Home, names: &[String]) {
     let mut addresses = resolve(names).await;
     let Some(known) = home.nodes().filter(|_| !addresses.is_empty()) else {
@@ -43,7 +43,7 @@ pub(super) async fn refresh(client: &Client, home: &Home, names: &[String]) {
     }
 }
 
-/// All addresses of these names, as Redis writes them. The name of a pod that does not run has none.
+/// All addresses of these names, formatted as Redis does. The name of a pod that is not running has none.
 async fn resolve(names: &[String]) -> BTreeSet<String> {
     let freshness = Freshness::Wait(LOOKUP_MAX / 2);
     let lookups = names

@@ -14,17 +14,17 @@ use super::decision::Rules;
 use super::takeovers::Takeovers;
 use crate::host::node::Node;
 
-/// Between polls of a server.
+/// The interval between polls of a server.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(100);
-/// Between repetitions of the reason for a wait.
+/// The interval at which the reason for a wait is logged again.
 pub(super) const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// How a server is run.
+/// The options for running a server.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// The server's command line.
     pub command: Vec<String>,
-    /// `host:port` names behind which the other nodes are found after their addresses have changed.
+    /// `host:port` names that locate the other nodes after their addresses have changed.
     pub nodes: Vec<String>,
     /// Skips the start gate.
     pub start_empty: bool,
@@ -49,7 +49,7 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// Takes a decision under the order in force.
+    /// Makes a decision under the order in force.
     pub(super) fn decide<T>(&self, decision: impl FnOnce(Rules<'_>) -> T) -> T {
         decision(Rules {
             order: &self.node.order(),
@@ -58,7 +58,7 @@ impl Agent {
         })
     }
 
-    /// Records the masters' offsets, and marks how far the replicas of a silent master are behind.
+    /// Records the masters' offsets, and sets the lag of the replicas of unreachable masters.
     pub(super) fn compare(&self, sights: &mut Sights) {
         self.offsets.borrow_mut().compare(sights, Clock.now());
     }

@@ -1,7 +1,9 @@
-//! A server that knows no cluster: it is new, or has lost its disk.
+//! Protects the replicas from a server that knows no cluster, because it is new or has lost its disk.
 //!
-//! Redis cannot tell the two apart. The replicas of whoever was at its address before ask it for a first copy, and would delete all they have
-//! for nothing. So it starts with copies withheld until it belongs to a cluster; meanwhile the best of those who ask takes over.
+//! Redis cannot distinguish the two cases. The replicas of the previous master at this address request a full
+//! synchronization, which would wipe them. Rule: the server starts with full synchronizations withheld, and the best of
+//! those replicas takes over. Invariant: synchronizations are allowed only once the server belongs to a cluster and the
+//! start gate is open for every master lost at its address.
 
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
@@ -12,7 +14,7 @@ use tokio::time::sleep;
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::decision::Start;
 
-/// Returns once the server belongs to a cluster, and nobody follows it by mistake.
+/// Returns once the server belongs to a cluster and no replica is attached to it by mistake.
 pub(super) async fn attend(agent: &Agent) {
     let mut said = None;
     let (client, mut kept) = (agent.client.polling(), None);
@@ -24,7 +26,7 @@ pub(super) async fn attend(agent: &Agent) {
             Err(AskError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
                 format!("this account may not run CLUSTER NODES, INFO and CONFIG SET ({error})")
             }
-            // It is new; or on its way up or down, or busy.
+            // The server has not joined yet, or is starting, stopping or busy.
             Ok(Settled::Alone) | Err(_) => continue,
         };
         let now = Clock.now();
@@ -42,9 +44,9 @@ pub(super) async fn attend(agent: &Agent) {
 }
 
 enum Settled {
-    /// It belongs to a cluster; whoever follows it means to.
+    /// It belongs to a cluster, and its replicas are attached on purpose.
     Member,
-    /// It knows nobody.
+    /// It knows no other node.
     Alone,
     /// A replica has data that a full synchronization would delete.
     Waits { why: String },
@@ -63,9 +65,9 @@ async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Resu
     let mut seeds: Vec<String> = others.filter_map(|line| line.address.clone()).collect();
     seeds.extend(followers.iter().cloned());
     let sights = client.look(&seeds).await;
-    // Who sleeps does not ask yet.
+    // Include masters whose replicas are suspended and have not connected yet.
     let mut lost = deserted(&home.address, &sights);
-    // The names that those who ask know their master by.
+    // Add the master IDs that the connected replicas expect at this address.
     let asked = followers.iter().filter_map(|address| master_of(&sights, address));
     lost.extend(asked.filter(|id| !nodes.contains_key(id)));
     for master in &lost {

@@ -1,4 +1,5 @@
-//! The disk watch of the agent: supervisors hear of a disk that fills, and a master hands over before it is full.
+//! Monitors the server's disk: reports to the supervisors when it is filling, and hands a master over before it is
+//! full.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,18 +16,19 @@ use tokio::time::sleep;
 use super::agent::Agent;
 use super::integrity::on_disk;
 
-/// Between measurements.
+/// The interval between measurements.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
-/// A handover is tried at every so many measurements in a row that call for one. The replica's agent has told of its own disk by then.
+/// A handover is attempted after this many consecutive measurements call for one. By then the replica's agent has
+/// published its own disk usage.
 const TRY_EVERY: u64 = 5;
-/// Between questions whether the log can be written. A server tries again once a second.
+/// The interval between checks of the AOF's write status. The server retries a failed write once a second.
 const LOG_EVERY: Duration = Duration::from_millis(500);
-/// After a rewrite that failed. Each may fill the disk once more.
+/// The delay after a failed rewrite, since each attempt may fill the disk again.
 const REWRITE_EVERY: Duration = Duration::from_secs(60);
 /// A temporary file that has not grown for this long has no writer.
 const ABANDONED_AFTER: Duration = Duration::from_mins(10);
 
-/// Watches for as long as the server runs.
+/// Monitors the disk for as long as the server runs.
 pub(super) async fn attend(agent: &Agent) -> Infallible {
     let Agent { client, home, .. } = agent;
     let (mut notice, mut full_for) = (None, 0_u64);
@@ -44,7 +46,7 @@ pub(super) async fn attend(agent: &Agent) -> Infallible {
     }
 }
 
-/// Deletes what killed servers have left behind.
+/// Deletes the temporary files that killed servers have left behind.
 pub(super) async fn remove_temporary_files(home: &Home) -> Infallible {
     loop {
         let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
@@ -53,7 +55,7 @@ pub(super) async fn remove_temporary_files(home: &Home) -> Infallible {
     }
 }
 
-/// Returns the connection whose name tells it. The notice ends with that.
+/// Publishes the disk usage in a connection's name and returns that connection. The notice ends when it closes.
 async fn announce(client: &Client, home: &Home, open: Option<Peer>, percent: u64) -> Result<Peer, AskError> {
     let mut server = match open {
         Some(server) => server,
@@ -84,7 +86,8 @@ async fn hand_over(agent: &Agent, percent: u64) {
     tracing::warn!("the disk is {percent} % full: {outcome}");
 }
 
-/// Has the append-only log written anew once it can be written again. Valkey 9.1 can leave half a command in it, and then cannot load it.
+/// Rewrites the AOF once it is writable again after a failure. Valkey 9.1 can leave a partial command in it, and then
+/// cannot load it.
 pub(super) async fn rewrite_failed_log(client: &Client, home: &Home) -> Infallible {
     let mut has_failed = false;
     loop {
@@ -110,7 +113,7 @@ pub(super) async fn rewrite_failed_log(client: &Client, home: &Home) -> Infallib
     }
 }
 
-/// Says whether it has succeeded.
+/// Rewrites the AOF, and returns whether that succeeded.
 async fn rewrite(server: &mut Peer) -> Result<bool, AskError> {
     server.rewrite_log().await?;
     while server.is_rewriting_log().await? {
@@ -119,10 +122,10 @@ async fn rewrite(server: &mut Peer) -> Result<bool, AskError> {
     server.has_rewritten_log().await
 }
 
-/// How full the disk is, if it is filling.
+/// The disk usage in percent, if the disk is filling.
 async fn disk_percent(home: &Home) -> Option<u64> {
     let dir = home.dir().to_owned();
-    // A disk that hangs must not hold up the agent's other duties.
+    // A hung disk must not block the agent's other tasks.
     let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();
     space.filter(|it| it.is_filling()).map(|it| it.used_percent())
 }

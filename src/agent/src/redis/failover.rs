@@ -12,7 +12,7 @@ use super::decision::{AfterExit, Exit, WhileFrozen, owns_slots};
 use super::recovery::{Recovery, has_all_data};
 use crate::host::process::FreezeDetector;
 
-/// Between samples of the server's replication offset.
+/// The interval between samples of the server's replication offset.
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
 /// Samples the server's offset, so that a replica that has fallen behind is not promoted.

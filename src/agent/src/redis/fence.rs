@@ -1,7 +1,8 @@
-//! The write fence of the agent: a master that was replaced behind its back takes no writes.
+//! The agent's write fence: a master that was replaced without noticing accepts no writes.
 //!
-//! With `min-replicas-to-write 1` a master refuses writes from the moment its replica leaves to lead. Set for good, it would refuse them
-//! whenever that replica dies. So the agent sets it while there is a replica, and lifts it once the other nodes say that none took over.
+//! With `min-replicas-to-write 1`, a master refuses writes as soon as its replica disconnects to take over. If that
+//! were set permanently, it would also refuse them whenever the replica dies. The agent therefore sets it while there
+//! is a replica, and lifts it once the other nodes confirm that none has taken over.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,20 +16,22 @@ use super::agent::POLL_EVERY;
 use super::decision::{WriteFence, write_fence};
 
 const SETTING: &str = "min-replicas-to-write";
-/// Between questions to a server that no missing replica can hold up.
+/// The polling interval while the fence cannot block writes, because fencing is off or the server is not a master.
 const CALM: Duration = Duration::from_millis(500);
 
-/// Further arguments of a server that is fenced. It starts unfenced, whatever `CONFIG REWRITE` has left in its file.
+/// Additional start arguments for a server with a write fence. It starts unfenced, regardless of what `CONFIG REWRITE`
+/// left in its file.
 pub(super) fn arguments() -> [String; 4] {
     ["--min-replicas-to-write", "0", "--min-replicas-max-lag", "2"].map(str::to_owned)
 }
 
-/// Holds the connection by which supervisors know that the server has an agent. With `fences` it keeps the setting right.
+/// Holds the connection that shows supervisors that the server has an agent. With `fences`, also maintains the write
+/// fence.
 pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infallible {
     let mut is_told = false;
     loop {
         sleep(POLL_EVERY).await;
-        // It is on its way up or down, or busy.
+        // The server is starting, stopping or busy.
         let Ok(mut server) = client.peer(&home.address).await else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! What the agent does about files with which its server cannot start, or should not.
+//! Detects, repairs and quarantines files with which the server cannot or should not start.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -12,14 +12,16 @@ use tokio::time::{sleep, timeout};
 
 use crate::host::error::ServeError;
 
-/// How far the copy of `nodes.conf` may be behind.
+/// The longest that the backup of `nodes.conf` may be out of date.
 const BACK_UP_EVERY: Duration = Duration::from_millis(250);
-/// How often the end of the log is noted, and how old it is then: Redis syncs its log once a second.
+/// The interval at which the AOF's end is recorded, and the age of the recorded position. Redis syncs its AOF once a
+/// second.
 const NOTE_LOG_EVERY: Duration = Duration::from_secs(3);
-/// For reading the whole log once.
+/// The timeout for checking the whole AOF.
 const CHECK_MAX: Duration = Duration::from_secs(600);
 
-/// Before the start: without its `nodes.conf` the server would be a stranger, and with half of it it would end at once.
+/// Restores `nodes.conf` before the start. Without it the server would start as a new node, and with a partial file it
+/// would exit.
 pub(super) fn restore_state(home: &Home) {
     match home.restore_state() {
         Ok(true) => tracing::warn!("`nodes.conf` was damaged or missing, and is restored from its copy"),
@@ -28,7 +30,7 @@ pub(super) fn restore_state(home: &Home) {
     }
 }
 
-/// Before the start, and before any decision that depends on the length of the AOF.
+/// Removes a torn tail from the AOF. This must precede the start and any decision that depends on the AOF's length.
 pub(super) fn cut_torn_tail(home: &Home) {
     match home.cut_torn_tail() {
         Ok(copies) => {
@@ -43,8 +45,8 @@ pub(super) fn cut_torn_tail(home: &Home) {
     }
 }
 
-/// Before the start: the server would delete its keys if its slots went to other shards, or to a replica that lacked some of them.
-/// `is_ahead` says that its replicas did when it ended.
+/// Quarantines data that the start would delete, because the slots went to other shards or to a replica that lacked
+/// some of the keys. `is_ahead` is whether the server was ahead of its replicas when it exited.
 pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahead: bool) -> Result<(), ServeError> {
     let (Some(known), Some((own, others)), true) = (home.nodes(), home.cluster(), home.has_data()) else {
         return Ok(());
@@ -67,7 +69,7 @@ pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahea
     Ok(())
 }
 
-/// While the server runs.
+/// Keeps the backup of `nodes.conf` current while the server runs.
 pub(super) async fn back_up_state(home: &Home) -> Infallible {
     let mut worked = true;
     loop {
@@ -80,17 +82,18 @@ pub(super) async fn back_up_state(home: &Home) -> Infallible {
     }
 }
 
-/// While the server runs: lets the next start tell a log that has lost its end, or that has missed writes.
+/// Records the AOF's end while the server runs, so that the next start can detect an AOF that is truncated or has
+/// missed writes.
 pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
     let (mut noted, mut seen) = (None, None);
     loop {
         sleep(NOTE_LOG_EVERY).await;
-        // The end comes first: a rewrite that ends in between must not be asked for once more.
+        // Read the end first: if a rewrite finishes in between, the record must not demand another one.
         let (end, is_superseded) = on_disk(home, |home| (home.log_end(), home.is_log_superseded())).await;
         let is_off = async { client.peer(&home.address).await?.is_log_off().await };
         let has_lapsed = is_superseded || is_off.await.unwrap_or(false);
         let due = if has_lapsed { end.map(LogEnd::rewritten) } else { seen };
-        // Without room the former note stays, and is still true.
+        // If the disk is full, the previous record remains and is still valid.
         if let Some(due) = due.filter(|_| due > noted)
             && on_disk(home, move |home| home.note_log_end(due).is_ok()).await
         {
@@ -100,7 +103,7 @@ pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
     }
 }
 
-/// A slow disk must not keep this process from seeing the server's end.
+/// Runs file I/O on a blocking thread, so that a slow disk cannot keep the agent from noticing the server's exit.
 pub(super) async fn on_disk<T: Default + Send + 'static>(
     home: &Home,
     work: impl FnOnce(&Home) -> T + Send + 'static,
@@ -111,12 +114,13 @@ pub(super) async fn on_disk<T: Default + Send + 'static>(
         .unwrap_or_default()
 }
 
-/// After the server has ended with an error: if that is for its log, and a master has the data, the next start is without the log.
+/// Quarantines the AOF after the server has exited with an error, if the AOF is damaged and a master has the data.
 pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) {
     let (Some(manifest), Some((own, mut all))) = (home.log_manifest(), home.cluster()) else {
         return;
     };
-    // The checker is the server's own program under another name. Behind a wrapper it is not, and then nothing is concluded.
+    // The checker is the server's own binary under another name. A wrapper cannot act as the checker, so nothing is
+    // concluded.
     if !program.ends_with("redis-server") && !program.ends_with("valkey-server") {
         return;
     }
@@ -141,12 +145,13 @@ pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) 
     }
 }
 
-/// What to give `redis-check-aof --fix`, if the log is damaged.
+/// The path to pass to `redis-check-aof --fix`, if the AOF is damaged.
 async fn find_damage(home: &Home, program: &str, manifest: PathBuf) -> Option<PathBuf> {
     if !complaint(program, &manifest).await?.contains(".rdb format error") {
         return Some(manifest);
     }
-    // The checker of Valkey 9 takes its own snapshots for commands, and so calls every log damaged. File by file it is right.
+    // The checker of Valkey 9 parses its own snapshots as commands, and so reports every AOF as damaged. It is correct
+    // on single files.
     for file in home.log_paths().into_iter().filter(|file| file.exists()) {
         if complaint(program, &file).await.is_some() {
             // Given a snapshot alone, `--fix` would empty it.
@@ -160,7 +165,7 @@ fn is_snapshot(file: &Path) -> bool {
     file.extension().is_some_and(|it| it == "rdb")
 }
 
-/// What the checker says of a file that is damaged. A log that only ends too early is not: the server loads that by itself.
+/// The checker's output for a damaged file. An AOF that is only truncated does not count, because the server loads it.
 async fn complaint(program: &str, file: &Path) -> Option<String> {
     let name = if is_snapshot(file) {
         "redis-check-rdb"

@@ -1,4 +1,8 @@
-//! Saves writes that only a crashed master's AOF has: by a restart, or else by quarantine (docs/decisions/redis-failover.md).
+//! Saves writes that only a crashed master's AOF has (docs/decisions/redis-failover.md).
+//!
+//! Rule: replicas that lack such writes are barred while the master restarts from its AOF. If the restart fails or
+//! stalls, the replica that was eligible at the crash takes over. Unless quarantine is disabled, the AOF of a replaced
+//! master is preserved whenever its successor is not known to have all of it.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -19,12 +23,12 @@ use super::integrity::on_disk;
 use crate::host::error::ServeError;
 use crate::host::process::bytes_read;
 
-/// Polls of replicas that are still reading a dead master's stream, and the pause between them.
+/// The most polls of replicas that are still reading a dead master's stream. `DRAIN_PAUSE` separates them.
 const DRAIN_POLLS: usize = 50;
 const DRAIN_PAUSE: Duration = Duration::from_millis(10);
 /// How long the decision waits for a replica that is stalled, or still reading and behind.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
-/// Between polls of a server that is not a master, and of replicas that are resynchronizing.
+/// The interval between polls of a server that is not a master, and of replicas that are resynchronizing.
 const SLOW_POLL: Duration = Duration::from_millis(500);
 /// How long the agent waits to readmit barred replicas. Supervisors and `fix` readmit later ones.
 const READMIT_MAX: Duration = Duration::from_secs(600);
@@ -205,7 +209,8 @@ impl<'a> Recovery<'a> {
         pending::<()>().await;
     }
 
-    /// A loading server answers only now and then, and not every kernel counts a process's reads, so either source shows progress.
+    /// Returns once loading has made no progress for the restart timeout. A loading server replies only occasionally,
+    /// and not every kernel counts a process's reads, so either source counts as progress.
     async fn until_stalled(self, pid: Option<u32>) {
         let (mut most, mut advanced_at, mut logged_at) = ((None, None), Clock.now(), Clock.now());
         while Clock.now().since(advanced_at) < self.agent.options.restart_timeout {

@@ -1,4 +1,4 @@
-//! The life of a Redis agent: the start gate, then one server process after another.
+//! The main loop of a Redis agent: the start gate, then one server process after another.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ use crate::host::node::Node;
 use crate::host::options::NodeOptions;
 use crate::host::process::{Process, StopSignals};
 
-/// Between reads of the server's certificate file.
+/// The interval between reads of the server's certificate file.
 const CERTIFICATE_EVERY: Duration = Duration::from_secs(5);
 
 /// Runs a server until it exits or the agent gets SIGTERM or SIGINT. Returns the server's exit status; success if it never started.

@@ -10,10 +10,10 @@ use super::agent::{Agent, POLL_EVERY};
 use crate::host::error::ServeError;
 use crate::host::process::Process;
 
-/// For how long a handover is tried again. Either server may stall for a moment, as when it syncs a file.
+/// How long a handover is retried. Either server may stall briefly, for example while it syncs a file.
 const RETRY_MAX: Duration = Duration::from_secs(3);
 
-/// Lets a replica take over, and then ends the server.
+/// Hands over to a replica if possible, then stops the server.
 pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStatus, ServeError> {
     let deadline = Instant::now() + RETRY_MAX;
     while let Some((own, _)) = agent.home.cluster() {
@@ -38,7 +38,8 @@ pub(super) fn may_succeed(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool
     other.master() == Some(own) && !agent.decide(|rules| rules.order.is_in_maintenance(&other.id, rules.now))
 }
 
-/// Whether it still has slots and a replica, and neither is known to be gone. Its `nodes.conf` tells also while it is silent.
+/// Whether the server still has slots and a replica, and neither process is known to be gone. This reads `nodes.conf`,
+/// which works even while the server is unresponsive.
 fn may_hand_over(agent: &Agent, sights: &Sights) -> bool {
     let may_live = |address: &String| !matches!(sights.get(address), Some(Sight::Refuses | Sight::Unreachable { .. }));
     let known = agent.home.nodes().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What the agent checks before it starts its server, so that the start loses no data.
+//! The checks that the agent makes before it starts its server, so that the start loses no data.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub(super) async fn prepare(agent: &Agent) -> Result<(), ServeError> {
     integrity::quarantine_unique_data(client, home, home.is_ahead()).await
 }
 
-/// Waits until the start does no harm. Returns whether it is a restart from the AOF in place of a takeover.
+/// Waits until the start is safe. Returns whether it is a restart from the AOF instead of a takeover.
 pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
     let (Agent { client, home, .. }, recovery) = (agent, Recovery::new(agent));
     let Some((own, mut others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {

@@ -1,4 +1,4 @@
-//! What a Redis agent reports to supervisors, probes and Prometheus.
+//! The state that a Redis agent reports to supervisors, probes and Prometheus.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -21,9 +21,9 @@ use crate::host::node::Report;
 use crate::host::orders::Order;
 use crate::host::process::FreezeDetector;
 
-/// How old the answer of `/readyz` may be.
+/// The probe interval, which bounds the age of the `/readyz` result.
 const PROBE_EVERY: Duration = Duration::from_millis(250);
-/// Between reads of `nodes.conf` and of the free space.
+/// The interval between reads of `nodes.conf` and of the free space.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Tracks the state of one server process.
@@ -65,7 +65,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
     if status.is_linked || status.read_bytes > 0 {
         return !status.is_linked;
     }
-    // `INFO` calls a restarted replica a master at first.
+    // `INFO` reports a restarted replica as a master at first, so read the role from `nodes.conf`.
     let master = on_disk(&agent.home, |home| {
         let nodes = home.nodes()?;
         nodes

@@ -15,19 +15,19 @@ use tracing::{info, warn};
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::shutdown::may_succeed;
 
-/// For a replica that does not listen, because a service manager may be starting it.
+/// How long to wait for a replica that refuses connections, because a service manager may be starting it.
 const START_MAX: Duration = Duration::from_secs(2);
-/// Between signs of progress; the default of `repl-timeout`.
+/// The longest wait without progress; the default of `repl-timeout`.
 const STALL_MAX: Duration = Duration::from_secs(60);
-/// Synchronizations that keep starting over make no progress.
+/// After this many full synchronizations, further ones no longer count as progress.
 const FULL_SYNCS_MAX: u64 = 4;
-/// A handover pauses writes while the replica applies what it lacks.
+/// The largest lag at which a handover starts, because it pauses writes while the replica catches up.
 const GAP_BYTES_MAX: u64 = 64 << 20;
 
 /// A replica that is not ready.
 struct Pending {
     until: String,
-    /// The servers that are at work, by address.
+    /// The synchronization status of the servers involved, by address.
     statuses: BTreeMap<String, SyncStatus>,
     /// How far the best linked replica is behind, in bytes.
     gap: Option<u64>,
@@ -43,7 +43,7 @@ pub(super) async fn wait(agent: &Agent) {
         for (address, status) in &statuses {
             let current = (status.read_bytes, status.saved_keys);
             has_advanced |= counters.insert(address.clone(), current).unwrap_or_default() != current;
-            // A replica that empties its data set answers nothing, but sends keepalives.
+            // A replica that is flushing its data set does not reply, but sends keepalives.
             has_advanced |= statuses.len() == 1 && status.loading_replicas.iter().any(|lag| *lag <= 1);
         }
         let syncs = statuses.get(&agent.home.address).map(|it| it.full_syncs);
@@ -110,7 +110,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
                 statuses.extend(status(address).await.map(|it| (address.clone(), it)));
             }
             Some(Sight::Refuses) if may_be_starting => {}
-            // A busy server's queue of connections fills up.
+            // A busy server can appear unreachable once its listen queue is full.
             Some(Sight::Unreachable { .. }) if is_feeding => {}
             _ => continue,
         }

@@ -11,7 +11,7 @@ use crate::host::node::Node;
 use crate::host::state_file::{self, StateFile};
 
 const FILE: &str = "quorate-takeovers.json";
-/// Every report repeats them all.
+/// The number of promotions that are kept. Every report repeats them all.
 const KEPT_MAX: usize = 16;
 
 pub(super) struct Takeovers {
@@ -38,7 +38,7 @@ impl Takeovers {
         Self { node, file }
     }
 
-    /// `sights` are from before the promotion.
+    /// Records a promotion. `sights` is the poll from before it.
     pub(super) fn record(&self, step: &Step, cause: TakeoverCause, sights: &Sights) {
         let (Step::TakeOver { node, from } | Step::HandOver { node, from }) = step else {
             return;

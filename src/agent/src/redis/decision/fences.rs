@@ -1,4 +1,9 @@
-//! When the server is fenced against writes, and when it is barred from Redis's elections. Both hold during a pause.
+//! Decides when the server is fenced against writes and when it is barred from Redis's elections. Both apply during a
+//! pause too.
+//!
+//! Rule: a master requires a replica for writes as soon as it has one, and drops that requirement only after a poll
+//! shows that it has not been replaced. A replica is barred while it is in maintenance mode, or under `store` while it
+//! is ineligible and has not caught up.
 
 use quorate_model::redis::{AgentOrder, Policy, Replication, View};
 use quorate_redis::Protection;

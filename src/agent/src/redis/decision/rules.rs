@@ -1,4 +1,10 @@
-//! When a master is started, restarted or replaced.
+//! Decides when a master is started, restarted or replaced.
+//!
+//! Inputs: the order in force, the server's files, the offsets that the agent has observed, and a poll of the other
+//! nodes. Rule: an eligible replica takes over, unless the master's AOF has writes that the replicas lack; then the
+//! master restarts. Invariants: no replica is promoted automatically during a pause, under `repair: manual` or in
+//! maintenance mode. Under `store`, a master with incomplete files does not start while a reachable replica is known to
+//! have more data.
 
 use quorate_model::UnixMillis;
 use quorate_model::agent::Hold;
@@ -12,12 +18,12 @@ use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
 /// By how much [`AofExtent::covered`] may understate an intact AOF.
 const COVERED_ERROR_BYTES: u64 = 4096;
 
-/// What every decision depends on. For an exit or a freeze, `sights` must have passed through [`Offsets::compare`].
+/// The inputs common to all decisions. For an exit or a freeze, `sights` must have passed through [`Offsets::compare`].
 #[derive(Debug, Clone, Copy)]
 pub struct Rules<'a> {
     /// The order in force.
     pub order: &'a AgentOrder,
-    /// What the agent has observed of its current server process; empty before the first start.
+    /// The offsets that the agent has observed of its current server process; empty before the first start.
     pub offsets: &'a Offsets,
     /// The time, for the expiry of pauses.
     pub now: UnixMillis,
@@ -44,7 +50,7 @@ impl Rules<'_> {
                 (None, None) => return AfterExit::TakeOver(step),
             },
         };
-        // An old snapshot must not overwrite a replica that is only silent.
+        // An old snapshot must not overwrite a replica that is only unresponsive.
         if exit == Exit::Unsaved {
             AfterExit::Nothing
         } else {
@@ -162,7 +168,7 @@ impl Rules<'_> {
         self.restartable(files)?.recoverable(own, sights)
     }
 
-    /// What forbids the automatic promotion of `replica`.
+    /// The reason that `replica` may not be promoted automatically, if any.
     #[must_use]
     pub fn hold_on(self, replica: &NodeId) -> Option<Hold> {
         let maintenance = self

@@ -4,7 +4,7 @@ use quorate_model::agent::Hold;
 use quorate_model::redis::{NodeId, Step};
 use quorate_planner::redis::AofExtent;
 
-/// What the data directory of a stopped or frozen master shows.
+/// The state of a stopped or frozen master's data directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Files {
     /// It has keys, and its AOF is not known to have lost synced writes.
@@ -19,7 +19,7 @@ pub struct Files {
     pub may_restart: bool,
 }
 
-/// How a server process ended.
+/// How a server process exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// It shut down with all of its data on disk.
@@ -41,7 +41,7 @@ pub struct Restart {
     pub gap: u64,
 }
 
-/// What follows the exit of a master.
+/// The action after the exit of a master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AfterExit {
     /// Nothing; the next start decides.
@@ -59,7 +59,7 @@ pub enum AfterExit {
     },
 }
 
-/// What to do with a frozen master.
+/// The action for a frozen master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WhileFrozen {
     /// Nothing: it may have the only copy of its data.
