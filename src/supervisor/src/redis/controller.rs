@@ -1,4 +1,9 @@
-//! The decisions about one Redis Cluster, without IO.
+//! The controller of one Redis Cluster, a state machine without I/O.
+//!
+//! Inputs: polls, the committed record, the other supervisors' votes, agents' reports and the results of actions. Rule:
+//! each poll is examined, updates the set of lagging replicas and produces this supervisor's vote; the leader then
+//! starts the repairs that nothing holds back. Invariant: the latest poll is reassessed whenever the record or the
+//! leadership changes, so that no step is planned under an outdated record.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,7 +46,7 @@ pub struct RedisController {
 pub(super) struct Polled {
     pub(super) sights: Arc<Sights>,
     pub(super) found: Examination,
-    /// The last known members, also if too few nodes answer now.
+    /// The last known members, even if too few nodes are reachable now.
     pub(super) members: Members,
     pub(super) at: Moment,
     pub(super) unix_ms: u64,
@@ -210,7 +215,7 @@ impl RedisController {
         found
     }
 
-    /// No step may be planned under an older record than the one in force.
+    /// Examines the latest poll again, because no step may be planned under an older record than the one in force.
     fn reassess(&mut self, cx: &Cx<'_>) {
         if let Some(mut latest) = self.latest.take() {
             latest.found = self.assess(cx, Arc::make_mut(&mut latest.sights));
@@ -231,7 +236,7 @@ impl RedisController {
         }
         let mut lagging = self.polls.lagging(&known, members, &polled.sights, cx.now);
         if polled.found.members.is_none() {
-            // Half a view is no evidence for a readmission.
+            // An incomplete poll is not evidence for a readmission.
             lagging.extend(known);
         }
         let names = |nodes: &BTreeSet<NodeId>| {
@@ -294,7 +299,7 @@ impl RedisController {
         self.out.push(Effect::Poll(Poll {
             generation: self.repairs.generation(),
             urgent: found.steps().next().is_some(),
-            // Other repairs name the nodes that are wrong, and those would change with the sample.
+            // Other repairs name the nodes whose views are wrong, and those would change with each sample.
             all_views: found.steps().any(|step| !matches!(step, Step::TakeOver { .. })),
             probed: cx.term.map(|_| found.shards.clone()),
             known: committed_map(cx).map(|map| map.published()),

@@ -1,4 +1,4 @@
-//! Makes a Redis client from the files that the configuration names. They may be replaced at any time.
+//! Builds a Redis client from the files that the configuration names. They may be replaced at any time.
 
 use quorate_redis::{Account, Client, Tls, TlsError};
 

@@ -28,7 +28,7 @@ use crate::config::RedisConfig;
 use crate::runner::{Driver, Execution};
 use crate::{Config, metric};
 
-/// The least time between two polls, after a server has closed its connection.
+/// The minimum time between two polls, after a server has closed its connection.
 const POLL_PAUSE_MIN: Duration = Duration::from_millis(20);
 /// Reconnecting shows whether the nodes still accept logins.
 const LOG_IN_EVERY: Duration = Duration::from_secs(3);
@@ -48,7 +48,7 @@ pub(crate) struct RedisDriver {
     warnings: LogLimit<&'static str>,
 }
 
-/// The parts of one cluster, for the runner.
+/// Builds the spec, controller and driver of one cluster, for the runner.
 pub(crate) fn build(name: &str, cluster: &RedisConfig, config: &Config) -> (Spec, RedisController, RedisDriver) {
     let driver = RedisDriver {
         name: name.to_owned(),
@@ -169,7 +169,8 @@ impl RedisDriver {
         }
     }
 
-    /// Where the next poll begins. The committed addresses help when all configured nodes have been replaced.
+    /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have
+    /// been replaced.
     async fn seeds(&self, client: &Client, sights: &Sights, known: Option<Published>) -> Vec<String> {
         let answering = sights
             .iter()

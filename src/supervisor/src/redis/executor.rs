@@ -24,7 +24,7 @@ pub(super) async fn repair(
         let mut result = Repaired::default();
         let mut forgot = BTreeSet::new();
         for step in finding.next_steps() {
-            // A node that was told to forget another meets it again, whatever failed in between.
+            // A node that has forgotten another must meet it again, even if a step in between failed.
             let is_owed = matches!(step, Step::Meet { on, node, .. } if forgot.contains(&(on, node)));
             if result.failed.is_some() && !is_owed {
                 continue;

@@ -1,4 +1,4 @@
-//! What happened to a Redis Cluster of late, whoever did it, until the committed map has it.
+//! The recent repairs and takeovers of a Redis Cluster, kept until the committed map has them.
 
 use std::collections::VecDeque;
 
@@ -7,14 +7,15 @@ use quorate_model::cluster::Note;
 use quorate_model::redis::{Incident, Incidents, Map, MapUpdate, Members, NodeId, Role, TakeoverId, masters, name_of};
 use quorate_planner::redis::Gap;
 
-/// Steps of one incident that are kept; the log has all.
+/// The most steps kept for one incident. The log has all of them.
 const STEPS_MAX: usize = 64;
-/// Incidents in one update. An entry of the log has 1 MiB at most, and an incident that names every other slot takes 45 kB.
+/// The most incidents in one update. A Raft log entry is limited to 1 MiB, and an incident that lists every other slot
+/// takes 45 kB.
 const AT_ONCE_MAX: usize = 8;
-/// A new master that is seen later than this after a promotion is not taken for its result, in milliseconds.
+/// A new master that appears more than this many milliseconds after a promotion is not attributed to it.
 const OWN_WITHIN_MS: u64 = 60_000;
 
-/// Uncommitted incidents that are kept: as many as the map holds.
+/// The number of uncommitted incidents that are kept, which is as many as the map holds.
 const PENDING_MAX: usize = 50;
 
 #[derive(Debug)]
@@ -24,23 +25,24 @@ struct Pending {
     takeover: Option<(TakeoverId, Note)>,
 }
 
-/// Repairs of this supervisor, and changes that it has only seen: a server's parent replaces a dead master sooner than it can.
+/// This supervisor's repairs, and takeovers that it only observed, since an agent replaces a dead master sooner than a
+/// supervisor can.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// What the committed map lacks.
+    /// The incidents that the committed map lacks.
     pending: VecDeque<Pending>,
     /// This supervisor's promotions, by the promoted node. Each is completed when its result is seen.
     own: Vec<(NodeId, Incident)>,
-    /// The nodes, as seen last.
+    /// The nodes as last observed.
     members: Members,
-    /// Whether `pending` has everything since a committed map. After a start it has not.
+    /// Whether `pending` has every incident since a committed map. This is false after a start.
     is_complete: bool,
-    /// The index of the last map that had the masters which were seen here.
+    /// The index of the last committed map whose masters matched those observed here.
     agreed: Option<u64>,
 }
 
 impl History {
-    /// The committed incidents and then the others.
+    /// The committed incidents, followed by the uncommitted ones.
     pub(super) fn incidents(&self, map: Option<&Map>) -> Incidents {
         let mut all = map.map(|map| map.incidents.clone()).unwrap_or_default();
         self.pending.iter().for_each(|it| all.push(it.incident.clone()));
@@ -58,7 +60,8 @@ impl History {
         self.enqueue(incident, None);
     }
 
-    /// As in the map, a repeated incident replaces the last one, and a completed one its first form.
+    /// Queues an incident. As in the map, a repeated incident replaces the last one, and a completed one replaces its
+    /// first form.
     fn enqueue(&mut self, incident: Incident, takeover: Option<(TakeoverId, Note)>) {
         self.pending.pop_back_if(|last| {
             Incident {
@@ -83,12 +86,14 @@ impl History {
         self.is_complete
     }
 
-    /// Whether it was known, and had no slots. Its role tells less: a promoted replica calls itself a master before others give it the slots.
+    /// Whether the node was a member without slots. Its role is less reliable: a promoted replica reports itself as a
+    /// master before the other nodes assign it the slots.
     pub(super) fn had_no_slots(&self, node: &NodeId) -> bool {
         self.members.get(node).is_some_and(|it| it.slots.is_empty())
     }
 
-    /// Goes on from the newest committed map, so that takeovers since then are noted, also those that no supervisor saw.
+    /// Continues from the latest committed map, so that later takeovers are recorded even if no supervisor observed
+    /// them.
     pub(super) fn resume(&mut self, map: &Map) {
         self.is_complete = true;
         if !map.members.is_empty() {
@@ -97,7 +102,8 @@ impl History {
         }
     }
 
-    /// Forgets what is committed. Another supervisor that leads has seen the same takeovers, and committed its own words for them.
+    /// Drops the incidents that are committed. If another supervisor leads, it has observed the same takeovers and
+    /// committed its own descriptions of them.
     pub(super) fn settle(&mut self, map: &Map, another_leads: bool) {
         self.pending.retain(|it| {
             let is_mapped = it.takeover.as_ref().is_some_and(|(id, _)| id.is_in(&map.members));
@@ -106,16 +112,18 @@ impl History {
         if map.members.is_empty() || masters(&map.members) != masters(&self.members) {
             return;
         }
-        // A takeover and one back lead to the same masters again, without any commit.
+        // A takeover and its reversal restore the same masters without any commit, so matching masters alone prove
+        // nothing.
         let is_newer = self.agreed.replace(map.index) != Some(map.index);
         if another_leads && is_newer {
             (self.pending, self.is_complete) = (VecDeque::new(), true);
         }
     }
 
-    /// What the map lacks.
+    /// The next update for the map, if one is needed.
     pub(super) fn update(&self, map: &Map) -> Option<MapUpdate> {
-        // The map must not change before its incidents: a successor would take them for committed.
+        // The members must not be committed before their incidents, or the next leader would assume that those are
+        // committed too.
         let is_last = self.pending.len() <= AT_ONCE_MAX;
         let members = (is_last && !self.members.is_empty()).then(|| self.members.clone());
         let update = map.update(
@@ -129,8 +137,8 @@ impl History {
         update.filter(|_| self.is_complete)
     }
 
-    /// Notes who leads now, and who took over from whom. `gap` tells what a takeover from one node by another has cost. Returns the bytes that
-    /// each new takeover has lost for certain.
+    /// Records the current members and detects takeovers. `gap` returns the offset gap between a former and a new
+    /// master. Returns the bytes that each new takeover has certainly lost.
     pub(super) fn note(
         &mut self,
         members: &Members,
@@ -319,7 +327,8 @@ mod tests {
         assert_eq!(shown(&woken, Some(&map)).len(), 1);
     }
 
-    /// A look in the midst of a takeover kept the successor from being searched for stranded keys.
+    /// Regression test: a poll in the middle of a takeover must not keep the successor from being searched for stranded
+    /// keys.
     #[test]
     fn a_master_is_new_until_it_was_seen_with_slots() {
         let (mut history, new) = (History::default(), NodeId::new("c"));

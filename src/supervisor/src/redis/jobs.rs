@@ -12,7 +12,7 @@ use super::operation::{ErrorKind, OperationError, with_addresses};
 use super::{Action, Outcome, Request};
 use crate::runner::{ActionId, Denied, Effect, Prepared};
 
-/// Between commits of a job's progress, and between attempts at it.
+/// The interval between commits of a job's progress, and between attempts to run it.
 const PACE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! Commits what has happened to a cluster: its map, and events for takeovers, repairs and outages. No repair waits for this.
+//! Commits a cluster's map, and the events for its takeovers, repairs and outages. No repair waits for these commits.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::status::Availability;
 use super::{Action, Repaired};
 use crate::runner::Effect;
 
-/// Between commits of the map. During a slot migration every poll has a new one.
+/// The interval between commits of the map. During a slot migration every poll changes it.
 const MAP_PACE: Duration = Duration::from_secs(1);
 /// How long a takeover's event waits for an unresponsive successor, which alone can report the offset gap.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
@@ -21,10 +21,11 @@ const SUCCESSOR_MAX: Duration = Duration::from_secs(3);
 const OUTAGE_MIN: Duration = Duration::from_secs(1);
 /// A repair that repeats gets one event in this time, so that it does not displace the audit trail.
 const REPEAT_AFTER: Duration = Duration::from_secs(600);
-/// Repairs that are remembered for this.
+/// The number of failed steps that are remembered for `REPEAT_AFTER`.
 const RECENT_MAX: usize = 64;
 
-/// At most so many events of these kinds are added in this period. The log and the status still have every repair.
+/// The most events of `ROUTINE_KINDS` that are added in `ROUTINE_PERIOD_MS`. The log and the status still have every
+/// repair.
 const ROUTINE_MAX: usize = 60;
 const ROUTINE_KINDS: [&str; 4] = ["repaired", "repair_failed", "replica_lagging", "replica_caught_up"];
 const ROUTINE_PERIOD_MS: u64 = 3_600_000;

@@ -1,4 +1,5 @@
-//! Test writes, settings, and what the servers' parents tell. They run beside the looks, which a paused master must not slow down.
+//! Probes the servers with test writes, and reads their settings and their agents' notices. This runs separately from
+//! the polls, which a paused master must not slow down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -10,33 +11,34 @@ use quorate_redis::{Client, Parent, WriteRefusal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// Between test writes.
+/// The interval between test writes.
 const WRITE_EVERY: Duration = Duration::from_secs(2);
-/// `CLIENT LIST` takes a server with many clients some milliseconds, so only every so many rounds ask for it.
+/// The rounds between checks of the agents. `CLIENT LIST` takes several milliseconds on a server with many clients.
 const PARENTS_EVERY: usize = 30;
-/// The same while a disk is filling: who makes room wants to see that it helped.
+/// The rounds between those checks while a disk is filling, so that an operator who frees space sees the effect soon.
 const FILLING_EVERY: usize = 5;
-/// Nodes that are asked together.
+/// The number of nodes probed concurrently.
 const AT_ONCE: usize = 32;
 
-/// Who asks, and whom. None while another supervisor leads.
+/// The client and the shards to probe. `None` unless this supervisor leads.
 pub(super) type Targets = Option<(Client, Vec<Shard>)>;
 
-/// What was found twice in a row: a handover pauses writes for a moment, and a parent connects a moment after its server's start.
+/// The probe results. Refused writes and missing agents count only when found twice in a row, because a handover
+/// briefly pauses writes and an agent connects shortly after its server starts.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    /// Why masters refuse writes, by address.
+    /// The reasons that masters refuse writes, by address.
     refusals: BTreeMap<String, WriteRefusal>,
-    /// Addresses of servers without a parent.
+    /// The addresses of servers without an agent.
     unattended: BTreeSet<String>,
-    /// How full disks are that are filling, in percent, by address. That is believed at once.
+    /// The usage of filling disks in percent, by address. One probe suffices.
     disks: BTreeMap<String, u64>,
-    /// Addresses of servers with `cluster-require-full-coverage yes`. So is that.
+    /// The addresses of servers with `cluster-require-full-coverage yes`. One probe suffices.
     requiring_coverage: BTreeSet<String>,
 }
 
 impl Probes {
-    /// Asks for ever.
+    /// Probes continuously and publishes the results to `found`.
     pub(super) async fn run(targets: watch::Receiver<Targets>, found: watch::Sender<Self>) -> Infallible {
         let (mut last, mut round) = (Self::default(), 0_usize);
         loop {
@@ -76,7 +78,7 @@ impl Probes {
         }
     }
 
-    /// Adds what was found to a look.
+    /// Adds the probe results to a poll.
     pub(super) fn complete(&self, sights: &mut Sights) {
         for (address, sight) in sights {
             if let Sight::Answers(view) = sight {

@@ -31,12 +31,12 @@ impl Poll {
     }
 }
 
-/// What the driver reports.
+/// A report from the driver to the controller.
 #[derive(Debug, Clone)]
 pub enum Observation {
     /// The replies of all nodes.
     Polled {
-        /// By address.
+        /// The observation of each address.
         sights: Sights,
         /// [`Poll::generation`] when the poll began.
         generation: u64,
@@ -45,7 +45,7 @@ pub enum Observation {
     Migrated {
         /// The slots of this round that are done.
         done: u64,
-        /// Those that are left.
+        /// The slots of this round that remain.
         left: u64,
     },
 }
@@ -100,7 +100,7 @@ pub enum Outcome {
     Repaired(Vec<Repaired>),
     /// An attempt at a job has ended.
     Job {
-        /// How.
+        /// Its result.
         result: Result<(), OperationError>,
         /// Its warnings and last steps.
         output: Vec<String>,

@@ -1,4 +1,8 @@
-//! Schedules automatic repairs: votes for them, commits losses, audits, and runs one batch at a time.
+//! Schedules automatic repairs: votes for them, commits losses, audits them, and runs one batch at a time.
+//!
+//! Rule: promotions run in a batch of their own. A batch that moves keys is cancelled for a failover, and any batch for
+//! a pause, unless it repairs a torn slot whose target has the newer keys. Invariant: a batch starts only on the
+//! leader, after passing the audit, and from a recent poll that began after the previous batch ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,13 +17,13 @@ use super::history::History;
 use super::{Action, Failure, Outcome, Repaired};
 use crate::runner::{ActionId, Effect};
 
-/// After a failure, so that servers and logs are not flooded.
+/// The delay after a failed repair, so that servers and logs are not flooded.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// The same for a bar, which races with Redis's election.
+/// The delay after a failed bar, which is shorter because it races with Redis's election.
 const BAR_RETRY_AFTER: Duration = Duration::from_millis(300);
 /// A vote or commit that arrives later than this after a poll waits for the next one.
 const POLL_AGE_MAX: Duration = Duration::from_millis(200);
-/// Steps of one vote, so that it fits into a frame. The rest is voted on once these are done.
+/// The most steps in one vote, so that it fits into a frame. The rest is voted on once these are done.
 const VOTE_MAX: usize = 1024;
 /// Attempts to search a new master for stranded keys.
 const SEARCH_TRIES: u8 = 20;
@@ -40,7 +44,8 @@ pub(super) struct Repairs {
     running: Option<(ActionId, Vec<Trouble>)>,
     is_cancelled: bool,
     generation: u64,
-    /// The last batch's repairs, and from when each counts again if the next poll still needs it.
+    /// The last batch's repairs, each with the time at which its grace period restarts if the next poll still proposes
+    /// it.
     attempted: Vec<(Vec<Step>, Moment)>,
     barring: Option<ActionId>,
     bar_after: Option<Moment>,
@@ -61,7 +66,7 @@ impl Repairs {
             .is_some_and(|(_, batch)| batch.iter().any(promotes))
     }
 
-    /// Takes in a poll, before `history` does.
+    /// Processes a poll. It must be called before `history` records that poll.
     pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, history: &History, out: &mut Effects) {
         let found = &polled.found;
         self.due.note(found, cx.now);
@@ -196,7 +201,7 @@ impl Repairs {
         }
     }
 
-    /// Takes in the end of an action, and returns the repairs that it attempted.
+    /// Processes the end of an action, and returns the repairs that it attempted.
     pub(super) fn finished(
         &mut self,
         cx: &Cx<'_>,
@@ -238,7 +243,7 @@ const fn is_urgent(step: &Step) -> bool {
     step.promoted().is_some() || matches!(step, Step::Bar { barred: true, .. })
 }
 
-/// Such a step can take minutes.
+/// Whether a step moves keys, which can take minutes.
 pub(super) const fn moves_keys(step: &Step) -> bool {
     matches!(step, Step::Finish { .. } | Step::Return { .. })
 }

@@ -1,4 +1,4 @@
-//! Why an operation did not complete.
+//! The errors of operations.
 
 use quorate_api::chain;
 use quorate_redis::{AskError, StepError};

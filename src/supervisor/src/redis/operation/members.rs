@@ -14,9 +14,9 @@ use super::session::SETTLING;
 use super::{ErrorKind, OperationError, Session, repair};
 
 const POLL_PAUSE: Duration = Duration::from_millis(200);
-/// Polls until all nodes know a new one: twenty seconds.
+/// The most polls until all nodes know a new one, twenty seconds in total.
 const JOIN_POLLS_MAX: usize = 100;
-/// Polls of a new replica that has not started its first sync: ten seconds.
+/// The most polls of a new replica that has not started its first synchronization, ten seconds in total.
 const SYNC_POLLS_MAX: u32 = 50;
 
 pub(super) fn server_at<'a>(sights: &'a Sights, address: &str) -> Result<&'a View, OperationError> {
@@ -148,7 +148,7 @@ async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
     }
 }
 
-/// Waits until a node and all others know each other, and it serves.
+/// Waits until a node serves clients, and it and all other members know each other.
 async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, OperationError> {
     for _ in 0..JOIN_POLLS_MAX {
         let sights = session.poll().await;
@@ -164,7 +164,7 @@ async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, Operation
     ))
 }
 
-/// Among the addresses may be servers that were taken out, or that are to join later: they know nobody.
+/// Servers that know no other node are ignored: they were removed, or will join later.
 fn is_known(sights: &Sights, node: &NodeId) -> bool {
     let members = || {
         sights.values().filter_map(|sight| match sight {
@@ -177,7 +177,7 @@ fn is_known(sights: &Sights, node: &NodeId) -> bool {
     new.is_some_and(|new| members().all(|member| knows(member, node) && knows(new, &member.id)))
 }
 
-/// Waits until a new replica has what its master has.
+/// Waits until a new replica has finished its initial synchronization.
 async fn copied(session: &Session<'_>, node: &NodeId) -> Result<(), OperationError> {
     let mut looks = 0;
     loop {
@@ -188,7 +188,7 @@ async fn copied(session: &Session<'_>, node: &NodeId) -> Result<(), OperationErr
         });
         match view {
             Some(replication) if replication.link_up => return Ok(()),
-            // A first copy takes as long as it takes.
+            // A running synchronization has no time limit.
             Some(replication) if replication.syncing => looks = 0,
             _ => looks += 1,
         }

@@ -8,10 +8,10 @@ use super::rescue::{self, AtRisk};
 use super::session::{ROUNDS_MAX, SETTLING};
 use super::{ErrorKind, OperationError, Session, capacity, not_converging, repair};
 
-/// Slots that are open together.
+/// The number of slots that are open at the same time.
 const BATCH: usize = 16;
 
-/// The migrations that are left, or why none may start.
+/// Returns the remaining migrations, or the reason that none may start.
 type Remaining<'a> = &'a (dyn Fn(&Sights) -> Result<Vec<Shift>, String> + Sync);
 
 /// Migrates until nothing remains.

@@ -1,6 +1,7 @@
-//! A receiver that dies takes along the keys that its replica did not have yet. Their copies go into a file (docs/decisions/redis-slot-migration.md).
+//! Saves backups of migrated keys to a file, because a target that dies loses those that its replica did not have yet
+//! (docs/decisions/redis-slot-migration.md).
 //!
-//! They are not restored unasked: a key that a client has deleted since is missing in the same way.
+//! They are not restored automatically, since a lost key cannot be distinguished from one that a client has deleted.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -9,10 +10,10 @@ use quorate_redis::Backup;
 
 use super::{OperationError, Session};
 
-/// The only folder that can be written in a supervisor's pod.
+/// The only writable directory in a supervisor's pod.
 const POD_DIR: &str = "/var/lib/quorate";
 
-/// Keys that had one copy only when a node failed.
+/// Keys that had only one copy when a node failed.
 #[derive(Debug, Default)]
 pub(super) struct AtRisk {
     keys: Vec<Backup>,
@@ -21,7 +22,7 @@ pub(super) struct AtRisk {
 }
 
 impl AtRisk {
-    /// Writes them to disk at once: it can take a minute until it is known whether they have arrived.
+    /// Adds keys and writes them to disk immediately, since it can take a minute to learn whether they have arrived.
     pub(super) fn add(&mut self, session: &Session<'_>, keys: Vec<Backup>) {
         if !keys.is_empty()
             && let Ok((file, saved)) = save(session, "quorate-moving-", &Vec::from_iter(&keys))
@@ -95,7 +96,7 @@ fn report(
     ))
 }
 
-/// Writes a file that only this user can read. Says which, and how many keys are in it.
+/// Writes a file that only this user can read. Returns its path and the number of keys in it.
 fn save(session: &Session<'_>, prefix: &str, backups: &[&Backup]) -> io::Result<(PathBuf, usize)> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(prefix).suffix(".redis");
@@ -105,7 +106,7 @@ fn save(session: &Session<'_>, prefix: &str, backups: &[&Backup]) -> io::Result<
         .or_else(|_| builder.tempfile_in("."));
     let mut file = file.or_else(|_| builder.tempfile_in(POD_DIR))?;
     let mut saved = 0;
-    // A key may have been on its way twice, and the first `RESTORE` of it counts.
+    // A key may have been migrated twice. The first `RESTORE` wins, so write the newest backup first.
     for command in backups.iter().rev().filter_map(|backup| backup.restore_command()) {
         writeln!(file, "{command}")?;
         saved += 1;

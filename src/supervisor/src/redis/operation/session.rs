@@ -1,4 +1,4 @@
-//! What an operation runs with: a client, addresses, and the terminal or job that hosts it.
+//! The context of an operation: a client, seed addresses, and the terminal or job that hosts it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,12 +15,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::OperationError;
 
-/// Rounds of changes; one repair reveals the next. More means that something reverts them.
+/// The most rounds of changes. One repair can reveal the next, but needing more rounds means that something reverts
+/// them.
 pub(super) const ROUNDS_MAX: usize = 12;
-/// For a change to spread over the cluster bus.
+/// The time for a change to spread over the cluster bus.
 pub(super) const SETTLING: Duration = Duration::from_millis(1500);
 
-/// Where an operation runs. By default its output is discarded and it needs no permission.
+/// The environment of an operation. By default its output is discarded and it needs no permission.
 pub trait Host: Sync + fmt::Debug {
     /// Reports a step.
     fn note(&self, _line: String) {}
@@ -30,7 +31,7 @@ pub trait Host: Sync + fmt::Debug {
         self.note(line);
     }
 
-    /// Reports that `done` of the `total` slots of this round have been migrated, with so many `keys`.
+    /// Reports that `done` of the `total` slots of this round have been migrated, with this number of `keys`.
     fn progress(&self, _done: usize, _total: usize, _keys: usize) {}
 
     /// Whether the operation may make its next change.
@@ -41,7 +42,8 @@ pub trait Host: Sync + fmt::Debug {
 
 impl Host for () {}
 
-/// What differs in a supervisor. There the controller makes all failovers, because it knows the replicas' lag.
+/// The additional context of an operation that runs in a supervisor. There the controller performs all failovers,
+/// because it knows the replicas' lag.
 #[derive(Debug, Clone, Default)]
 pub struct Supervision {
     /// The committed restrictions.
