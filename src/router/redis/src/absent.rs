@@ -1,4 +1,4 @@
-//! Masters that a cache does not wait for: they were silent when it last asked.
+//! A circuit breaker for the cache port: masters that timed out are skipped until they respond again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::redis::NodeId;
 
-/// How often one request finds out whether a master is back.
+/// Interval at which one request is let through to test whether the master is back.
 const TRY_EVERY: Duration = Duration::from_millis(250);
 
-/// Who was silent, and when somebody last tried.
+/// The masters that timed out, each with the time of the timeout and of the last test request.
 #[derive(Debug, Default)]
 pub(crate) struct Absent(BTreeMap<NodeId, Silence>);
 
@@ -20,13 +20,13 @@ struct Silence {
 }
 
 impl Absent {
-    /// It did not answer in time.
+    /// Records that `master` timed out.
     pub(crate) fn note(&mut self, master: &NodeId, now: Moment) {
         let silence = Silence { since: now, tried: now };
         self.0.entry(master.clone()).or_insert(silence);
     }
 
-    /// Whether it is useless to ask now. `heard` says when bytes last came from it.
+    /// Whether a request should skip `master`. `heard` returns when bytes were last received from it.
     pub(crate) fn is(&mut self, master: &NodeId, heard: impl FnOnce() -> Moment, now: Moment) -> bool {
         let Some(silence) = self.0.get_mut(master) else {
             return false;

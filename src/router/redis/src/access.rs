@@ -23,16 +23,16 @@ const READ_EVERY: Duration = Duration::from_secs(1);
 /// Known nodes at which changed settings are tried, beside those of `redis.nodes`.
 const TRIED_MAX: usize = 7;
 
-/// How the router connects to nodes; replaced as a whole.
+/// The router's credentials and TLS settings for connections to nodes. Replaced as a whole.
 pub(crate) struct Access {
-    /// For the router's own questions.
+    /// For the router's own queries, such as topology polls.
     pub(crate) client: Client,
-    /// For every connection.
+    /// For all connections, including those with a client's login.
     pub(crate) tls: Option<Tls>,
     source: Source,
 }
 
-/// What it was made of.
+/// The settings from which an `Access` was built, kept to detect changes.
 #[derive(PartialEq, Eq)]
 struct Source {
     user: Option<String>,
@@ -94,13 +94,13 @@ impl Access {
         login.user.as_deref().unwrap_or(b"default") == user.as_bytes() && bool::from(own.ct_eq(given.as_slice()))
     }
 
-    /// As [`Access::load`], if anything differs from this one.
+    /// As [`Access::load`], but returns `None` if the settings are unchanged.
     fn changed(&self, side: &RedisSide) -> Result<Option<Self>, Error> {
         let source = Source::read(side)?;
         (source != self.source).then(|| Self::of(source)).transpose()
     }
 
-    /// Asks a node everything that the router needs to know of it.
+    /// Checks that a node accepts these settings for `INFO`, `COMMAND` and `CLUSTER NODES`.
     async fn try_at(&self, address: &str) -> Result<(), AskError> {
         let mut peer = self.client.peer(address).await?;
         peer.about().await?;
@@ -109,7 +109,8 @@ impl Access {
     }
 }
 
-/// Takes up changes until `stop`. Settings that no node accepts would leave the router blind, so they wait until one does.
+/// Applies changed settings until `stop`. A change waits until a node accepts it; otherwise the router could no longer
+/// poll the topology.
 pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
     let reloading = async {
         let mut logged = None;
@@ -154,7 +155,7 @@ async fn take_up(cluster: &Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// A setting that cannot be used.
+/// The error for an invalid configuration field.
 pub(super) fn wrong(field: &str, problem: String) -> Error {
     Error::Config {
         field: field.to_owned(),

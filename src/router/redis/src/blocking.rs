@@ -1,4 +1,5 @@
-//! What a command that waits for other clients takes along to another master: the rest of its time-out, and its place in a stream.
+//! Rewrites a blocking command for a retry on another master, so that it keeps its remaining timeout and its stream
+//! position.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use super::commands::lowered;
 use super::wire::frame::{elements_of, text};
 use super::wire::request::Request;
 
-/// The shortest time-out that is sent. Zero means for ever, and Redis 7.0 rounds down.
+/// The shortest timeout that is sent. Zero means no timeout, and Redis 7.0 rounds down.
 const LEFT_MIN: Duration = Duration::from_millis(10);
 
-/// How long a request waits at most, and which of its words says so.
+/// The timeout of a blocking command, with the index and unit of its argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Timeout {
     at: usize,
@@ -20,7 +21,7 @@ pub(crate) struct Timeout {
 }
 
 impl Timeout {
-    /// None if the request waits for ever, is malformed, or is a module's.
+    /// `None` if the request has no timeout, is malformed, or is a module command.
     pub(crate) fn of(request: &Request) -> Option<Self> {
         let (at, in_ms) = lowered(request.name(), |name| match name {
             b"blpop" | b"brpop" | b"brpoplpush" | b"blmove" | b"bzpopmin" | b"bzpopmax" => {
@@ -35,7 +36,7 @@ impl Timeout {
         (!length.is_zero()).then_some(Self { at, in_ms, length })
     }
 
-    /// The request with what is left of its time-out after it has waited so long.
+    /// The request with its timeout reduced by `waited`.
     pub(crate) fn rest(self, request: &Request, waited: Duration) -> Bytes {
         let left = self.length.saturating_sub(waited).max(LEFT_MIN);
         let left = if self.in_ms {
@@ -47,7 +48,7 @@ impl Timeout {
     }
 }
 
-/// Of each stream that an `XREAD` reads from its end (`$`): where its key stands, and where its id.
+/// The argument indexes of the key and the ID of each stream that an `XREAD` reads from its end (`$`).
 pub(crate) fn open_ends(request: &Request) -> Vec<(usize, usize)> {
     let streams = (1..request.len()).find(|at| request.says(*at, "streams"));
     let Some(first) = streams.filter(|_| request.says(0, "xread")).map(|at| at + 1) else {
@@ -58,7 +59,7 @@ pub(crate) fn open_ends(request: &Request) -> Vec<(usize, usize)> {
     places.filter(|(_, id)| request.says(*id, "$")).collect()
 }
 
-/// The id in a reply to `XREVRANGE … COUNT 1`; none if that is an error.
+/// The ID in a reply to `XREVRANGE … COUNT 1`: `0-0` for an empty stream, `None` for an error.
 pub(crate) fn last_id(reply: &[u8]) -> Option<&[u8]> {
     match elements_of(reply)?.first() {
         Some(entry) => text(elements_of(entry)?.first()?),
@@ -66,7 +67,8 @@ pub(crate) fn last_id(reply: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Where the value of `BLOCK` stands. A group, a consumer or a stream may have that name too.
+/// The index of the value of `BLOCK`. Options are parsed in order, because a group, consumer or stream may also be
+/// named `block`.
 fn block_option(request: &Request) -> Option<usize> {
     let (mut at, mut found) = (1, None);
     while at < request.len() && !request.says(at, "streams") {

@@ -34,7 +34,7 @@ pub(crate) struct Budget {
     total_limit: AtomicUsize,
     used: AtomicUsize,
     gauge: Gauge,
-    /// By address.
+    /// Keyed by the account's memory address.
     accounts: Mutex<BTreeMap<usize, Weak<Account>>>,
 }
 
@@ -66,7 +66,7 @@ impl Budget {
         })
     }
 
-    /// Only reads if the limits are unchanged.
+    /// Writes only limits that changed, because sessions call this very often.
     pub(crate) fn set_limits(&self, client_mib: usize, total_mib: usize) {
         for (limit, mib) in [(&self.client_limit, client_mib), (&self.total_limit, total_mib)] {
             let bytes = mib.saturating_mul(MIB);
@@ -76,7 +76,7 @@ impl Budget {
         }
     }
 
-    /// In bytes.
+    /// The limit for one client, in bytes.
     pub(crate) fn client_limit(&self) -> usize {
         self.client_limit.load(Relaxed)
     }
@@ -207,7 +207,7 @@ impl Drop for Charge {
     }
 }
 
-/// The rest of a limit is left for replies.
+/// Read-ahead may use seven eighths of a limit. The rest is left for replies.
 fn read_ahead_share(limit: &AtomicUsize) -> usize {
     limit.load(Relaxed) / 8 * 7
 }

@@ -1,4 +1,4 @@
-//! The side of a [`Line`] that has the connection.
+//! The socket and reply queue of a [`Line`], owned by its task.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,32 +19,37 @@ use super::wire::frame::{Framer, Skipper};
 use super::wire::outgoing::Outgoing;
 use super::wire::socket::READ;
 
-/// A request that was sent, or is about to be.
+/// A request that has been queued or sent, and awaits its reply.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) ticket: Ticket,
     pub(super) bytes: usize,
-    /// Replies that come before the one that counts, and the first of them that was an error.
+    /// The number of replies to skip before this request's own. `trouble` holds the first error among the client's
+    /// commands.
     pub(super) before: u32,
     pub(super) trouble: Option<Bytes>,
 }
 
-/// The side of the connection.
+/// The state of the task that drives one shared connection.
 pub(super) struct Carrier {
     pub(super) alone: Alone,
     pub(super) out: Outgoing,
-    /// Asked and not answered, with the position of each request's first byte.
+    /// Unanswered requests, each with the offset of its first byte in the output stream.
     pub(super) asked: VecDeque<(u64, Asked)>,
     pub(super) refused: Refused,
+    /// Bytes queued since the connection was opened.
     pub(super) pushed: u64,
+    /// Bytes written to the socket. A request that starts at or after this offset has certainly not been executed.
     pub(super) written: u64,
-    /// Since when an answer has been missing, as far as the beats tell.
+    /// Since when a reply has been outstanding, to the precision of the heartbeat.
     pub(super) silent: Option<Moment>,
-    /// Something was read and not passed on.
+    /// Replies arrived after a long silence, and are withheld until the master is confirmed.
     pub(super) doubted: bool,
+    /// Bytes were received since the last heartbeat.
     pub(super) heard: bool,
     pub(super) used: Moment,
     pub(super) map: Arc<Map>,
+    /// When the map first showed that the node is no longer a master.
     pub(super) replaced: Option<Moment>,
     /// Set while a reply that is too large is dropped.
     oversized: Option<Skipper>,
@@ -69,7 +74,7 @@ impl Carrier {
         }
     }
 
-    /// Notes when the node is a master no more.
+    /// Records when `map` stops listing the node as a master.
     pub(super) fn look_at_map(&mut self, node: &Node, map: &Arc<Map>, now: Moment) {
         if Arc::ptr_eq(map, &self.map) {
             return;
@@ -120,7 +125,8 @@ impl Carrier {
         Ok(written > 0)
     }
 
-    /// Whether something was read. After a short read the socket is known to be empty, and is not asked again.
+    /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system
+    /// call.
     pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {
         self.alone.input.reserve(READ);
         let reading = std::pin::pin!(self.alone.stream.read_buf(&mut self.alone.input));

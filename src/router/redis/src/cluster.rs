@@ -1,7 +1,8 @@
-//! What the router knows of the cluster, and how it keeps that true.
+//! The router's view of the cluster, and the interface to the task that polls it.
 //!
-//! In quiet times one look a second is enough. Whoever meets a redirection, a lost connection or a long silence asks for a look at once, and
-//! may wait for it: a reply that comes late is passed on only if a look that began after it names the same master.
+//! The topology is polled once a second. A redirection, a lost connection or a long silence requests an immediate poll,
+//! and the caller may wait for it. A late reply is forwarded only if a poll that began after the reply names the same
+//! master.
 
 mod moves;
 mod watcher;
@@ -26,41 +27,41 @@ use super::metrics::RedisMetrics;
 
 pub(crate) use watcher::Watcher;
 
-/// Between looks while a master does not answer a login.
+/// Interval between polls while a master does not answer a login.
 const WAITING: Duration = Duration::from_millis(100);
-/// For a look that somebody waits for.
+/// Longest wait for a requested poll.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// A node that has answered a look within this time is awake. No frozen master is replaced sooner.
+/// A node that has answered a poll within this time is responsive. No frozen master is replaced sooner.
 const AWAKE: Duration = Duration::from_secs(1);
-/// One that has not for this time is asleep. Calm looks are a second apart.
+/// A node that has not answered for this time is unresponsive. Routine polls are a second apart.
 const ASLEEP: Duration = Duration::from_secs(2);
 
-/// Shared by everybody who serves Redis.
+/// Cluster state that all threads and sessions share.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     map: ArcSwap<Map>,
-    /// Set together with the first map: before that nobody knows who "all masters" are.
+    /// The command table. Published after the first map, because commands for all masters cannot be routed without one.
     commands: ArcSwapOption<Commands>,
-    /// What new connections have learnt; it counts from the end of the look.
+    /// The newest command table that a connection has fetched. It takes effect at the end of the poll.
     learnt: ArcSwapOption<Commands>,
-    /// Lets one connection at a time fetch them, or a start would parse the list of every node.
+    /// Lets one connection at a time fetch the command table; otherwise startup would parse that of every node.
     learning: Semaphore,
-    /// Looks are numbered: the last one that somebody wants, and the last one that is done.
+    /// Polls are numbered. `wanted` is the last one requested, and `done` the last one completed.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
-    /// The last look that did not rest on one node's word alone while others were silent.
+    /// The last poll that did not rely on a single node while others were silent.
     witnessed: AtomicU64,
-    /// When nodes that are not asleep last answered a look, by address.
+    /// When each node last answered a poll, by address. Entries older than `ASLEEP` are dropped.
     answered: Mutex<BTreeMap<String, Instant>>,
-    /// Addresses of nodes that owe a client a reply, for the next look.
+    /// Addresses of nodes with an outstanding reply, which the next poll must include.
     awaited: Mutex<BTreeSet<String>>,
-    /// How its nodes are spoken to.
+    /// Credentials and TLS settings for connections to nodes.
     access: ArcSwap<Access>,
-    /// Connections with the router's own login for questions beside the looks, by address.
+    /// Connections with the router's own login for queries other than the topology poll, by address.
     peers: Mutex<BTreeMap<String, Peer>>,
-    /// The router's settings as they are now.
+    /// The router's current settings.
     pub(crate) config: LiveRedis,
-    /// Of the masters that take replicated writes.
+    /// The monitors of the masters that take replicated writes.
     pub(crate) monitors: Monitors,
     metrics: Arc<RedisMetrics>,
 }
@@ -90,19 +91,20 @@ impl Cluster {
         self.access.load_full()
     }
 
-    /// Replaces them for new connections.
+    /// Replaces the login and TLS settings for new connections.
     pub(crate) fn set_access(&self, access: Access) {
         self.access.store(Arc::new(access));
         self.peers().clear();
         self.hint();
     }
 
-    /// For the next connection to a node.
+    /// The TLS settings for a new connection to a node.
     pub(crate) fn tls(&self) -> Option<Tls> {
         self.access.load().tls.clone()
     }
 
-    /// Asks a node with the router's own login, over a connection that is kept until it fails.
+    /// Queries a node with the router's own login. The connection is cached; if it fails, the query is repeated once on
+    /// a new one.
     pub(crate) async fn ask<T, F>(&self, address: &str, question: impl Fn(Peer) -> F) -> Result<T, AskError>
     where
         F: Future<Output = Result<T, AskError>>,
@@ -125,8 +127,8 @@ impl Cluster {
         self.peers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node that had no slots may be sent keys of its first ones. A master that was replaced has none either, but says of itself
-    /// that it has, or that it is a replica.
+    /// Whether a node that had no slots may receive requests for the first ones that it imports. A replaced master has
+    /// no slots in the map either, but it still claims some itself, or reports that it is a replica.
     pub(crate) async fn may_import(&self, node: &Node) -> bool {
         let said = self
             .ask(&node.address, |mut peer| async move { peer.nodes().await })
@@ -144,13 +146,14 @@ impl Cluster {
         answered.insert(address.to_owned(), Instant::now());
     }
 
-    /// Whether a master that was replaced so long `ago` may still refuse what it was sent, which spares the client an `UNCERTAIN`.
-    /// After a handover it does, once its pause ends.
+    /// Whether a master that was replaced `ago` may still reject its pending requests, which spares their clients an
+    /// `UNCERTAIN`. After a switchover it does so when its pause ends.
     pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
         ago < PAUSE_MAX && self.has_answered(node, AWAKE)
     }
 
-    /// A node owes a reply, so the next look asks it. Of many nodes only some are asked otherwise, and the rest would seem asleep.
+    /// Includes a node with an outstanding reply in the next poll. In a large cluster a poll covers only some nodes,
+    /// and the rest would seem unresponsive.
     pub(crate) fn wait_for(&self, node: &Node) {
         self.awaited().insert(node.address.clone());
     }
@@ -159,7 +162,7 @@ impl Cluster {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node has missed the last looks.
+    /// Whether a node has answered no poll for `ASLEEP`.
     pub(crate) fn is_asleep(&self, node: &Node) -> bool {
         !self.has_answered(node, ASLEEP)
     }
@@ -169,17 +172,17 @@ impl Cluster {
         answered.get(&node.address).is_some_and(|at| at.elapsed() < within)
     }
 
-    /// Who owns what.
+    /// The current slot map.
     pub(crate) fn map(&self) -> Guard<Arc<Map>> {
         self.map.load()
     }
 
-    /// The servers' commands; none before the first map is there.
+    /// The servers' command table; `None` until the first map is available.
     pub(crate) fn commands(&self) -> Guard<Option<Arc<Commands>>> {
         self.commands.load()
     }
 
-    /// Something is the matter: look soon.
+    /// Requests a poll without waiting for it.
     pub(crate) fn hint(&self) {
         let done = *self.done.borrow();
         self.wanted.send_if_modified(|wanted| {
@@ -189,7 +192,7 @@ impl Cluster {
         });
     }
 
-    /// Returns when a look that began after this call is done, or after a second at most.
+    /// Waits for a poll that began after this call, for at most a second.
     pub(crate) async fn look_again(&self) {
         let mut number = 0;
         self.wanted.send_modify(|wanted| {
@@ -200,7 +203,8 @@ impl Cluster {
         let _ = timeout(WAIT_MAX, done.wait_for(|done| *done >= number)).await;
     }
 
-    /// As [`Self::look_again`], until more than one node has answered. A replaced master that wakes up still names itself.
+    /// As [`Self::look_again`], but repeats until a poll is corroborated by a second node, or no second node can be
+    /// expected. A replaced master that resumes still reports itself as the master. Fails after `SILENCE_MAX`.
     pub(crate) async fn second_opinion(&self) -> Result<(), Lost> {
         let before = *self.wanted.borrow();
         let witnessed = async {
@@ -211,7 +215,7 @@ impl Cluster {
         timeout(SILENCE_MAX, witnessed).await.map_err(|_| Lost::Silent)
     }
 
-    /// Returns once a master that keeps its caller waiting is none any more.
+    /// Polls until `node` is no longer a master.
     pub(crate) async fn until_replaced(&self, node: &Node) {
         loop {
             sleep(WAITING).await;

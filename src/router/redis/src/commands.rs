@@ -1,4 +1,5 @@
-//! How each command is routed: by what the servers say of it, and by name where they cannot know that a router is in between.
+//! The command table. Routing follows the servers' `COMMAND` metadata, with overrides by name for commands that a proxy
+//! must handle itself.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use super::wire::request::Request;
 /// Longest name that is looked up.
 const NAME_MAX: usize = 32;
 
-/// What the servers do not say: each node has its own users, and its own listeners.
+/// Routing that `COMMAND` does not report: each node has its own ACL users and its own subscribers.
 const UNTOLD: [(&[u8], &[u8], Asks, Joins); 9] = [
     (b"acl", b"setuser", Asks::Nodes, Joins::All),
     (b"acl", b"deluser", Asks::Nodes, Joins::All),
@@ -28,21 +29,21 @@ const UNTOLD: [(&[u8], &[u8], Asks, Joins); 9] = [
 pub(crate) struct Commands {
     /// Looked up for each request. Only servers fill it, so the hash need not resist attacks.
     by_name: FnvHashMap<Vec<u8>, Known>,
-    /// `7.0.15`
+    /// The server version, such as `7.0.15`.
     pub(crate) version: String,
 }
 
-/// One of them.
+/// An entry of the command table.
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) command: Command,
     pub(crate) special: Option<Special>,
 }
 
-/// What the router itself must understand.
+/// Commands that the router handles itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Special {
-    /// Answered here: `PING`, which must work before any server does.
+    /// Answered locally, so that it works before any server is reachable.
     Ping,
     Echo,
     Select,
@@ -51,7 +52,7 @@ pub(crate) enum Special {
     Hello,
     Auth,
     Client,
-    /// Meant for nodes of a cluster; there is none to be seen here.
+    /// `ASKING`: acknowledged and ignored, because clients see no cluster.
     Fine,
     Multi,
     Exec,
@@ -60,24 +61,24 @@ pub(crate) enum Special {
     Unwatch,
     Subscribe,
     Unsubscribe,
-    /// For how many replicas have what this client has written.
+    /// Counts the replicas that have this client's writes.
     Wait,
     Scan,
-    /// From here on replicas may answer reads.
+    /// Allows replicas to answer this client's reads.
     ReadOnly,
     ReadWrite,
-    /// Some key of some master.
+    /// Returns a key of any master.
     RandomKey,
     /// `SCRIPT` and `FUNCTION`.
     Script,
-    /// A single server says that it has no such thing.
+    /// Rejected with the error of a standalone server.
     Cluster,
-    /// It would act on one server that nobody has chosen, or on a connection that clients share.
+    /// Rejected, because it would act on an arbitrary server or on a shared connection.
     Refused,
 }
 
 impl Special {
-    /// By a name in lower case.
+    /// Classifies a lowercase command name.
     pub(crate) const fn of(name: &[u8]) -> Option<Self> {
         Some(match name {
             b"ping" => Self::Ping,
@@ -137,7 +138,8 @@ impl Commands {
                     (command.asks, command.joins) = (asks, joins);
                 }
             }
-            // Servers offer to split it. Then some keys would be set, and the reply would say that none was.
+            // The metadata allows splitting `MSETNX`, but then some keys could be set while the reply says that none
+            // was.
             if name == b"msetnx" {
                 command.asks = Asks::Owner;
             }
@@ -150,19 +152,19 @@ impl Commands {
         }
     }
 
-    /// How many.
+    /// The number of commands.
     pub(crate) fn len(&self) -> usize {
         self.by_name.len()
     }
 
-    /// By a name in any case.
+    /// Looks up a command, ignoring case.
     pub(crate) fn find(&self, name: &[u8]) -> Option<&Known> {
         lowered(name, |name| self.by_name.get(name))
     }
 }
 
 impl Known {
-    /// The command that a request is, or the one that its second word chooses.
+    /// The metadata of the request's subcommand, or else of the command itself.
     pub(crate) fn command(&self, request: &Request) -> &Command {
         if self.command.subcommands.is_empty() {
             return &self.command;
@@ -172,7 +174,7 @@ impl Known {
     }
 }
 
-/// Calls `look` with the name in lower case.
+/// Calls `look` with the name in lower case. Returns `None` for a name longer than `NAME_MAX`.
 pub(crate) fn lowered<T>(name: &[u8], look: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
     let mut lower = [0; NAME_MAX];
     let lower = lower.get_mut(..name.len())?;

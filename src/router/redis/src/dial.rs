@@ -18,20 +18,20 @@ use super::wire::frame::{Framer, is_error, text};
 use super::wire::socket::Socket;
 use super::wire::{Extent, Malformed};
 
-/// For a connection.
+/// Timeout for the TCP connect.
 const DIAL_MAX: Duration = Duration::from_secs(1);
-/// A master that says nothing for so long is waited for no more: neither is it busy, nor has anybody replaced it. Redis itself replaces a silent
-/// one after its node timeout, 15 seconds unless it is set otherwise, and some more.
+/// Longest wait for a silent master that has not been replaced. Redis itself fails over a little after its node
+/// timeout, which is 15 seconds by default.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// A machine that has not confirmed what it was sent for so long is gone.
+/// A host that has not acknowledged sent data for this long is considered lost.
 const UNHEARD_MAX: Duration = Duration::from_secs(10);
 
-/// As whom clients are served. Those with the same login share connections.
+/// The credentials and protocol version of a client. Clients with the same login share connections.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Login {
-    /// None: `default`.
+    /// `None` means the user `default`.
     pub(crate) user: Option<Bytes>,
-    /// None: whoever connects may do what `default` may.
+    /// `None` means unauthenticated, with the rights of the user `default`.
     pub(crate) password: Option<Zeroizing<Vec<u8>>>,
     pub(crate) protocol: Protocol,
 }
@@ -44,22 +44,22 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// Why a connection is no more, or never was.
+/// Why a connection ended or could not be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Lost {
-    /// The server refused the login, in its own words.
+    /// The server rejected the login with this error.
     #[error("{0}")]
     Refused(String),
-    /// It is gone, or not there.
+    /// The connection failed, was closed or broke the protocol.
     #[error("the server is gone: {0}")]
     Gone(String),
     /// Another node has its slots now.
     #[error("another master took over")]
     Replaced,
-    /// It has said nothing for too long, and nobody takes its place.
+    /// The master has been silent for too long and has not been replaced.
     #[error("the master does not respond")]
     Silent,
-    /// Nobody needed it.
+    /// The connection was unused, or the router is stopping.
     #[error("idle")]
     Idle,
 }
@@ -76,14 +76,15 @@ impl From<Malformed> for Lost {
     }
 }
 
-/// A connection of one client, or one that is about to be shared.
+/// A connection to one node. It is either dedicated to one client or owned by the task of a shared connection.
 #[derive(Debug)]
 pub(crate) struct Alone {
     pub(crate) node: Arc<Node>,
     pub(crate) stream: Socket,
     pub(crate) input: BytesMut,
     pub(crate) framer: Framer,
-    /// Replies that do not count: those of commands that are sent together with the next one.
+    /// The number of replies to discard before the next one is returned, such as those to `MULTI` and its queued
+    /// commands.
     pub(crate) skip: u32,
     /// The first error among those replies.
     pub(crate) trouble: Option<Bytes>,
@@ -92,7 +93,7 @@ pub(crate) struct Alone {
 impl Alone {
     /// Connects and logs in.
     ///
-    /// A busy server takes connections, and answers the login when it can: for so long it is waited for.
+    /// A busy server accepts the connection but answers the login late, so `patience` bounds the whole operation.
     pub(crate) async fn open(
         tls: Option<&Tls>,
         node: &Arc<Node>,
@@ -148,7 +149,7 @@ impl Alone {
         Ok(())
     }
 
-    /// Whether the server has closed it, as far as is known here.
+    /// Whether the server is known to have closed the connection.
     pub(crate) fn has_ended(&self) -> bool {
         self.stream.has_ended()
     }
@@ -165,7 +166,7 @@ impl Alone {
         self.reply().await
     }
 
-    /// The next reply or message. Nothing is lost if this is dropped before it is there.
+    /// Reads the next reply or Pub/Sub message. Cancel-safe.
     pub(crate) async fn reply(&mut self) -> Result<Bytes, Lost> {
         loop {
             match self.framer.measure(&self.input)? {

@@ -51,7 +51,7 @@ enum Admission {
 pub(crate) struct Monitors(Mutex<BTreeMap<String, (Arc<Barrier>, Admission)>>);
 
 impl Monitors {
-    /// For the next map.
+    /// The barriers of the masters that admit writes, for the next slot map.
     pub(crate) fn open_barriers(&self) -> Barriers {
         let all = locked(&self.0);
         let open = all.iter().filter(|(_, (_, admission))| *admission == Admission::Open);
@@ -84,7 +84,7 @@ impl Monitors {
         }
     }
 
-    /// Returns whether that is a change.
+    /// Records a master's admission state. Returns whether it changed.
     fn set(&self, address: &str, admission: Admission) -> bool {
         let mut all = locked(&self.0);
         all.get_mut(address)

@@ -1,4 +1,4 @@
-//! How a client comes in: encrypted or not, over the same port.
+//! Accepts TLS and plaintext clients on the same port.
 
 use std::io;
 use std::sync::Arc;
@@ -12,12 +12,13 @@ use tokio::time::timeout;
 use super::wire::compose::error;
 use super::wire::socket::Socket;
 
-/// For a client that has begun to encrypt.
+/// Timeout for a TLS handshake that the client has begun.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
-/// First byte of whoever encrypts; no request begins so.
+/// The first byte of a TLS handshake. No RESP request begins with it.
 const HANDSHAKE: u8 = 0x16;
 
-/// The client's connection as it wants it, or an error that it was told.
+/// Detects TLS from the first byte and completes the handshake. If TLS is required, a plaintext client gets an error
+/// reply.
 pub(super) async fn admit(mut client: TcpStream, tls: Option<&Arc<ClientTls>>) -> io::Result<Socket> {
     let Some(tls) = tls else {
         return Ok(Socket::Plain(client));

@@ -1,4 +1,4 @@
-//! One reply from several: of the owners of a request's keys, or of all masters.
+//! Merges the replies of several masters into one, for a request that was split by key or sent to all masters.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -11,11 +11,11 @@ use super::replies::{Replies, Reply};
 use super::wire::compose;
 use super::wire::frame::{elements_of, integer};
 
-/// A reply that is put together.
+/// Collects the partial replies to one request.
 #[derive(Debug)]
 pub(crate) struct Gather {
     joins: Joins,
-    /// Of each element of the reply, in order: which part has it. None: the parts' elements one after the other.
+    /// For each element of the merged list, the part that supplies it. `None` concatenates the parts.
     order: Option<Vec<usize>>,
     parts: Mutex<Parts>,
     replies: Arc<Replies>,
@@ -31,7 +31,7 @@ struct Parts {
 }
 
 impl Gather {
-    /// For so many parts, which answer the request `number`.
+    /// Expects `parts` partial replies to the request `number`.
     pub(crate) fn new(
         parts: usize,
         joins: Joins,
@@ -53,12 +53,12 @@ impl Gather {
         })
     }
 
-    /// Whose reply it is.
+    /// The reply queue of the requesting client.
     pub(crate) const fn replies(&self) -> &Arc<Replies> {
         &self.replies
     }
 
-    /// One part is there. The last one makes the reply.
+    /// Stores one partial reply. The last one triggers the merged reply.
     pub(crate) fn give(&self, part: usize, reply: Reply<'_>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         if parts.charge.account().eviction().is_some() {
@@ -86,7 +86,7 @@ impl Gather {
         let first = || parts.first().cloned().unwrap_or(compose::OK);
         let numbers = || parts.iter().filter_map(|part| integer(part));
         let number = match self.joins {
-            // Whoever has nothing says so with a reply that is none. By chance, for `RANDOMKEY`.
+            // A master without a result replies nil. The choice is random, for `RANDOMKEY`.
             Joins::One => {
                 let some = parts.iter().filter(|part| !part.starts_with(b"-") && !is_nil(part));
                 return some.choose(&mut rand::rng()).cloned().unwrap_or_else(first);
@@ -106,7 +106,7 @@ impl Gather {
         compose::integer_reply(number)
     }
 
-    /// All elements in one list.
+    /// Merges all elements into one list.
     fn list(&self, parts: &[Bytes]) -> Option<Bytes> {
         let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
         let mut out = BytesMut::with_capacity(parts.iter().map(Bytes::len).sum::<usize>() + 16);
@@ -126,7 +126,7 @@ impl Gather {
         Some(out.freeze())
     }
 
-    /// Several numbers each (`SCRIPT EXISTS a b`, `PUBSUB NUMSUB a b`): they are joined place by place.
+    /// Merges lists of numbers element by element, for `SCRIPT EXISTS a b` and `PUBSUB NUMSUB a b`.
     fn each(&self, parts: &[Bytes]) -> Option<Bytes> {
         let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
         let places = lists.iter().map(Vec::len).min()?;
@@ -135,7 +135,7 @@ impl Gather {
         for place in 0..places {
             let said = || lists.iter().filter_map(|list| integer(list.get(place)?));
             if said().next().is_none() {
-                // A name, which all repeat.
+                // A channel name, which is the same in all parts.
                 out.extend_from_slice(lists.first()?.get(place)?);
                 continue;
             }

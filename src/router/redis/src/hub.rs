@@ -1,4 +1,10 @@
-//! Sends requests where they belong, and sees them through: one hub for all clients of a thread that have the same login.
+//! Routes requests to shared connections, and parks those that no master can serve yet. There is one pool for each
+//! thread and login.
+//!
+//! Inputs: a request's destination and the slot map. Rule: send to the slot's owner, or to a replica if the read allows
+//! it. If there is no owner or the slot is torn, park the request and retry after each poll until its deadline; a cache
+//! request gets its fallback reply instead. Invariant: requests for one slot that are routed by the same map keep their
+//! order.
 
 #![expect(
     clippy::result_large_err,
@@ -34,14 +40,14 @@ use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
 use super::ticket::{Cause, Place, Recipient, Ticket};
 
-/// Between attempts for those who wait.
+/// Interval between retries of parked requests.
 const RETRY: Duration = Duration::from_millis(10);
-/// How long a master that took no connection is not chosen where another one will do.
+/// How long an unreachable master is avoided for requests that any master can serve.
 const AVOIDED: Duration = Duration::from_secs(2);
-/// Requests of one hub that may wait for a master.
+/// Maximum number of parked requests in one pool.
 const PARKED_MAX: usize = 65_536;
 
-/// All that clients of one thread and one login share.
+/// The connections and parked requests that the clients of one thread and one login share.
 #[derive(Debug)]
 pub(crate) struct Hub {
     pub(crate) cluster: Arc<Cluster>,
@@ -49,7 +55,7 @@ pub(crate) struct Hub {
     pub(crate) login: Login,
     pub(crate) clock: Clock,
     pub(crate) stop: CancellationToken,
-    /// Whatever runs until `stop`, on the thread that begins it.
+    /// Tracks background tasks. Each runs on the thread that spawned it, until `stop`.
     pub(crate) tasks: TaskTracker,
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) metrics: Arc<RedisMetrics>,
@@ -59,15 +65,15 @@ pub(crate) struct Hub {
     parked: Mutex<VecDeque<Ticket>>,
     /// Clients with a parked write that waits for a replica. Their later reads are parked behind it.
     unadmitted: Mutex<BTreeSet<usize>>,
-    /// Masters that took no connection, and when.
+    /// Masters to which a connection failed, and when.
     avoided: Mutex<BTreeMap<NodeId, Moment>>,
     absent: Mutex<Absent>,
     news: Arc<Notify>,
-    /// Ends who tends the parked ones.
+    /// Stops the retry task when the pool is dropped.
     _ended: DropGuard,
 }
 
-/// What every hub needs.
+/// The router-wide state that every pool needs.
 #[derive(Debug, Clone)]
 pub(crate) struct Around {
     pub(crate) budget: Arc<Budget>,
@@ -81,7 +87,7 @@ pub(crate) struct Around {
 }
 
 impl Hub {
-    /// To be called on the thread whose clients it is for.
+    /// Must be called on the thread whose clients will use the pool.
     pub(crate) fn start(around: Around, login: Login) -> Arc<Self> {
         let ended = around.stop.child_token();
         let news = Arc::new(Notify::new());
@@ -110,7 +116,8 @@ impl Hub {
         hub
     }
 
-    /// Sends a request to whoever can answer it by `map`, or lets it wait for one. Requests for one slot keep their order if they go by one map.
+    /// Sends a request to the node that `map` selects, or parks it. Requests for one slot keep their order if they use
+    /// the same map.
     pub(crate) fn send(self: &Arc<Self>, map: &Map, ticket: Ticket) {
         if matches!(ticket.place, Place::Slot(slot) | Place::Near(slot) if map.is_torn(slot)) {
             self.park_for(ticket, Cause::HalfMoved);
@@ -129,7 +136,8 @@ impl Hub {
         let Some(node) = self.node_by(map, &ticket.place) else {
             return Err(ticket);
         };
-        // A replica that is told something, for example. Whoever leads must go on doing so.
+        // A request for a specific node may target a replica. If that node is a master, it must remain one for the
+        // reply to count.
         let leads = !matches!(ticket.place, Place::Node(_)) || map.has_master(node);
         let role = if leads { Role::Master } else { Role::Any };
         let line = self.line(node, role, ticket.large);
@@ -140,7 +148,7 @@ impl Hub {
             .map_or(Ok(()), |ticket| line.send(ticket))
     }
 
-    /// Who can answer now.
+    /// The node that the current map selects for `place`.
     pub(crate) fn node(&self, place: &Place) -> Option<Arc<Node>> {
         self.node_by(&self.cluster.map(), place).cloned()
     }
@@ -158,13 +166,13 @@ impl Hub {
         }
     }
 
-    /// Who may read for the owner of a slot.
+    /// A responsive replica that may serve reads of `slot`.
     fn replica(&self, map: &Map, slot: u16) -> Option<Arc<Node>> {
         let replica = self.replicas.of(map.owner(slot)?)?;
         (!self.is_silent(&replica)).then_some(replica)
     }
 
-    /// A master took no connection: whatever any master can do is left to others for a while.
+    /// Records a failed connection. For `AVOIDED`, requests that any master can serve go elsewhere.
     pub(crate) fn avoid(&self, node: &Node) {
         let now = self.clock.now();
         let mut avoided = locked(&self.avoided);
@@ -182,14 +190,15 @@ impl Hub {
         own.any(|line| line.is_silent())
     }
 
-    /// Answers a request to a cache that nobody answers.
+    /// Gives a cache request its fallback reply.
     pub(crate) fn have_nothing(&self, replies: &Replies, number: u64, miss: Miss) {
         let reply = miss.reply(self.login.protocol);
         self.metrics.missed.increment(1);
         replies.give(number, Reply::Large(reply));
     }
 
-    /// A cache was not answered in time. A replica that is late says nothing of its master, whose writes would be dropped.
+    /// Opens the circuit breaker after a cache request timed out. A slow replica does not open it, because its master's
+    /// writes would then be dropped.
     pub(crate) fn miss(&self, place: &Place) {
         if let Some(node) = self.node(place)
             && self.readers(place, &node).is_empty()
@@ -198,13 +207,13 @@ impl Hub {
         }
     }
 
-    /// Whether a cache need not ask the master of a slot: it was silent a moment ago.
+    /// Whether the cache port should skip the master of `slot` because it recently timed out.
     pub(crate) fn is_absent(&self, slot: u16, now: Moment) -> bool {
         let node = self.node(&Place::Slot(slot));
         node.is_some_and(|node| locked(&self.absent).is(&node.id, || self.last(&node, Line::heard), now))
     }
 
-    /// When bytes last went to or came from any node that may answer there.
+    /// When bytes were last sent to or received from any node that may serve `place`.
     pub(crate) fn moved(&self, place: &Place) -> Moment {
         let Some(master) = self.node(place) else {
             return Moment::ZERO;
@@ -216,7 +225,7 @@ impl Hub {
             .unwrap_or_default()
     }
 
-    /// The replicas that may answer there for `master`.
+    /// The replicas of `master` that may serve `place`.
     fn readers(&self, place: &Place, master: &Node) -> Vec<Arc<Node>> {
         match place {
             Place::Near(_) => self.replicas.all_of(master),
@@ -246,12 +255,13 @@ impl Hub {
         line
     }
 
-    /// A further client uses this hub without a login. It must not inherit the rights that the lines had when they were opened.
+    /// Prepares for another unauthenticated client, which must not inherit the rights that the connections had when
+    /// they were opened.
     pub(super) fn admit_anonymous(&self) {
         locked(&self.lines).iter().for_each(|line| line.reset());
     }
 
-    /// A line is closed.
+    /// Removes a closed connection.
     pub(crate) fn forget(&self, line: &Arc<Line>) {
         locked(&self.lines).retain(|other| !Arc::ptr_eq(other, line));
     }
@@ -260,7 +270,7 @@ impl Hub {
         self.park_for(ticket, Cause::NoMaster);
     }
 
-    /// Lets a request wait; it is sent again after the next look at the cluster.
+    /// Parks a request until the next retry. A cache request gets its fallback reply instead.
     pub(super) fn park_for(&self, mut ticket: Ticket, cause: Cause) {
         ticket.cause = cause;
         if let Some(miss) = ticket.miss {
@@ -283,14 +293,15 @@ impl Hub {
         self.news.notify_one();
     }
 
-    /// Tries again for all who wait. Says whether somebody still does.
+    /// Retries or expires all parked requests. Returns whether any are parked again.
     fn try_again(self: &Arc<Self>) -> bool {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
         locked(&self.unadmitted).clear();
         let map = self.cluster.map();
         for ticket in all {
-            // A master that lacks a replica is asked once more: its own reply is passed on.
+            // A request that waits for a replica is sent once more after its deadline, so that the client gets the
+            // actual `NOREPLICAS` error.
             if now >= ticket.until && ticket.cause != Cause::NoReplica {
                 ticket.expire();
             } else if let (Place::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
@@ -306,7 +317,7 @@ impl Hub {
     }
 }
 
-/// Looks after those who wait for a master.
+/// Retries parked requests until the pool is dropped.
 async fn tend(hub: Weak<Hub>, news: Arc<Notify>) {
     loop {
         news.notified().await;

@@ -1,11 +1,11 @@
-//! Which clients share a hub: those of one thread with one login.
+//! Assigns clients to connection pools, by thread and login.
 
 use std::sync::{Arc, Mutex, Weak};
 
 use super::dial::Login;
 use super::hub::{Around, Hub, locked};
 
-/// All hubs, found by thread and login.
+/// All connection pools. A pool lives for as long as it is referenced elsewhere.
 #[derive(Debug)]
 pub(crate) struct Hubs {
     around: Around,
@@ -20,7 +20,7 @@ impl Hubs {
         }
     }
 
-    /// The hub of this thread for a login.
+    /// The current thread's pool for `login`, created if needed.
     pub(crate) fn of(&self, login: &Login) -> Arc<Hub> {
         let thread = tokio::runtime::Handle::current().id();
         let mut hubs = locked(&self.hubs);
@@ -30,7 +30,7 @@ impl Hubs {
             .filter_map(|(_, hub)| hub.upgrade())
             .find(|hub| hub.login == *login)
         {
-            // Every other login is tried on a new connection first.
+            // Only the anonymous login needs this: every other one is first verified on a new connection.
             if *login == Login::default() {
                 hub.admit_anonymous();
             }

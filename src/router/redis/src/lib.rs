@@ -1,13 +1,14 @@
-//! Redis: a cluster that looks like one server, to clients that know nothing of clusters.
+//! The Redis router: presents a Redis Cluster as a single server to clients without cluster support.
 //!
 //! ```text
-//!   session (a client) ─► hub (clients alike, per thread) ─► line (a master, shared) ═══► redis-server
-//!                                  ▲ map: who owns which slot
-//!                         cluster: looks at the nodes, at once when somebody has doubts
+//!   session (one client) ─► pool (per thread and login) ─► shared connection ═══► redis-server
+//!                                  ▲ slot map
+//!                         cluster: polls the nodes, immediately on request
 //! ```
 //!
-//! Start with [`session`], then `hub.rs`. What is promised when a master is lost is in `hub.rs` and `line.rs`: a command that was not sent, or that does the
-//! same twice, is sent again; every other one is answered `-UNCERTAIN`; and nothing that a replaced master says is passed on.
+//! Start with [`session`], then `Hub`. `Hub::judge` and `Line` implement the guarantees for a lost master: a command
+//! that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`; and a replaced master's late replies
+//! are not forwarded.
 
 mod absent;
 mod access;
@@ -73,20 +74,20 @@ pub struct Redis {
     stopped: CancellationToken,
 }
 
-/// What connections need, read at the start so that a wrong path is told then.
+/// Credentials and certificates. They are loaded at startup, so that a wrong path is reported then.
 #[derive(Debug)]
 pub struct Files {
-    /// Towards the nodes.
+    /// For connections to the nodes.
     access: Access,
-    /// Towards clients.
+    /// For connections from clients.
     clients: Option<Arc<ClientTls>>,
 }
 
 impl Files {
-    /// Reads them.
+    /// Reads the password and TLS files.
     ///
     /// # Errors
-    /// If one cannot be used.
+    /// If a file is unreadable or invalid.
     pub fn load(config: &Config, side: &RedisSide) -> Result<Self, Error> {
         let clients = config.client_tls.as_ref().map(ClientTls::load).transpose();
         Ok(Self {
@@ -99,7 +100,7 @@ impl Files {
 }
 
 impl Redis {
-    /// Begins to look at the cluster.
+    /// Starts the background tasks that poll the cluster and reload credentials.
     pub fn start(
         config: LiveRedis,
         files: Files,
@@ -145,7 +146,7 @@ impl Redis {
             let _ = client.try_write(&error("ERR max number of clients reached (`limits.max_connections`)"));
             return;
         };
-        // Whoever comes and says nothing is closed as an idle client is: not at all.
+        // A client that connects and sends nothing has no timeout, like any idle client.
         let admitted = self
             .stopping
             .run_until_cancelled(admit(client, self.tls.as_ref()))
@@ -160,7 +161,7 @@ impl Redis {
     }
 }
 
-/// What the two listeners promise.
+/// The modes of the store listener and the cache listener.
 pub const fn manners(side: &RedisSide) -> (Manner, Manner) {
     let store = Manner::Store { wait: side.wait() };
     let cache = Manner::Cache {

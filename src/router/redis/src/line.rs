@@ -1,10 +1,11 @@
-//! A connection to one master that all clients of a thread share.
+//! A pipelined connection to one node, shared by the clients of one pool. Replies arrive in request order.
 //!
-//! Requests are written one after the other and answered in that order. The line also sees to it that nobody is told a lie: a master that
-//! was frozen, and replaced meanwhile, wakes up and confirms writes that nobody will ever see. So a line that is silent is asked something
-//! harmless every tenth of a second, and what comes after a long silence is held back until the other nodes have confirmed the master.
+//! A master that was frozen and replaced can resume and acknowledge writes that its successor does not have. To detect
+//! this, an idle connection sends `PING` on a 100 ms heartbeat, and replies that follow a long silence are withheld
+//! until other nodes confirm the master.
 //!
-//! The hub makes the lines, and each asks it when its master is replaced or gone: that is why the two files know each other.
+//! The pool creates the connections, and each returns its unanswered requests to the pool when it ends, so the two
+//! modules depend on each other.
 
 #![expect(
     clippy::result_large_err,
@@ -31,15 +32,15 @@ static READONLY: Bytes = Bytes::from_static(b"*1\r\n$8\r\nREADONLY\r\n");
 static RESET: Bytes = Bytes::from_static(b"*1\r\n$5\r\nRESET\r\n");
 static ASKING: Bytes = Bytes::from_static(b"*1\r\n$6\r\nASKING\r\n");
 
-/// What a connection is for.
+/// The purpose of a connection. A pool has one connection for each node and purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lane {
-    /// Large values, which small ones do not wait for.
+    /// It carries large values, so that small ones do not queue behind them.
     pub(crate) large: bool,
     pub(crate) role: Role,
 }
 
-/// What a node must be for its replies to count.
+/// The role that a node must keep for its replies to be accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
     /// An owner of slots.
@@ -48,20 +49,20 @@ pub(crate) enum Role {
     Importer,
     /// A replica that answers reads.
     Replica,
-    /// Whatever it is: it is only told something.
+    /// Any role, for a command that is addressed to one specific node.
     Any,
 }
 
-/// The side of those who ask.
+/// The handle through which sessions queue requests.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) node: Arc<Node>,
     pub(crate) lane: Lane,
     flow: Mutex<Flow>,
-    /// When bytes last went either way, in microseconds.
+    /// When bytes were last sent or received, in microseconds.
     moved: AtomicU64,
     heard: AtomicU64,
-    /// It owes an answer.
+    /// A reply is overdue.
     silent: AtomicBool,
 }
 
@@ -71,7 +72,7 @@ struct Flow {
     tickets: VecDeque<Asked>,
     waker: Option<Waker>,
     open: bool,
-    /// The next request comes after a `RESET`.
+    /// Send `RESET` before the next request.
     resets: bool,
 }
 
@@ -93,17 +94,18 @@ impl Line {
         })
     }
 
-    /// Sends a request; gives it back if the line is closed.
+    /// Queues a request, or returns it if the connection is closed.
     pub(crate) fn send(&self, ticket: Ticket) -> Result<(), Ticket> {
         self.push(ticket, None)
     }
 
-    /// Sends a request to a node that is about to own its slot.
+    /// Queues a request after `ASKING`, for a node that is importing its slot.
     pub(crate) fn send_asking(&self, ticket: Ticket) -> Result<(), Ticket> {
         self.push(ticket, Some(&ASKING))
     }
 
-    /// From the next request on it has the rights of a new connection. A server lets those that it has go on after `requirepass` is set.
+    /// Gives the connection the rights of a new one, from the next request on. A server keeps existing connections
+    /// authenticated when `requirepass` is set.
     pub(crate) fn reset(&self) {
         self.lock().resets = true;
     }
@@ -126,7 +128,7 @@ impl Line {
         } else {
             flow.out.copy(&ticket.request);
         }
-        // Whatever its client asks next comes behind it from here on.
+        // The request is queued, so its client's later requests can no longer overtake it.
         ticket.release();
         flow.tickets.push_back(Asked {
             bytes,
@@ -142,17 +144,17 @@ impl Line {
         Ok(())
     }
 
-    /// When bytes last went either way.
+    /// When bytes were last sent or received.
     pub(crate) fn moved(&self) -> Moment {
         Moment::from_micros(self.moved.load(Ordering::Relaxed))
     }
 
-    /// When bytes last came.
+    /// When bytes were last received.
     pub(crate) fn heard(&self) -> Moment {
         Moment::from_micros(self.heard.load(Ordering::Relaxed))
     }
 
-    /// Whether its master owes an answer for a while already.
+    /// Whether a reply from the node is overdue.
     pub(crate) fn is_silent(&self) -> bool {
         self.silent.load(Ordering::Relaxed)
     }

@@ -1,4 +1,8 @@
-//! Who owns which slot, as the cluster's nodes say.
+//! The slot map, merged from the `CLUSTER NODES` output of several nodes.
+//!
+//! Inputs: the reports of one poll and the previous map. Rule: the claim with the highest config epoch wins each slot,
+//! and reports from other clusters are ignored. Invariant: a slot loses its owner or returns to a lower epoch only in a
+//! poll that a majority of the known nodes answered, so one stale node cannot restore a replaced master.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +13,7 @@ use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
 
 use super::durability::{Barrier, Barriers};
 
-/// What one node said, by the address at which it was asked, and the name of its process.
+/// One node's `CLUSTER NODES` output, with the address that was polled and the node's run ID.
 #[derive(Debug, Clone)]
 pub(crate) struct Said {
     pub(crate) address: String,
@@ -17,7 +21,7 @@ pub(crate) struct Said {
     pub(crate) nodes: BTreeMap<NodeId, NodeLine>,
 }
 
-/// How many processes have spoken. One may have been asked at two addresses.
+/// The number of distinct processes that reported. One may have been polled at two addresses.
 pub(crate) fn speakers(said: &[impl Borrow<Said>]) -> usize {
     said.iter()
         .map(|said| &said.borrow().run)
@@ -25,21 +29,22 @@ pub(crate) fn speakers(said: &[impl Borrow<Said>]) -> usize {
         .len()
 }
 
-/// A node that may be asked.
+/// A node that requests can be sent to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) address: String,
-    /// The epoch of its claim on its slots.
+    /// The config epoch of its claim on its slots.
     pub(crate) epoch: u64,
-    /// Its process, if it was asked itself.
+    /// Its run ID; empty if the node itself has not been polled.
     pub(crate) run: String,
 }
 
 /// A snapshot, replaced as a whole.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Map {
-    /// The ranges of slots in order, each with the place of its owner in `masters`. A table of all slots would miss the CPU's cache.
+    /// Sorted slot ranges, each with the index of its owner in `masters`. A table of all slots would cause CPU cache
+    /// misses.
     owners: Vec<(Range<u16>, u16)>,
     masters: Vec<Arc<Node>>,
     replicas: Vec<Arc<Node>>,
@@ -55,7 +60,8 @@ impl Map {
         self.masters.get(usize::from(*nth))
     }
 
-    /// Whether keys have left a slot without its owner's knowledge. Its answers would be wrong, so commands wait for the repair.
+    /// Whether keys were migrated out of a slot without its owner's knowledge. The owner's replies would be wrong, so
+    /// commands wait for the repair.
     pub(crate) fn is_torn(&self, slot: u16) -> bool {
         self.torn.contains(&slot)
     }
@@ -65,7 +71,7 @@ impl Map {
         Self { torn, ..self }
     }
 
-    /// What confirms replicated writes to the master at `address`; none while it admits none.
+    /// The barrier that confirms replicated writes to the master at `address`; `None` while the master admits none.
     pub(crate) fn barrier(&self, address: &str) -> Option<&Arc<Barrier>> {
         self.barriers.get(address)
     }
@@ -75,7 +81,7 @@ impl Map {
         Self { barriers, ..self }
     }
 
-    /// All that own slots, always in the same order as long as they are the same.
+    /// The nodes that own slots, ordered by their first slot.
     pub(crate) fn masters(&self) -> &[Arc<Node>] {
         &self.masters
     }
@@ -85,27 +91,27 @@ impl Map {
         self.masters.iter().chain(&self.replicas)
     }
 
-    /// Whether a node is a master still, under the same claim or a later one.
+    /// Whether `node` is still a master at the same address, in any config epoch.
     pub(crate) fn has_master(&self, node: &Node) -> bool {
         let mut masters = self.masters.iter();
         masters.any(|master| master.id == node.id && master.address == node.address)
     }
 
-    /// Whether a node has been a master ever since, without a break.
+    /// Whether `node` has been a master without interruption: it has the same config epoch and has not restarted.
     pub(crate) fn still_leads(&self, node: &Node) -> bool {
         let mut masters = self.masters.iter();
-        // A restart keeps the epoch, and may have cost the last writes.
+        // A restart keeps the epoch, but may have lost the last writes.
         let is_restarted = |master: &Node| master.run != node.run && !master.run.is_empty() && !node.run.is_empty();
         masters.any(|master| master.id == node.id && master.epoch == node.epoch && !is_restarted(master))
     }
 
-    /// Whether a node is one of these, in the same process.
+    /// Whether the map has this node with the same run ID.
     pub(crate) fn has_process(&self, node: &Node) -> bool {
         let mut all = self.everybody();
         all.any(|other| other.id == node.id && other.run == node.run)
     }
 
-    /// A slot of each master: whoever serves that, serves what the master has.
+    /// One slot of each master, not torn if possible. A request for that slot reaches the shard even after a failover.
     pub(crate) fn one_slot_each(&self) -> Vec<u16> {
         let mut found: Vec<Option<u16>> = vec![None; self.masters.len()];
         for (slots, owner) in &self.owners {
@@ -118,18 +124,18 @@ impl Map {
         found.into_iter().flatten().collect()
     }
 
-    /// Those that copy a master.
+    /// The nodes that own no slots.
     pub(crate) fn replicas(&self) -> &[Arc<Node>] {
         &self.replicas
     }
 
-    /// Slots that have an owner.
+    /// The number of slots that have an owner.
     pub(crate) fn covered(&self) -> usize {
         self.owners.iter().map(|(slots, _)| slots.len()).sum()
     }
 
-    /// What follows from what was said now, and from what was known before: of two claims on a slot the later one counts. An earlier
-    /// one than was known counts if most nodes name it: somebody alone may have slept.
+    /// Builds the next map from new reports. The claim with the higher config epoch wins a slot. A lower epoch than in
+    /// this map is accepted only if a majority of nodes reported, because a single node may be stale.
     pub(crate) fn merge(&self, said: &[Said]) -> Self {
         let said = &self.of_this_cluster(said)[..];
         if said.is_empty() {
@@ -178,7 +184,7 @@ impl Map {
         {
             masters.entry(claim.of).or_insert_with(|| self.described(claim, said));
         }
-        // In the order of their slots, which stays when a master is replaced: walks over all keys rely on it.
+        // Order masters by their slots. That order survives a failover, and `SCAN` cursors rely on it.
         let mut order: Vec<&NodeId> = runs.iter().map(|(_, owner)| *owner).collect();
         let mut seen = BTreeSet::new();
         order.retain(|master| seen.insert(*master));
@@ -197,7 +203,7 @@ impl Map {
         }
     }
 
-    /// The same map with the process that has spoken, if that is a new one of a master.
+    /// The map with an updated run ID, if the report comes from a master whose run ID changed.
     pub(crate) fn after_restart(&self, said: &Said) -> Option<Self> {
         let is_speaker =
             |node: &Arc<Node>| node.address == said.address && said.nodes.get(&node.id).is_some_and(|line| line.myself);
@@ -210,7 +216,8 @@ impl Map {
         Some(map)
     }
 
-    /// Without those who know none of the others: they lost their memory, or are of another cluster, and their claims mean nothing here.
+    /// Drops reports that name no known node. Such a node was reset or belongs to another cluster, so its claims are
+    /// invalid here.
     fn of_this_cluster<'a>(&self, said: &'a [Said]) -> Vec<&'a Said> {
         let known = self.everybody().count();
         let largest = said.iter().max_by_key(|said| said.nodes.len());
@@ -222,24 +229,25 @@ impl Map {
             }
         };
         let related: Vec<&Said> = said.iter().filter(belongs).collect();
-        // If most answer and none of them belongs to it, the cluster was made anew.
+        // If a majority answers and none of them is related, the cluster was recreated.
         if related.is_empty() && speakers(said) * 2 > known {
             return said.iter().collect();
         }
         related
     }
 
-    /// A node by what it says itself, by what was known of it, or by what others say.
+    /// Determines a node's address and run ID from its own report, the previous map or other nodes' reports.
     fn described(&self, claim: &Claim<'_>, said: &[&Said]) -> Node {
         let looked_for = said.iter().find_map(|said| said.nodes.get(claim.of)?.address.clone());
-        // A seed may be a second way to it, such as a load balancer. The address that it announces counts.
+        // A seed address may be a second path to the node, such as a load balancer. Prefer the address that the node
+        // announces.
         let is_announced = |address: &String| looked_for.as_ref().is_none_or(|place| place == address);
         let own = said
             .iter()
             .filter(|said| said.nodes.get(claim.of).is_some_and(|line| line.myself))
             .min_by_key(|said| !is_announced(&said.address));
         let before = self.everybody().find(|node| node.id == *claim.of);
-        // Not everybody is asked each time, and not everybody answers in time.
+        // A poll may omit the node, or its reply may be late, so keep the known values.
         let (address, run) = match (own, before) {
             (_, Some(before)) if is_announced(&before.address) && own.is_none_or(|own| own.run == before.run) => {
                 (before.address.clone(), before.run.clone())
@@ -259,7 +267,7 @@ impl Map {
         let mut found: BTreeMap<&NodeId, Arc<Node>> = BTreeMap::new();
         for line in said.iter().flat_map(|said| said.nodes.values()) {
             if !masters.contains_key(&line.id) && line.address.is_some() && !line.handshake {
-                // Its epoch is its master's, and others hear of that late.
+                // A replica reports its master's epoch, and other nodes learn of a change late, so ignore it.
                 let claim = Claim { epoch: 0, of: &line.id };
                 found
                     .entry(&line.id)
@@ -269,7 +277,7 @@ impl Map {
         found.into_values().collect()
     }
 
-    /// Whether both say the same.
+    /// Whether both maps route identically.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         self.owners == other.owners
             && self.masters == other.masters
@@ -283,7 +291,7 @@ impl Map {
     }
 }
 
-/// Joins neighbouring slots of one owner. `owners` has that of each slot, from 0 on.
+/// Joins adjacent slots of one owner into ranges. `owners` yields the owner of each slot, starting at slot 0.
 fn ranges<T: PartialEq>(owners: impl Iterator<Item = Option<T>>) -> Vec<(Range<u16>, T)> {
     let mut ranges: Vec<(Range<u16>, T)> = Vec::new();
     for (slot, owner) in (0..SLOTS).zip(owners) {
@@ -302,7 +310,7 @@ struct Claim<'a> {
     of: &'a NodeId,
 }
 
-/// A cluster of as many masters as processes are named, with equal shares.
+/// A map with one master for each run ID and equal shares of the slots.
 #[cfg(test)]
 pub(crate) fn example(runs: &[&str]) -> Map {
     let share = u16::try_from(usize::from(SLOTS) / runs.len()).unwrap();
@@ -324,7 +332,7 @@ pub(crate) fn example(runs: &[&str]) -> Map {
     Map::default().merge(&said)
 }
 
-/// The same with a replica of each.
+/// The same with one replica for each master.
 #[cfg(test)]
 pub(crate) fn example_with_replicas(runs: &[&str]) -> Map {
     let mut map = example(runs);

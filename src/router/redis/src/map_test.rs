@@ -111,7 +111,7 @@ fn a_node_of_another_cluster_is_never_believed() {
         next.merge(std::slice::from_ref(&foreign)).is_like(&first),
         "it alone answers"
     );
-    // A cluster that was made anew at the same addresses.
+    // A cluster that was recreated at the same addresses.
     let second = Said {
         run: "g".to_owned(),
         ..foreign.clone()

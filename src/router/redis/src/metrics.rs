@@ -1,22 +1,22 @@
-//! What is counted of Redis.
+//! The Redis router's metrics.
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
-/// Handles, made once.
+/// Metric handles, registered once.
 pub struct RedisMetrics {
-    /// Clients now.
+    /// Connected clients.
     pub clients: Gauge,
     /// Slots that have an owner.
     pub(crate) slots: Gauge,
-    /// Commands that went to another node than the first.
+    /// Commands that a node redirected.
     pub(crate) redirected: Counter,
     /// Commands that waited for a master.
     pub(crate) parked: Counter,
-    /// Commands whose outcome nobody knows.
+    /// Commands with an unknown outcome.
     pub(crate) uncertain: Counter,
     /// Replicated writes that were refused before they were sent.
     pub(crate) unreplicated: Counter,
-    /// Replies of a cache that could not be asked.
+    /// Fallback replies that the cache port gave because no node was available.
     pub(crate) missed: Counter,
     /// Clients that exceeded a buffer limit.
     pub(crate) evicted: Counter,
@@ -33,7 +33,7 @@ impl std::fmt::Debug for RedisMetrics {
 }
 
 impl RedisMetrics {
-    /// Registers with the recorder that is in place.
+    /// Registers the metrics with the installed recorder.
     pub fn register() -> Self {
         Self {
             clients: gauge!("quorate_router_redis_clients"),
@@ -50,7 +50,7 @@ impl RedisMetrics {
     }
 }
 
-/// Help texts.
+/// Registers the metrics' help texts.
 pub fn describe() {
     describe_gauge!("quorate_router_redis_clients", "Redis clients that are connected.");
     describe_gauge!(

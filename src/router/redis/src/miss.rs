@@ -1,4 +1,7 @@
-//! What a cache says when it cannot be asked: that it has nothing.
+//! The fallback replies of the cache port when no master answers in time.
+//!
+//! Rule: known reads get a miss, and unconditional writes a simulated success. Every other command gets an error.
+//! Invariant: a conditional write or an invalidation is never reported as successful unless a master executed it.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -6,24 +9,24 @@ use super::commands::lowered;
 use super::wire::compose::{OK, Protocol, list, nil};
 use super::wire::request::Request;
 
-/// A reply that is as good as none.
+/// The fallback reply for a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Miss {
-    /// No value.
+    /// Nil.
     Nil,
-    /// So many times no value.
+    /// An array of this many nils.
     Nils(usize),
-    /// No fields.
+    /// An empty map.
     NoMap,
-    /// No elements.
+    /// An empty array.
     NoList,
-    /// Nothing was there, or nothing was changed.
+    /// Zero: nothing was found or changed.
     Zero,
-    /// No key: how `TTL` says it.
+    /// -2, the reply of `TTL` for a missing key.
     NoKey,
-    /// It was stored, and is forgotten already.
+    /// `OK`, as if the value had been stored and evicted at once.
     Stored,
-    /// It cannot be pretended.
+    /// `CLUSTERDOWN`: the command has no plausible fallback.
     Away,
     /// A conditional write or an invalidation. It is never faked, and waits longer for a slow master.
     Strict,
@@ -32,7 +35,7 @@ pub(crate) enum Miss {
 }
 
 impl Miss {
-    /// What a request is answered.
+    /// Chooses the fallback for a request.
     pub(crate) fn of(request: &Request) -> Self {
         let keys = request.len().saturating_sub(1);
         let known = lowered(request.name(), |name| {
@@ -72,7 +75,7 @@ impl Miss {
         }
     }
 
-    /// Its bytes.
+    /// Encodes the reply.
     pub(crate) fn reply(self, protocol: Protocol) -> Bytes {
         match self {
             Self::Nil => nil(protocol),

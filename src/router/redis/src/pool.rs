@@ -8,9 +8,10 @@ use futures_util::FutureExt as _;
 use super::dial::Alone;
 use super::map::Node;
 
-/// For one thread and one login. The oldest is closed first.
+/// Idle connections kept for one thread and login. The oldest is closed first.
 const IDLE_MAX: usize = 64;
-/// Replies that one may owe. They come at one a millisecond, and a client may ask more often.
+/// Maximum outstanding replies on a reused connection. They arrive at one per millisecond, and a client may send `WAIT`
+/// more often.
 const OWED_MAX: u32 = 64;
 
 /// Connections with one login. Each may still owe replies that are to be skipped.
@@ -18,7 +19,7 @@ const OWED_MAX: u32 = 64;
 pub(crate) struct Pool(Mutex<VecDeque<Alone>>);
 
 impl Pool {
-    /// One to this node that is open and has had no error.
+    /// Takes a connection to `node` that is still open and has received no error.
     pub(crate) fn take(&self, node: &Node) -> Option<Alone> {
         let mut idle = self.idle();
         loop {

@@ -1,14 +1,16 @@
-//! Requests that a node refused (`MOVED`, `TRYAGAIN`, `NOREPLICAS`, …). They were not executed, so they wait and are sent again.
+//! Holds requests that a node rejected (`MOVED`, `TRYAGAIN`, `NOREPLICAS`, …). They were not executed, so they can be
+//! retried.
 //!
-//! They stay here until the node has answered everything that their client had sent. One that went again sooner would come behind later ones.
+//! They stay here until the node has answered everything that their client had sent. An earlier retry would reorder the
+//! client's requests.
 //!
-//! A master that says `NOREPLICAS` still answers reads, and may accept the very next write:
+//! A master that returns `NOREPLICAS` still answers reads, and may accept the very next write:
 //!
-//! | behind a refused write | what happens |
+//! | after a rejected write | action |
 //! |---|---|
-//! | a read | its reply is dropped; it is sent again after the write |
-//! | another refused write | it is sent again, in its order |
-//! | an accepted write | nothing may be sent again after it: the client gets the master's replies, `NOREPLICAS` included |
+//! | a read | its reply is dropped, and it is retried after the write |
+//! | another rejected write | it is retried in order |
+//! | an accepted write | earlier requests are not retried: the client gets the master's replies, `NOREPLICAS` included |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -41,7 +43,7 @@ impl Refused {
         if !refused && !is_turned_away && self.0.is_empty() {
             return hub.judge(ticket, reply, by, replaced);
         }
-        // A cache does not wait.
+        // Requests on the cache port are never held.
         let Some(client) = client(&ticket).filter(|_| ticket.miss.is_none()) else {
             return hub.judge(ticket, reply, by, replaced);
         };
@@ -59,7 +61,7 @@ impl Refused {
             return;
         }
         if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes()) {
-            // Sent again, these would come after this write.
+            // If retried, these earlier requests would be executed after this write.
             let of_any_slot = any_lacks_replicas(earlier);
             let passed = earlier.extract_if(.., |(it, said)| {
                 !it.is_redirected(said) && (of_any_slot || it.slot() == ticket.slot())
@@ -97,7 +99,7 @@ fn any_lacks_replicas(requests: &[(Ticket, Bytes)]) -> bool {
     requests.iter().any(|(_, reply)| lacks_replicas(reply))
 }
 
-/// Tells clients apart for as long as the request exists.
+/// Identifies the request's client by the address of its reply queue, which the request keeps alive.
 fn client(ticket: &Ticket) -> Option<usize> {
     ticket.to.replies().map(|replies| Arc::as_ptr(replies).addr())
 }

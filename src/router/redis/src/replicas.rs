@@ -1,6 +1,8 @@
-//! Replicas that may answer reads: those that have all that their master had a moment ago.
+//! Selects the replicas that may serve reads.
 //!
-//! They are looked at only while some client may read from them.
+//! Rule: a replica is eligible if its link is up and it has reached the offset that its master had at the previous
+//! poll, under the same replication ID. This bounds how stale a read can be. Offsets are polled only while clients use
+//! replica reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,26 +22,27 @@ use tokio_util::sync::CancellationToken;
 use super::cluster::Cluster;
 use super::map::{Map, Node};
 
-/// Between looks. A replica that answers reads is behind by this and the time of a look at most, usually by a millisecond.
+/// Interval between polls. An eligible replica lags by at most this plus the duration of a poll, and usually by a
+/// millisecond.
 const EVERY: Duration = Duration::from_millis(400);
-/// For one node's answer.
+/// Timeout for one node's reply.
 const LOOK_MAX: Duration = Duration::from_millis(200);
-/// After so long without a read nobody looks any more.
+/// Polling stops after this long without a replica read.
 const WANTED_FOR: Duration = Duration::from_secs(10);
 
-/// Shared by everybody who serves Redis.
+/// The eligible replicas, shared by all threads.
 #[derive(Debug, Default)]
 pub(crate) struct Replicas {
-    /// By master.
+    /// Keyed by the master's ID.
     near: ArcSwap<BTreeMap<NodeId, Vec<Arc<Node>>>>,
     turn: AtomicUsize,
-    /// When one was asked for last, in microseconds.
+    /// When a replica was last requested, in microseconds.
     wanted: AtomicU64,
     news: Notify,
 }
 
 impl Replicas {
-    /// One that may answer for a master; each time another one.
+    /// An eligible replica of `master`, chosen round-robin.
     pub(crate) fn of(&self, master: &Node) -> Option<Arc<Node>> {
         let now = Clock.now().as_micros();
         let before = self.wanted.swap(now, Ordering::Relaxed);
@@ -52,12 +55,12 @@ impl Replicas {
             .cloned()
     }
 
-    /// All that may answer for a master.
+    /// All eligible replicas of `master`.
     pub(crate) fn all_of(&self, master: &Node) -> Vec<Arc<Node>> {
         self.near.load().get(&master.id).cloned().unwrap_or_default()
     }
 
-    /// One does not answer: it is asked again once it has been looked at.
+    /// Excludes an unresponsive replica until the next poll.
     pub(crate) fn avoid(&self, node: &Node) {
         self.near.rcu(|near| {
             let mut near = BTreeMap::clone(near);
@@ -72,7 +75,7 @@ impl Replicas {
         Clock.now().since(last) < WANTED_FOR
     }
 
-    /// Looks until `stop`.
+    /// Polls until `stop`.
     pub(crate) async fn watch(self: Arc<Self>, cluster: Arc<Cluster>, stop: CancellationToken) {
         let mut looks = Looks {
             peers: BTreeMap::new(),
@@ -98,7 +101,7 @@ impl Replicas {
 
 struct Looks {
     peers: BTreeMap<String, Peer>,
-    /// Where each master was at the look before.
+    /// Each master's replication state at the previous poll.
     before: BTreeMap<NodeId, Replication>,
 }
 
@@ -131,7 +134,7 @@ impl Looks {
     }
 }
 
-/// Of each master the replicas that have all that it had at the look before.
+/// For each master, the replicas that have reached its offset of the previous poll.
 fn near(
     map: &Map,
     before: &BTreeMap<NodeId, Replication>,

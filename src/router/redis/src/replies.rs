@@ -1,4 +1,4 @@
-//! What a client is answered, in the order in which it asked, whichever server is first.
+//! A client's reply queue. It returns replies in request order, whichever server answers first.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,11 +11,11 @@ use super::map::Node;
 use super::wire::compose::OK;
 use super::wire::outgoing::{LARGE, Outgoing};
 
-/// Replies that may wait for a slow client. Beyond it nothing new is asked for.
+/// Bytes of replies that may wait for a slow client before its further requests are held back.
 pub(crate) const READY_MAX: usize = 256 * 1024;
-/// Requests of one client that may be on their way.
+/// Upper bound on the growth of a client's request window.
 const ASKED_MAX: usize = 1024;
-/// How many of them may be so before anything is known of their replies' size.
+/// The initial request window, before the size of the replies is known.
 const ASKED_FIRST: usize = 32;
 
 /// One client's replies.
@@ -26,17 +26,17 @@ pub(crate) struct Replies(Mutex<Inner>);
 struct Inner {
     /// The number of the request whose reply is next.
     next: u64,
-    /// From that one on: replies that came early, and gaps.
+    /// One entry for each request from `next` on: a reply that arrived early, or `None`.
     waiting: VecDeque<Option<Bytes>>,
     /// Bytes in `waiting`.
     early: usize,
     ready: Outgoing,
     charge: Charge,
-    /// Requests that wait for a master. What comes after them must not overtake them.
+    /// The number of parked requests. Later requests must not overtake them.
     held: usize,
-    /// Size of the largest reply of late, in bytes.
+    /// A decaying maximum of recent reply sizes, in bytes.
     largest: usize,
-    /// Replies that came, up to a number that tells nothing more.
+    /// The number of replies received, capped at `ASKED_MAX`.
     answered: usize,
     writers: Vec<Writer>,
     waker: Option<Waker>,
@@ -48,26 +48,27 @@ impl Inner {
     }
 }
 
-/// A master that has carried out writes of a client.
+/// A master that has executed writes of this client.
 #[derive(Debug)]
 struct Writer {
-    /// As it was at the first of them: under a later claim it may have been a replica in between, without the last of them.
+    /// The node as it was at the first write. If its epoch has changed since, it may have been a replica meanwhile and
+    /// lost writes.
     node: Arc<Node>,
     vouched: Vouched,
 }
 
-/// What the client was told of a master's writes.
+/// The result of `WAIT` for a client's writes to one master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Vouched {
-    /// Nothing, or not enough.
+    /// No `WAIT` has confirmed them yet.
     Open,
-    /// As many replicas have them as it asked for.
+    /// As many replicas have them as the client requested.
     Yes,
-    /// Nobody can vouch for them. So it is told again, until it writes anew.
+    /// The master was replaced, so they can never be confirmed. `WAIT` returns 0 until the client writes again.
     Never,
 }
 
-/// A reply as it arrives: small ones are copied, large ones are taken as they are.
+/// A received reply. Small ones are borrowed and copied; large ones are passed on without a copy.
 #[derive(Debug)]
 pub(crate) enum Reply<'a> {
     Small(&'a [u8]),
@@ -75,7 +76,7 @@ pub(crate) enum Reply<'a> {
 }
 
 impl Reply<'_> {
-    /// Its bytes.
+    /// The encoded reply.
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Self::Small(bytes) => bytes,
@@ -83,10 +84,10 @@ impl Reply<'_> {
         }
     }
 
-    /// Its bytes, to be kept.
+    /// The encoded reply as an owned buffer.
     pub(crate) fn keep(self) -> Bytes {
         match self {
-            // Most replies to writes, and most come before their turn.
+            // Avoids an allocation for the usual reply to a write, which often arrives out of order.
             Self::Small(b"+OK\r\n") => OK,
             Self::Small(bytes) => Bytes::copy_from_slice(bytes),
             Self::Large(bytes) => bytes,
@@ -129,7 +130,7 @@ impl Replies {
         std::mem::take(&mut inner.waiting).len()
     }
 
-    /// The number under which the next request is answered.
+    /// Reserves a place for the next request's reply and returns its number.
     pub(crate) fn ask(&self) -> u64 {
         let mut inner = self.lock();
         let number = inner.next + inner.waiting.len() as u64;
@@ -143,7 +144,7 @@ impl Replies {
         inner.next + inner.waiting.len() as u64
     }
 
-    /// Answers the next request at once.
+    /// Appends the reply to a request that the router answers itself.
     pub(crate) fn say(&self, reply: Bytes) {
         let mut inner = self.lock();
         if inner.waiting.is_empty() {
@@ -155,14 +156,14 @@ impl Replies {
         }
     }
 
-    /// Tells what belongs to no request: a message on a channel.
+    /// Appends output that takes no place in the request order, such as a Pub/Sub message.
     pub(crate) fn tell(&self, message: Bytes) {
         let mut inner = self.lock();
         inner.ready.push(message);
         inner.update_charge();
     }
 
-    /// Answers a request. Who has answered already is not asked again: then it is nothing.
+    /// Delivers the reply to the request `number`. Does nothing if that request is already answered.
     pub(crate) fn give(&self, number: u64, reply: Reply<'_>) {
         let mut inner = self.lock();
         if inner.charge.account().eviction().is_some() {
@@ -210,15 +211,15 @@ impl Replies {
     pub(crate) fn has_open_writes(&self, node: &Node) -> bool {
         let inner = self.lock();
         let open = || inner.writers.iter().filter(|writer| writer.vouched == Vouched::Open);
-        // Asked at each write, and names are long.
+        // This runs on every write and node IDs are long, so compare pointers first.
         open().any(|writer| std::ptr::eq(&*writer.node, node)) || open().any(|writer| writer.node.id == node.id)
     }
 
-    /// A master has carried out a write.
+    /// Records that `node` has executed a write.
     pub(crate) fn wrote(&self, node: &Arc<Node>) {
         if !self.has_open_writes(node) {
             let mut inner = self.lock();
-            // What is on replicas needs this master no more.
+            // A new write clears the `Never` entries, and replaces this master's confirmed entry.
             let stays = |writer: &Writer| writer.vouched != Vouched::Never && writer.node.id != node.id;
             inner.writers.retain(stays);
             inner.writers.push(Writer {
@@ -228,21 +229,21 @@ impl Replies {
         }
     }
 
-    /// Who has carried out this client's writes.
+    /// The masters that have executed this client's writes.
     pub(crate) fn writers(&self) -> Vec<(Arc<Node>, Vouched)> {
         let inner = self.lock();
         let writers = inner.writers.iter();
         writers.map(|writer| (writer.node.clone(), writer.vouched)).collect()
     }
 
-    /// What the client is told of a master's writes.
+    /// Records the result of `WAIT` for the writes to `node`.
     pub(crate) fn vouch(&self, node: &Node, vouched: Vouched) {
         let mut inner = self.lock();
         let of_it = inner.writers.iter_mut().filter(|writer| writer.node.id == node.id);
         of_it.for_each(|writer| writer.vouched = vouched);
     }
 
-    /// A request waits for a master, or goes on.
+    /// Counts a request as parked (`more`) or as released.
     pub(crate) fn hold(&self, more: bool) {
         let mut inner = self.lock();
         inner.held = if more {
@@ -257,7 +258,7 @@ impl Replies {
         }
     }
 
-    /// Moves what can be sent to `out`. `waker` is called when there is more, or more may be asked.
+    /// Moves sendable replies to `out`. `waker` is woken when there are more, or when more requests may be sent.
     pub(crate) fn collect(&self, out: &mut Outgoing, waker: &Waker) -> Standing {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
@@ -265,7 +266,7 @@ impl Replies {
         if inner.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
             inner.waker = Some(waker.clone());
         }
-        // Of large replies only a few are under way: they cannot be stopped any more once they are asked for.
+        // Keep the window small when replies are large, because a reply cannot be stopped once it is requested.
         let fit = (READY_MAX / inner.largest.max(1)).clamp(1, ASKED_FIRST + inner.answered);
         Standing {
             idle: inner.waiting.is_empty(),
@@ -284,20 +285,20 @@ impl Replies {
     }
 }
 
-/// How a client's requests stand.
+/// The state of a client's request window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// All are answered.
+    /// All requests are answered.
     pub(crate) idle: bool,
-    /// So many more may be sent on.
+    /// How many more requests may be sent.
     pub(crate) room: usize,
-    /// Replies were large of late.
+    /// Recent replies were large.
     pub(crate) large: bool,
-    /// The number of the first that is not answered.
+    /// The number of the first unanswered request.
     pub(crate) next: u64,
 }
 
-/// Whether a reply of so many bytes is better taken as it is.
+/// Whether a message of this length should be passed on without a copy.
 pub(crate) const fn is_large(length: usize) -> bool {
     length >= LARGE
 }

@@ -1,7 +1,8 @@
-//! `SCAN` over all masters: one position that says which master is walked, and how far.
+//! `SCAN` over all masters. The client's cursor encodes the shard and the server's own cursor.
 //!
-//! A server's own position means nothing to another process, not even to one that has the same keys. So the position carries a mark of
-//! the process, and if another one answers for the shard by then, its walk begins anew: a key may be seen twice, but none is missed.
+//! A server's cursor is meaningless to another process, even one with the same keys. So the cursor also carries a
+//! fingerprint of the process. If another process serves the shard by then, the shard's scan restarts: a key may be
+//! returned twice, but none is missed.
 
 use bytes::{Bytes, BytesMut};
 
@@ -9,12 +10,12 @@ use super::map::{Map, Node};
 use super::wire::compose::{list, value};
 use super::wire::frame::{elements_of, text};
 
-/// Masters that a position can name, and marks of processes. What is left for the server's own position is 2^41 in numbers that every
-/// client can take, far above any table.
+/// The number of shards and of fingerprints that a cursor can encode. That leaves 2^41 values for the server's cursor,
+/// far more than any hash table needs, within the integer range of every client.
 const SHARDS: u64 = 1024;
 const MARKS: u64 = 256;
 
-/// The master that is walked.
+/// The shard that is being scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Shard {
     nth: u64,
@@ -22,7 +23,7 @@ pub(crate) struct Shard {
     last: bool,
 }
 
-/// Where a client's position leads: the master, and the position there.
+/// Decodes a client's cursor into the shard and the server's cursor, which is 0 if the fingerprint has changed.
 pub(crate) fn resume(position: &[u8], map: &Map) -> Option<(Shard, u64)> {
     let position: u64 = std::str::from_utf8(position).ok()?.parse().ok()?;
     let (rest, nth) = (position / SHARDS, position % SHARDS);
@@ -41,17 +42,17 @@ pub(crate) fn resume(position: &[u8], map: &Map) -> Option<(Shard, u64)> {
 fn mark_of(master: &Node) -> u64 {
     let text = master.run.bytes().chain(master.id.as_str().bytes());
     let sum = text.fold(master.epoch, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
-    // None is 0: a walk begins with it.
+    // Never 0, which is the fingerprint at the start of a shard.
     1 + sum % (MARKS - 1)
 }
 
 impl Shard {
-    /// Which master it is, of those that the map names.
+    /// The shard's index among the map's masters.
     pub(crate) fn nth(&self) -> usize {
         usize::try_from(self.nth).unwrap_or(usize::MAX)
     }
 
-    /// Nobody can go on with this walk: the shard's keys are walked anew.
+    /// An empty reply whose cursor restarts this shard, for when its process is gone.
     pub(crate) fn restart(&self) -> Bytes {
         let mut out = BytesMut::new();
         list(&mut out, 2);
@@ -60,7 +61,7 @@ impl Shard {
         out.freeze()
     }
 
-    /// The server's reply with the position that the client is to come back with.
+    /// The server's reply with its cursor replaced by the client's next cursor.
     pub(crate) fn translate(&self, reply: &[u8]) -> Option<Bytes> {
         let elements = elements_of(reply)?;
         let [position, keys] = elements.as_slice() else {
@@ -69,7 +70,7 @@ impl Shard {
         let inner: u64 = std::str::from_utf8(text(position)?).ok()?.parse().ok()?;
         let position = match (inner, self.last) {
             (0, true) => 0,
-            // The next master from its beginning. Its mark is not known here, and at the beginning it says nothing.
+            // The start of the next shard, where the fingerprint does not matter.
             (0, false) => self.nth + 1,
             _ => (inner * MARKS + self.mark) * SHARDS + self.nth,
         };

@@ -1,7 +1,7 @@
-//! Scripts that were loaded or run through this router.
+//! A cache of the scripts that were loaded or run through this router.
 //!
-//! A server forgets its scripts when it restarts, and a new master never had them. A client that called one by its digest is not bothered
-//! with that: the call is sent once more with the script itself.
+//! A server forgets its scripts when it restarts, and a new master may never have had them. An `EVALSHA` that fails
+//! with `NOSCRIPT` is therefore retried as `EVAL`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,7 +12,7 @@ use sha1::{Digest as _, Sha1};
 use super::wire::compose::command;
 use super::wire::request::Request;
 
-/// Most scripts, and most bytes of them.
+/// Limits on the number of cached scripts and on their total size.
 const SCRIPTS_MAX: usize = 1000;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
@@ -29,7 +29,8 @@ impl Scripts {
         self.keep_within(script, SCRIPTS_MAX, BYTES_MAX);
     }
 
-    /// Keeps the script of an `EVAL`: ioredis loads its scripts so. Others make up a new one for each call, so these get half the room.
+    /// Caches the script of an `EVAL`, which is how ioredis loads scripts. Other clients generate a new script for each
+    /// call, so these may use only half the cache.
     pub(crate) fn note_call(&self, request: &Request) {
         if request.says(0, "eval")
             && let Some(script) = request.get(1)
@@ -54,7 +55,7 @@ impl Scripts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// A call by digest (`EVALSHA`) as a call with the script; none if it is none, or the script is not known.
+    /// Rewrites an `EVALSHA` as an `EVAL`. `None` for another command or an unknown script.
     pub(crate) fn whole(&self, request: &Bytes) -> Option<Bytes> {
         let request = Request::read(request)?;
         let name: &[u8] = match () {
@@ -105,7 +106,7 @@ impl Scripts {
 
 /// Whether an error that has the code of a redirection is a script's own. The script has run then, and must not run again.
 pub(crate) fn is_own_error(request: &Bytes, reply: &[u8]) -> bool {
-    /// Parts of what servers say with these codes.
+    /// Fragments of the servers' own messages with these error codes.
     const SERVERS: [&str; 7] = [
         "during rehashing of slot",
         "The cluster is down",

@@ -1,4 +1,4 @@
-//! A request on its way to a server, and who is told the answer.
+//! A request in flight, with its destination, retry class, deadline and recipient.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,36 +18,36 @@ use super::wire::compose::error;
 use super::wire::frame::is_elsewhere;
 use super::wire::request::Request;
 
-/// Masters that one request may outlive.
+/// How often a request's deadline may be extended after its master was lost.
 const RENEWALS: u8 = 3;
-/// For the next master, once one was lost.
+/// The minimum time that a request gets to find the next master.
 const LOST_MAX: Duration = Duration::from_secs(3);
 
-/// A request on its way.
+/// A request in flight.
 #[derive(Debug)]
 pub(crate) struct Ticket {
     pub(crate) request: Bytes,
     pub(crate) place: Place,
     pub(crate) again: Again,
-    /// How long it may wait for a master.
+    /// The deadline for finding a master.
     pub(crate) until: Moment,
-    /// How often it may begin to wait anew, since the master that it had was lost.
+    /// Remaining deadline extensions.
     renewals: u8,
     pub(crate) to: Recipient,
-    /// How many replies come before the one that counts: a transaction is sent as a whole.
+    /// The number of replies to skip before the final one, because a transaction is sent as one request.
     pub(crate) before: u32,
-    /// It has large values, or its reply may: those have a connection of their own.
+    /// The request or its reply may be large, so it uses a separate connection.
     pub(crate) large: bool,
-    /// Said at once when nobody can answer; none waits.
+    /// On the cache port, the fallback reply to give instead of parking the request.
     pub(crate) miss: Option<Miss>,
     /// Keys that get a TTL once it has been executed.
     pub(crate) expiry: Option<Box<Expiry>>,
-    /// It waits for a master, and its client with it.
+    /// It is parked, and holds back its client's later requests.
     held: bool,
     /// Why it was parked last.
     pub(crate) cause: Cause,
     pub(crate) guard: Guard,
-    /// What admitted a replicated write when it was last sent, and must confirm it.
+    /// The barrier that admitted the last attempt of a replicated write, and must confirm it.
     pub(crate) barrier: Option<Arc<Barrier>>,
     /// An earlier attempt of this replicated write may have been executed.
     pub(crate) in_doubt: bool,
@@ -66,38 +66,38 @@ pub(crate) enum Cause {
     HalfMoved,
 }
 
-/// Who can answer a request.
+/// A request's destination.
 #[derive(Debug, Clone)]
 pub(crate) enum Place {
     /// The owner of a slot.
     Slot(u16),
     /// A replica of that owner, or the owner itself.
     Near(u16),
-    /// Any master; for one number always the same, as long as they are the same.
+    /// Any master. The same number selects the same master while the masters are unchanged.
     Anybody(usize),
     /// This node, and only it.
     Node(Arc<Node>),
 }
 
-/// Whether a request may be sent once more when its answer was lost.
+/// Whether a request may be retried when its outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Again {
-    /// It changes nothing.
+    /// It is read-only.
     Harmless,
-    /// It changes the same once more.
+    /// It is an idempotent write.
     Same,
-    /// It might count twice.
+    /// A retry could apply it twice.
     Never,
 }
 
-/// Who is told the answer.
+/// The receiver of a reply.
 #[derive(Debug)]
 pub(crate) enum Recipient {
     /// A client.
     Client { replies: Arc<Replies>, number: u64 },
-    /// A reply that is made of several.
+    /// One part of a merged reply.
     Part { gather: Arc<Gather>, part: usize },
-    /// A client that walks over all keys: the position is told in the terms of all masters.
+    /// A client's `SCAN`, whose cursor must be translated.
     Scan {
         replies: Arc<Replies>,
         number: u64,
@@ -105,7 +105,7 @@ pub(crate) enum Recipient {
     },
     /// The router, which checks the TTL of a key before a write.
     Probe(Arc<Probe>),
-    /// Nobody: it was the router's own question.
+    /// The reply is discarded, as for the router's own requests.
     Nobody,
 }
 
@@ -133,7 +133,7 @@ impl Recipient {
 }
 
 impl Ticket {
-    /// For a request that may wait until `until`.
+    /// Creates a request with the deadline `until`.
     pub(crate) const fn new(request: Bytes, place: Place, again: Again, until: Moment, to: Recipient) -> Self {
         Self {
             request,
@@ -154,12 +154,12 @@ impl Ticket {
         }
     }
 
-    /// Whether it may change a key: `WAIT` asks who did it.
+    /// Whether it may change a key, so that `WAIT` must know its master.
     pub(crate) const fn writes(&self) -> bool {
         matches!((&self.place, self.again), (Place::Slot(_), Again::Same | Again::Never))
     }
 
-    /// Whether it only sends a message, which a replica does as well as a master.
+    /// Whether it only publishes a message, which also works on a replica.
     pub(crate) fn publishes(&self) -> bool {
         Request::read(&self.request).is_some_and(|request| request.says(0, "publish") || request.says(0, "spublish"))
     }
@@ -172,23 +172,24 @@ impl Ticket {
         }
     }
 
-    /// Whether a reply says that it was not carried out, and that another node or another time would be right.
+    /// Whether `reply` shows that the request was not executed, and should be retried elsewhere or later.
     pub(crate) fn is_redirected(&self, reply: &[u8]) -> bool {
         is_elsewhere(reply) && !is_own_error(&self.request, reply)
     }
 
-    /// The same, and it has to wait for that. Only `ASK` is followed at once.
+    /// As `is_redirected`, excluding `ASK`, which is followed at once instead of waiting for a poll.
     pub(crate) fn is_turned_away(&self, reply: &[u8]) -> bool {
         self.is_redirected(reply) && !reply.starts_with(b"-ASK")
     }
 
-    /// The answer is there.
+    /// Delivers the reply.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
         self.release();
         self.to.give(reply);
     }
 
-    /// There is none.
+    /// Fails the request with the error `why`. It becomes `UNCERTAIN` if an earlier attempt or another part of a
+    /// replicated write may have been executed.
     pub(crate) fn refuse(self, why: &str) {
         let is_part = self.guard == Guard::Write && matches!(self.to, Recipient::Part { .. });
         let reply = if (self.in_doubt || is_part) && !why.starts_with("UNCERTAIN ") {
@@ -201,7 +202,7 @@ impl Ticket {
         self.answer(Reply::Small(&reply));
     }
 
-    /// It has waited for as long as it may.
+    /// Fails a request whose deadline has passed.
     pub(crate) fn expire(self) {
         let missing = match (&self.place, self.cause) {
             (Place::Slot(slot), Cause::AddressLost) => {
@@ -216,14 +217,15 @@ impl Ticket {
         self.refuse(&format!("CLUSTERDOWN {missing}; `quorate status` says why"));
     }
 
-    /// The master that it was sent to is lost: it may wait for the next one as long as for the first.
+    /// Extends the deadline to at least `LOST_MAX` from now, after the request's master was lost. Works at most
+    /// `RENEWALS` times.
     pub(crate) fn renew(&mut self, now: Moment) {
         if let Some(left) = self.renewals.checked_sub(1) {
             (self.renewals, self.until) = (left, self.until.max(now.after(LOST_MAX)));
         }
     }
 
-    /// It begins to wait for a master: its client's next requests wait behind it.
+    /// Marks the request as parked, which holds back its client's later requests.
     pub(crate) fn hold(&mut self) {
         if !self.held {
             self.held = true;
@@ -233,7 +235,7 @@ impl Ticket {
         }
     }
 
-    /// It goes on.
+    /// Ends the hold on the client's later requests.
     pub(crate) fn release(&mut self) {
         if self.held {
             self.held = false;

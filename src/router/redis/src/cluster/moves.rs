@@ -1,7 +1,11 @@
-//! Slots whose sender was replaced amid their move (`slot.torn`).
+//! Detects torn slots: those whose source master was replaced during their migration (`slot.torn`).
 //!
-//! Redis does not tell replicas of moves. A successor that Redis has elected answers that keys which have left do not exist, and takes
-//! writes to them that the repair must drop. Only the receiver's flag shows it.
+//! Redis does not replicate migration state. A successor that Redis elected reports already migrated keys as missing,
+//! and accepts writes to them that the repair must drop. Only the target's `importing` flag reveals this.
+//!
+//! Inputs: each master's own line in `CLUSTER NODES`. Rule: a slot is torn if a node imports it from a master other
+//! than its owner, and the owner is not migrating it. Invariant: no request is routed to a slot that is known to be
+//! torn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,10 +15,11 @@ use tokio::time::Instant;
 
 use crate::map::{Map, Said};
 
-/// For so long the word of a node without slots counts. If it is gone it has no successor, and must not close slots for ever.
+/// How long the report of a node without slots stays valid. Such a node has no successor if it is lost, and must not
+/// block slots forever.
 const BELIEVED: Duration = Duration::from_secs(5);
 
-/// What masters with open slots last said of themselves, and when.
+/// The last self-report of each master that has open slots, and when it was received.
 #[derive(Debug, Default)]
 pub(super) struct Moves(BTreeMap<NodeId, (Instant, NodeLine)>);
 
@@ -30,19 +35,20 @@ impl Moves {
         }
     }
 
-    /// Forgets those who have no slots by `map`, and have not been heard for long.
+    /// Drops the reports of nodes that own no slots in `map` and have been silent for `BELIEVED`.
     pub(super) fn expire(&mut self, map: &Map, now: Instant) {
         let has_slots = |id: &NodeId| map.masters().iter().any(|master| master.id == *id);
         self.0
             .retain(|id, (heard, _)| has_slots(id) || now.duration_since(*heard) < BELIEVED);
     }
 
-    /// Whether a node had open slots when it last spoke.
+    /// Whether a node had open slots in its last report.
     pub(super) fn involve(&self, node: &NodeId) -> bool {
         self.0.contains_key(node)
     }
 
-    /// The torn slots of `map`. One that was torn `before` stays so until its owner knows of the move: a repair tells the receiver first.
+    /// The torn slots of `map`. A slot that was torn in `before` stays torn until its owner reports the migration,
+    /// because a repair updates the target first.
     pub(super) fn torn(&self, map: &Map, before: &Map) -> BTreeSet<u16> {
         let members = self
             .0

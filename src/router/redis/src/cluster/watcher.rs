@@ -1,4 +1,4 @@
-//! Asks the nodes who owns what, and replaces the map.
+//! Polls the nodes with `CLUSTER NODES` and publishes the merged slot map.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,28 +18,28 @@ use crate::access::Access;
 use crate::commands::Commands;
 use crate::map::{Map, Said, speakers};
 
-/// Between looks when nothing is the matter.
+/// Interval between routine polls.
 const CALM: Duration = Duration::from_secs(1);
-/// Between looks when somebody waits.
+/// Shortest pause between polls, however many are requested.
 const PAUSE: Duration = Duration::from_millis(3);
-/// Nodes asked at each look. Every node knows every other one.
+/// Nodes queried in a routine poll. A sample is enough, because every node knows all others.
 const ASKED: usize = 7;
-/// For all answers.
+/// Timeout for all replies of one poll.
 const LOOK_MAX: Duration = Duration::from_millis(300);
-/// The same for the first look.
+/// The same for the first poll, which must open the connections.
 const FIRST_MAX: Duration = Duration::from_secs(3);
-/// For the rest of them, once most are there.
+/// Timeout for the remaining replies once a majority has arrived.
 const REST_MAX: Duration = Duration::from_millis(3);
-/// For the other masters, when there is a new one.
+/// Extra wait for the other masters' replies when the map has a new master.
 const RECEIVERS_MAX: Duration = Duration::from_millis(100);
 
-/// Asks the nodes.
+/// The task that polls the topology.
 #[derive(Debug)]
 pub(crate) struct Watcher {
     cluster: Arc<Cluster>,
-    /// From the supervisors.
+    /// Node addresses published by the supervisors.
     published: watch::Receiver<PublishedMaps>,
-    /// Connections that nobody uses now.
+    /// Connections without a query in progress, by address.
     idle: BTreeMap<String, Known>,
     asking: JoinSet<Asked>,
     busy: BTreeSet<String>,
@@ -52,7 +52,7 @@ pub(crate) struct Watcher {
 struct Known {
     peer: Peer,
     run: String,
-    /// With which it was opened.
+    /// The credentials with which the connection was opened.
     access: Arc<Access>,
 }
 
@@ -76,7 +76,7 @@ impl Watcher {
         }
     }
 
-    /// Looks until `stop`.
+    /// Polls until `stop`.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         let mut wanted = self.cluster.wanted.subscribe();
         let looking = async {
@@ -96,14 +96,14 @@ impl Watcher {
         stop.run_until_cancelled(looking).await;
     }
 
-    /// Says whether two nodes have answered, or no second one is to be expected.
+    /// Runs one poll. Returns whether it is corroborated: two nodes answered, or no second answer can be expected.
     async fn look(&mut self) -> bool {
         self.round += 1;
-        // Or a node that was late once would be left out of this look as well.
+        // Collect late replies first, or a node that was late once would be left out of this poll too.
         while let Some(late) = self.asking.try_join_next() {
             late.into_iter().for_each(|late| drop(self.take_back(late)));
         }
-        // One at a time: a look over new connections only would be late.
+        // Reconnect one node at a time after a change of credentials. A poll over new connections only would time out.
         let access = self.cluster.access();
         let mut idle = self.idle.iter();
         if let Some((outdated, _)) = idle.find(|(_, known)| !Arc::ptr_eq(&known.access, &access)) {
@@ -124,12 +124,12 @@ impl Watcher {
             }
         }
         let (mut said, is_complete) = self.answers(asked).await;
-        // Such an address may belong to another cluster by now.
+        // An address from the supervisors may belong to another cluster by now, so check the node ID.
         said.retain(|said| {
             let expected = remembered.get(&said.address);
             expected.is_none_or(|id| said.nodes.get(id).is_some_and(|line| line.myself))
         });
-        // Of a master and one replica, the master must be able to go on alone.
+        // In a cluster of one master and one replica, the master must be able to continue alone.
         let is_pair = self.cluster.map().everybody().count() <= 2;
         let is_witnessed = speakers(&said) > 1 || is_complete || is_pair;
         if said.is_empty() {
@@ -149,7 +149,7 @@ impl Watcher {
         let mut map = before.merge(said);
         if !map.masters().iter().all(|master| before.has_master(master)) {
             self.await_receivers(&map).await;
-            // A late answer may have told of a restart.
+            // A late reply may have reported a restart.
             map = self.cluster.map().merge(said);
         }
         self.moves.expire(&map, Instant::now());
@@ -166,7 +166,8 @@ impl Watcher {
         }
     }
 
-    /// Any master that is still being asked may have keys that a new one knows nothing of.
+    /// Waits briefly for masters whose replies are outstanding. Any of them may be importing a slot from the new
+    /// master's predecessor.
     async fn await_receivers(&mut self, map: &Map) {
         let until = Instant::now() + RECEIVERS_MAX;
         while map.masters().iter().any(|master| self.busy.contains(&master.address))
@@ -176,8 +177,8 @@ impl Watcher {
         }
     }
 
-    /// Masters first; of many each time others, and always those that are amid a move or owe a reply. While none of them answers,
-    /// all of `redis.nodes` are asked too.
+    /// The addresses to poll: masters first, rotating in a large cluster, and always the nodes with open slots or an
+    /// outstanding reply. While no node answers, all of `redis.nodes` are included too.
     fn targets(&self) -> Vec<String> {
         let map = self.cluster.map();
         let masters = map.masters().len().max(1);
@@ -201,7 +202,7 @@ impl Watcher {
         found
     }
 
-    /// While no node answers, or none has slots: where else the supervisors have seen the nodes.
+    /// Further addresses from the supervisors. Empty unless no node answers or none has slots.
     fn remembered(&self, targets: &[String]) -> BTreeMap<String, NodeId> {
         let is_lost = self.silent || self.cluster.map().masters().is_empty();
         let (config, published) = (self.cluster.config.load(), self.published.borrow());
@@ -211,7 +212,7 @@ impl Watcher {
         nodes
     }
 
-    /// Keeps the connection of a question that has ended, and returns the answer.
+    /// Processes a finished query: keeps its connection, records its report and returns it.
     fn take_back(&mut self, Asked { address, answer, .. }: Asked) -> Option<Said> {
         self.busy.remove(&address);
         let (known, said) = answer
@@ -220,18 +221,18 @@ impl Watcher {
         self.idle.insert(address, known);
         self.cluster.note_answer(&said.address);
         self.moves.note(&said, Instant::now());
-        // However late it is. Writes that are noted under a former process would make `WAIT` say 0.
+        // Apply a restart even from a late reply. Writes recorded under the old run ID would make `WAIT` return 0.
         if let Some(map) = self.cluster.map().after_restart(&said) {
             self.cluster.map.store(Arc::new(map));
         }
         Some(said)
     }
 
-    /// What nodes say in time, and whether all others have refused.
+    /// The reports that arrive in time, and whether every query has ended, with a reply or an error.
     async fn answers(&mut self, asked: usize) -> (Vec<Said>, bool) {
         let mut said = Vec::new();
         let mut answered = 0;
-        // At first there are no connections, and nobody can be served before.
+        // The first poll has no connections yet, and no client can be served before it ends.
         let first = self.cluster.commands().is_none();
         let mut until = Instant::now() + if first { FIRST_MAX } else { LOOK_MAX };
         while answered < asked
@@ -255,7 +256,8 @@ async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(
         None => connect(address, cluster).await?,
     };
     let nodes = known.peer.nodes().await?;
-    // Nodes call each other by IP. A seed's name in the map would make its node seem to move, which ends all connections to it.
+    // Nodes refer to each other by IP address. With a seed's hostname in the map, its node would seem to move, which
+    // closes all connections to it.
     let is_seed = cluster.config.load().nodes.iter().any(|seed| seed == address);
     let address = if is_seed {
         known.peer.resolved_address()
@@ -275,7 +277,8 @@ async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
     let mut peer = access.client.peer(address).await?;
     let about = peer.about().await?;
     let count = peer.command_count().await?;
-    // While versions are mixed, the one that knows more commands counts. The list is long, and no client is served while it is parsed.
+    // With mixed versions, the longer command table wins. Fetch it rarely: it is long, and parsing it blocks the
+    // thread's clients.
     let is_news = || {
         let known = cluster.learnt.load();
         let is_outdated =

@@ -27,7 +27,7 @@ pub(crate) struct Barrier {
     metrics: Arc<RedisMetrics>,
 }
 
-/// Who receives a withheld reply.
+/// The receiver of a withheld reply.
 #[derive(Debug)]
 pub(crate) enum Waiter {
     /// The sender of a request on a shared connection.

@@ -58,6 +58,7 @@ struct Sample {
     run: String,
 }
 
+/// Whether the monitored node is still the master.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tenure {
     Leads,
@@ -73,7 +74,7 @@ pub(super) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: Canc
             monitor.poll().await;
         }
     };
-    // Beside the polls, which a silent node delays.
+    // Runs concurrently with the polls, because a silent node delays them.
     let expiring = async {
         loop {
             let next = barrier.expire(Clock.now(), cluster.config.load().wait());
@@ -180,7 +181,7 @@ impl<'a> Monitor<'a> {
                     Tenure::Over
                 }
             }
-            // It may only be busy.
+            // A master that does not answer may only be busy.
             Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => Tenure::Leads,
             Ok(_) | Err(_) => Tenure::Over,
         }
@@ -224,7 +225,8 @@ impl Member {
     }
 }
 
-/// The nodes are read first, so they are a master's view if the stream is.
+/// Reads `CLUSTER NODES` before `INFO replication`, so the node list is a master's view if the latter still shows a
+/// master.
 async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, AskError> {
     let sampled = cluster.ask(address, |mut peer| async move {
         let nodes = if with_nodes { Some(peer.nodes().await?) } else { None };
@@ -247,7 +249,8 @@ fn is_refused(error: &AskError) -> bool {
     matches!(error, AskError::Server(error) if error.is_connection_refusal())
 }
 
-/// The replicas in a master's `CLUSTER NODES`. Its own suspicion excuses none: a master that is cut off suspects its successor.
+/// The replicas in a master's `CLUSTER NODES`. Only an agreed `fail` counts as down, not the master's own suspicion: a
+/// partitioned master suspects its successor.
 fn roster(nodes: &Nodes) -> Vec<Member> {
     let Some(own) = nodes.values().find(|line| line.myself) else {
         return Vec::new();

@@ -1,14 +1,15 @@
 //! The acknowledgement rule of `durability: replicated`, without IO.
 //!
-//! Read the master's offset after its reply to a write, and then its replicas. The write may be acknowledged if [`replicated_offset`]
-//! covers that offset, and the master has had the same replication ID since before the write was sent.
+//! Inputs: the master's offset, read after its reply to a write, and then the state of its replicas. Rule: the write
+//! may be acknowledged if [`replicated_offset`] covers that offset, and the master has had the same replication ID
+//! since before the write was sent. Invariant: every replica that could be promoted has every acknowledged write.
 
 use quorate_model::redis::Replication;
 
 /// A node that the master lists as its replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replica {
-    /// What the last poll found.
+    /// The result of the last poll.
     pub state: ReplicaState,
     /// It is on the master's host, although the cluster has other hosts.
     pub shares_host: bool,

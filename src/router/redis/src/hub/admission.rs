@@ -47,7 +47,8 @@ impl Hub {
         waits
     }
 
-    /// Passes on the reply to a request that may have been executed; that of a replicated write only once it is confirmed.
+    /// Forwards the reply to a request that may have been executed. The reply to a replicated write is withheld until
+    /// it is confirmed.
     pub(super) fn finish(&self, mut ticket: Ticket, reply: Reply<'_>) {
         let Some(barrier) = ticket.barrier.take() else {
             return ticket.answer(reply);

@@ -1,4 +1,9 @@
-//! What becomes of a request when its reply is there, or its connection is gone.
+//! Decides whether a request is answered, retried or reported as uncertain.
+//!
+//! Inputs: its reply or the reason its connection ended, whether it was sent, whether it is idempotent, and whether the
+//! master was replaced. Rule: a request that was redirected or never sent is retried. One with an unknown outcome is
+//! retried only if it is idempotent, and otherwise fails with `UNCERTAIN`. Invariants: a non-idempotent command is
+//! never executed twice, and no success is forwarded from a master that is known to be replaced, except for a publish.
 
 use std::sync::Arc;
 
@@ -14,10 +19,11 @@ use crate::ticket::{Again, Cause, Place, Ticket};
 use crate::wire::frame::may_mean_absent;
 
 impl Hub {
-    /// A reply is there. Passes it on, or sends the request elsewhere if that is what it says. Of a master that was replaced meanwhile
-    /// only what it did *not* do is believed.
+    /// Forwards a reply, or retries the request if the reply redirects it. A `replaced` master is trusted only when it
+    /// reports that it did *not* execute the request.
     pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
-        // A replica of Redis knows of no move, and calls keys absent that have left. To a cache that is a miss like any other.
+        // A replica does not know about slot migrations and reports migrated keys as missing, so the master must
+        // confirm. For the cache port that is an ordinary miss.
         if let (Place::Near(slot), None) = (&ticket.place, ticket.miss)
             && may_mean_absent(reply.bytes())
         {
@@ -41,7 +47,7 @@ impl Hub {
                 let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
                 self.ask(ticket, address.unwrap_or_default());
             }
-            // A store's writes wait in `refused.rs`.
+            // Writes on the store port are held in `refused.rs` instead.
             b"NOREPLICAS" if ticket.miss.is_some() || ticket.to.replies().is_none() => self.park(ticket),
             b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
                 Some(request) => {
@@ -67,7 +73,8 @@ impl Hub {
         }
     }
 
-    /// Drops a reply and sends its request again later. The address of a `MOVED` is never followed: the next look says who owns the slot.
+    /// Discards a reply and parks its request. The address in a `MOVED` is never followed; the next poll determines the
+    /// slot's owner.
     pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
         let is_redirected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-READONLY ");
         self.metrics.redirected.increment(is_redirected.into());
@@ -90,7 +97,7 @@ impl Hub {
         }
     }
 
-    /// Remembers for `WAIT` who has carried out a write, with the claim that it has now.
+    /// Records for `WAIT` which master executed a write, with its current config epoch.
     fn note_writer(&self, ticket: &Ticket, by: &Arc<Node>) {
         if !ticket.writes() {
             return;
@@ -100,14 +107,14 @@ impl Hub {
         };
         let map = self.cluster.map();
         let master = match ticket.place {
-            // Not always the slot's owner: the key may have moved ahead.
+            // Not always the slot's owner: the key may have been migrated already.
             Place::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
             _ => None,
         };
         replies.wrote(master.unwrap_or(by));
     }
 
-    /// The slot is moving, and the key is there already.
+    /// Follows an `ASK` redirection to the node that is importing the slot.
     fn ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
         let known = self
             .cluster
@@ -116,7 +123,7 @@ impl Hub {
             .find(|node| node.address == address)
             .cloned();
         let node = known.or_else(|| {
-            // Somebody new, or an address that nobody knows yet.
+            // The node or its address is not in the map yet.
             let (host, port) = address.rsplit_once(':')?;
             let known = !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0);
             known.then(|| {
@@ -146,7 +153,7 @@ impl Hub {
         }
     }
 
-    /// A request was not answered, and its connection is gone. If it had reached the server, nobody knows whether it was carried out.
+    /// Handles a request whose connection ended without a usable reply. If it was `sent`, its outcome is unknown.
     pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
         if let Lost::Refused(said) = why {
             return ticket.refuse(said);

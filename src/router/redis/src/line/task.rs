@@ -1,4 +1,8 @@
-//! The task of a [`Line`]: it writes requests, delivers replies and watches for silence.
+//! The task of a [`Line`]: writes requests, delivers replies and detects a frozen or replaced master.
+//!
+//! Inputs: the socket, a heartbeat and the slot map. Rule: after connecting, and when replies follow more than
+//! `DOUBTED` of silence, all IO pauses until a corroborated poll completes. Invariant: such late replies are evaluated
+//! only against a map that was polled after they arrived.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,13 +21,14 @@ use crate::replies::{Reply, is_large};
 use crate::ticket::{Again, Place, Recipient, Ticket};
 use crate::wire::frame::is_error;
 
-/// Between questions on a silent line.
+/// The heartbeat interval. An idle connection sends `PING`.
 const BEAT: Duration = Duration::from_millis(100);
-/// After so much silence a reply is not trusted at once. No supervisor replaces a master that was silent for a shorter time.
+/// Replies after this much silence need a confirmation of the master. No supervisor replaces a master that was silent
+/// for less.
 const DOUBTED: Duration = Duration::from_millis(250);
-/// For what a replaced master may still say: whether it has refused a request.
+/// How long a replaced master is given to reject its pending requests, which makes them safe to retry.
 const LAST_WORDS: Duration = Duration::from_millis(250);
-/// A replica that says nothing for so long is left: its master can answer.
+/// A replica that is silent for this long is abandoned, and its master serves the reads.
 const REPLICA_SILENCE: Duration = Duration::from_millis(200);
 /// A line that no client has used for so long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
@@ -32,15 +37,15 @@ const BURST_MAX: usize = 1024 * 1024;
 
 static PING: Bytes = Bytes::from_static(b"*1\r\n$4\r\nPING\r\n");
 
-/// Why the carrying pauses.
+/// Why the IO loop was interrupted.
 enum Pause {
-    /// Something came after a long silence.
+    /// The node's role must be confirmed: the connection is new, or replies followed a long silence.
     Doubt,
     Ended(Lost),
 }
 
 impl Line {
-    /// Carries until the connection ends, and sees to those who were not answered.
+    /// Drives the connection until it ends, then returns its unanswered requests to the pool.
     pub(crate) async fn run(self: Arc<Self>, hub: Arc<Hub>) {
         let opened = tokio::select! {
             opened = self.open(&hub) => opened,
@@ -100,7 +105,7 @@ impl Line {
     }
 
     async fn carry(&self, carrier: &mut Carrier, hub: &Arc<Hub>) -> Lost {
-        // It may have slept for as long as nobody has looked.
+        // The node may have been frozen and replaced since the last poll.
         let mut pause = Pause::Doubt;
         let mut beat = interval(BEAT);
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -131,18 +136,19 @@ impl Line {
         }
     }
 
-    /// Writes and reads as long as there is something.
+    /// Reads and writes until the socket would block.
     fn pump(&self, carrier: &mut Carrier, hub: &Arc<Hub>, cx: &mut Context<'_>) -> Poll<Pause> {
         let mut delivered = 0;
         loop {
             self.fetch(carrier, cx.waker());
-            // What was held back while the master was in doubt.
+            // Deliver the replies that were withheld until the master was confirmed.
             if std::mem::take(&mut carrier.doubted)
                 && let Err(why) = self.deliver(carrier, hub)
             {
                 return Poll::Ready(Pause::Ended(why));
             }
-            // First reading: what is not sent to a master that has left can go to the next one without a doubt.
+            // Read before writing, to notice a closed connection. A request that was never sent is always safe to
+            // retry.
             match carrier.read(cx) {
                 Ok(true) => {}
                 Ok(false) => match carrier.write(cx) {
@@ -164,7 +170,7 @@ impl Line {
                 && now.since(since) > DOUBTED
             {
                 carrier.doubted = true;
-                // Whatever it refuses now has not waited for another master yet.
+                // Extend the deadlines: a request that is rejected now has had no time to wait for another master.
                 carrier.asked.iter_mut().for_each(|(_, asked)| asked.ticket.renew(now));
                 return Poll::Ready(Pause::Doubt);
             }
@@ -180,7 +186,7 @@ impl Line {
         }
     }
 
-    /// Takes over what clients have sent.
+    /// Takes the requests that sessions have queued.
     fn fetch(&self, carrier: &mut Carrier, waker: &Waker) {
         let mut flow = self.lock();
         for asked in flow.tickets.drain(..) {
@@ -194,7 +200,7 @@ impl Line {
         }
     }
 
-    /// Passes on all replies that are there.
+    /// Processes all complete replies in the input buffer.
     fn deliver(&self, carrier: &mut Carrier, hub: &Arc<Hub>) -> Result<(), Lost> {
         if self.lane.role == Role::Master {
             carrier.look_at_map(&self.node, &hub.cluster.map(), hub.clock.now());
@@ -205,7 +211,7 @@ impl Line {
                 carrier.refused.park(hub, &carrier.asked);
                 return Ok(());
             };
-            // A push that belongs to no request.
+            // A RESP3 push, which belongs to no request.
             if carrier.alone.input.first() == Some(&b'>') {
                 carrier.alone.input.advance(length);
                 continue;
@@ -216,7 +222,8 @@ impl Line {
             if asked.before > 0 {
                 asked.before -= 1;
                 let reply = carrier.alone.input.get(..length).unwrap_or_default();
-                // If a user may not run `ASKING`, its request is redirected, and waits until the slot has moved.
+                // Ignore errors of the router's own prefix commands. If the user may not run `ASKING`, the request is
+                // redirected again and waits until the slot has moved.
                 let is_clients = asked.before < asked.ticket.before;
                 if is_clients && is_error(reply) && asked.trouble.is_none() {
                     asked.trouble = Some(Bytes::copy_from_slice(reply));
@@ -237,7 +244,7 @@ impl Line {
             }
             let reply = carrier.alone.input.get(..length).unwrap_or_default();
             let reply = match asked.trouble {
-                // What a transaction was discarded for: a redirection, perhaps.
+                // Use the error that aborted the transaction, which may be a redirection.
                 Some(trouble) if is_error(reply) => Reply::Large(trouble),
                 _ => Reply::Small(reply),
             };
@@ -246,7 +253,8 @@ impl Line {
         }
     }
 
-    /// Looks after silence. Says why the line ends, if it does.
+    /// Runs on each heartbeat: tracks silence and sends `PING` when idle. Returns the reason if the connection must
+    /// end.
     fn beat(&self, carrier: &mut Carrier, hub: &Arc<Hub>) -> Option<Lost> {
         let now = hub.clock.now();
         if self.lane.role == Role::Master {
@@ -277,7 +285,7 @@ impl Line {
         if carrier.asked.is_empty() {
             let place = Place::Node(self.node.clone());
             let ping = Ticket::new(PING.clone(), place, Again::Harmless, now, Recipient::Nobody);
-            // It is open: this is the one who closes it.
+            // Cannot fail: only this task closes the connection.
             let _ = self.send(ping);
         } else if let Some(since) = carrier.silent {
             self.silent.store(now.since(since) > DOUBTED, Ordering::Relaxed);

@@ -18,7 +18,7 @@ use crate::wire::compose::error;
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
 
-/// For a replica or an agent that does not respond. It gets the change from the other agents later.
+/// Timeout for a replica or an agent that does not respond. It gets the change from the other agents later.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 

@@ -1,4 +1,8 @@
-//! What needs a connection of its own: commands that wait for other clients, and what a server remembers by connection.
+//! Requests that need a dedicated connection: blocking commands, and commands with per-connection server state.
+//!
+//! Rule: a reply within `TRUSTED` is accepted. A later one is accepted if a poll that began after it confirms the
+//! master, or if it rejects the request. A blocking command also accepts the reply of a replaced master that never
+//! became unresponsive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,25 +23,26 @@ use crate::wire::frame::{integer, is_elsewhere, is_error, lacks_replicas};
 use crate::wire::request::Request;
 use crate::wire::slot;
 
-/// Between attempts to find a master.
+/// Interval between attempts to find a master.
 pub(super) const RETRY: Duration = Duration::from_millis(20);
-/// What comes so soon was said by a master that was awake.
+/// A reply within this time comes from a master that cannot have been frozen and replaced.
 pub(super) const TRUSTED: Duration = Duration::from_millis(250);
-/// How often it is checked that the server that is waited for is the master still.
+/// Interval at which a waiting request checks that its server is still the master.
 const CHECK: Duration = Duration::from_secs(1);
-/// The end of a wait for a stream that its server has no more.
+/// The error that ends a blocking read when the server no longer has the stream.
 const STREAM_GONE: &[u8] = b"-UNBLOCKED the stream key no longer exists";
 
 /// A master's reply.
 enum Answer {
-    /// It still leads, or has refused.
+    /// The node is still the master, or it rejected the request.
     Current(Bytes),
-    /// It was awake, and is replaced now. Most likely it answered before that.
+    /// The node stayed responsive and has been replaced. It most likely replied before that.
     Overtaken(Bytes),
 }
 
 impl Session {
-    /// Asks whoever is the master of a place now, over a new connection. An error is a whole reply.
+    /// Sends a request to the current master of `place` on a new connection, retrying until the deadline. An error is
+    /// an encoded reply.
     pub(super) async fn ask_alone(&self, place: &Place, request: &[u8]) -> Result<(Alone, Bytes), Bytes> {
         let (mut until, mut is_renewed) = (self.until(self.hub.clock.now()), false);
         loop {
@@ -66,7 +71,7 @@ impl Session {
         }
     }
 
-    /// As [`Alone::ask`], but a master that is replaced meanwhile is believed only if it refuses.
+    /// As [`Alone::ask`], but a reply from a master that was replaced meanwhile is accepted only if it is a rejection.
     pub(super) async fn ask_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Bytes, Lost> {
         match self.await_master(alone, request, max).await? {
             Answer::Current(reply) => Ok(reply),
@@ -86,7 +91,7 @@ impl Session {
         loop {
             let reply = timeout(CHECK, &mut asking).await.ok();
             cluster.wait_for(&node);
-            // A look that begins after the reply: it may have slept.
+            // The master may have been frozen, so confirm it with a poll that begins after the reply.
             let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
             let reply = match (leads, reply) {
                 (Err(Lost::Replaced), reply) => reply,
@@ -109,7 +114,8 @@ impl Session {
         }
     }
 
-    /// A master may sleep through the login too, and then answer the request at once.
+    /// Connects, and confirms the master if that was slow: it may have been frozen during the login, and would then
+    /// answer the request promptly.
     async fn open_master(&self, node: &Arc<Node>) -> Result<Alone, Lost> {
         let began = self.hub.clock.now();
         let tls = self.hub.cluster.tls();
@@ -123,7 +129,7 @@ impl Session {
         Ok(alone)
     }
 
-    /// Whether a look that begins now still names this master.
+    /// Succeeds if a corroborated poll that begins now still lists `node` as a master.
     pub(super) async fn confirm(&self, node: &Node) -> Result<(), Lost> {
         self.hub.cluster.second_opinion().await?;
         self.hub
@@ -140,7 +146,8 @@ impl Session {
         Ok((alone, reply))
     }
 
-    /// A command that may wait for other clients. If its master is replaced meanwhile, it waits at the new one for the rest of its time.
+    /// Runs a blocking command. If its master is replaced, it continues on the new one for the rest of its timeout.
+    /// Fails if the client disconnects.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.first_key(request).map(slot);
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
@@ -161,7 +168,7 @@ impl Session {
                         return Ok(reply);
                     }
                 }
-                // Redis 7.0 says so of a stream that is moved to another master, too.
+                // Redis 7.0 also returns this when the stream is migrated to another master.
                 Ok(reply) if reply.starts_with(STREAM_GONE) && self.has_key(&place, request).await => {}
                 Ok(reply) if !is_elsewhere(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
@@ -181,7 +188,8 @@ impl Session {
             if let Some(limit) = limit {
                 let now = self.hub.clock.now();
                 let due = began.after(limit.length).max(*first_lost.get_or_insert(now));
-                // Longer than other commands: an idle worker loses nothing by waiting, and Celery's ends at an error.
+                // Wait longer than for other commands: an idle worker loses nothing by waiting, and a Celery worker
+                // exits on an error.
                 if now >= self.until(due).max(due.after(SILENCE_MAX)) {
                     return Ok(error(
                         "CLUSTERDOWN no master serves this key, or its slot is partially migrated; see `quorate status`",
@@ -209,7 +217,8 @@ impl Session {
         self.pin_stream_ends(&mut alone, request).await?;
         self.probe_ttls(&mut alone, expiry).await?;
         let bytes = spent.map_or_else(|| request.bytes.clone(), |(limit, waited)| limit.rest(request, waited));
-        // What it has taken out of a queue is gone at its successor too (docs/decisions/redis-replies.md).
+        // Accept an overtaken reply: an element that the master popped is gone on its successor too
+        // (docs/decisions/redis-replies.md).
         let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
         let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
         self.set_ttls(expiry, reply.as_ref().ok());
@@ -234,7 +243,8 @@ impl Session {
         }
     }
 
-    /// Replaces each `$` of an `XREAD` by the id that it means now. At the next master it would skip what was added in between.
+    /// Replaces each `$` of an `XREAD` with the stream's last ID. On a retry, `$` would skip the entries added
+    /// meanwhile.
     async fn pin_stream_ends(&self, alone: &mut Alone, request: &mut Request) -> Result<(), Lost> {
         for (key, id) in open_ends(request) {
             let key = request.get(key).unwrap_or_default();
@@ -246,9 +256,10 @@ impl Session {
         Ok(())
     }
 
-    /// Returns when the client has left. What it may have sent meanwhile stays where it is.
+    /// Returns when the client has disconnected, without consuming its input.
     pub(super) async fn gone(&self) {
-        // At once where it has sent nothing more: what it waits for must not be taken out for nobody.
+        // Without pending input, `peek` sees the disconnect at once. That matters, because no element should be popped
+        // for a closed client.
         while matches!(self.stream.tcp().peek(&mut [0]).await, Ok(1..)) {
             sleep(RETRY).await;
             let closed = self.stream.tcp().ready(Interest::READABLE).await;
@@ -258,7 +269,7 @@ impl Session {
         }
     }
 
-    /// Whether the first key of a request is with whoever has its slot now.
+    /// Whether the request's first key exists on the current owner of its slot.
     async fn has_key(&self, place: &Place, request: &Request) -> bool {
         let Some(key) = self.first_key(request) else {
             return false;

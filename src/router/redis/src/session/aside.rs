@@ -1,4 +1,4 @@
-//! What takes time. All earlier requests are answered by then.
+//! The slow path: requests that the session must await. All earlier requests have been answered by then.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use crate::wire::compose::{OK, Protocol, error};
 use crate::wire::frame::elements_of;
 use crate::wire::request::Request;
 
-/// For the login of a client at one master, before another one is asked.
+/// Timeout for a client's login at one master, before another is tried.
 const LOGIN_MAX: Duration = Duration::from_secs(1);
 /// Timeout for a master that is running a script.
 const BUSY_MAX: Duration = Duration::from_secs(3);
 
 impl Session {
-    /// Does it, and answers. An error: the client has left.
+    /// Executes a request and queues its reply. Fails if the client has disconnected.
     pub(super) async fn aside(&mut self, request: Request) -> Result<(), ()> {
         let is_cache_login = matches!(self.manner, Manner::Cache { .. }) && request.says(0, "auth");
         if self.hub.cluster.commands().is_none() && !is_cache_login {
@@ -74,8 +74,8 @@ impl Session {
         false
     }
 
-    /// `KILL` and `STATS`: the master that runs a script or a function answers nobody on the lines that wait for it, but it does on a new
-    /// connection.
+    /// `KILL` and `STATS` of `SCRIPT` and `FUNCTION`. They need a new connection, because a shared one may be blocked
+    /// behind the running script.
     async fn ask_busy(&self, request: &Request) -> Bytes {
         let masters = self.hub.cluster.map().masters().to_vec();
         let mut last = error("NOTBUSY No scripts in execution right now.");
@@ -140,9 +140,9 @@ impl Session {
         }
     }
 
-    /// A server checks the password. From then on this client shares connections with those of the same login.
+    /// Verifies the login on a server, then switches the client to that login's pool.
     async fn log_in(&mut self, login: Login) -> Result<(), Bytes> {
-        // A password may have been changed since it was checked.
+        // Only a login without a password is skipped. A password may have changed since it was verified.
         if login == self.hub.login && login.password.is_none() {
             return Ok(());
         }

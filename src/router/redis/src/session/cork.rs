@@ -1,6 +1,6 @@
-//! One write for the replies to a pipeline, as a single server does it.
+//! Batches the replies to a pipeline into one write, as a single server does.
 //!
-//! The masters answer one after the other, and a write to a socket costs as much as routing six commands.
+//! The masters reply at different times, and one socket write costs as much as routing six commands.
 
 use std::pin::Pin;
 use std::task::Context;
@@ -18,12 +18,12 @@ const WAIT_MAX: Duration = Duration::from_millis(2);
 pub(super) struct Cork {
     /// The number after that of the pipeline's last request.
     end: u64,
-    /// Runs from the first reply on.
+    /// Starts with the first reply.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl Cork {
-    /// An idle client has sent the requests up to `end`. One that never pauses is not held back.
+    /// Records that an idle client has sent the requests up to `end`. A client that never pauses is not corked.
     pub(super) fn set(&mut self, end: u64) {
         *self = Self { end, timer: None };
     }

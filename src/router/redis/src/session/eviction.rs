@@ -1,7 +1,7 @@
-//! Disconnects a client that has exceeded a buffer limit, so that it learns why.
+//! Disconnects a client that has exceeded a buffer limit, and reports the reason to it.
 //!
-//! A library reports an error in a pipeline only after it has written every request and read as many replies. So the remaining requests
-//! are counted and dropped, and each is answered with the error.
+//! A client library reports an error in a pipeline only after it has written every request and read as many replies. So
+//! the remaining requests are counted and dropped, and each is answered with the error.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -25,7 +25,7 @@ const LINGER_MAX: Duration = Duration::from_secs(30);
 /// For the end of a pipeline that is still in transit when all earlier requests have been answered.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// What is left of an evicted session.
+/// The remaining state of an evicted session.
 struct Evicted {
     stream: Socket,
     input: BytesMut,

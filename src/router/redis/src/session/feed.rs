@@ -1,6 +1,7 @@
-//! One connection that listens to channels for one client.
+//! A Pub/Sub connection to one node, for one client.
 //!
-//! If it is lost, messages may be missed. The client is then disconnected, which is the only signal that makes libraries catch up.
+//! If it is lost, messages may be missed. The client is then disconnected, which is the only signal that makes
+//! libraries catch up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -19,14 +20,14 @@ use crate::wire::compose::{command, error};
 use crate::wire::frame::{elements_of, is_elsewhere, is_error, text};
 use crate::wire::request::Request;
 
-/// For the confirmation of one request.
+/// Timeout for the confirmation of one request.
 pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
-/// A server that has said nothing for two of these is lost.
+/// The `PING` interval. A server that is silent for more than two intervals is considered lost.
 const BEAT: Duration = Duration::from_secs(1);
-/// Between attempts to listen again.
+/// Interval between attempts to reconnect.
 const RETRY: Duration = Duration::from_millis(20);
 
-/// By what names channels are chosen.
+/// The kind of subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Channel,
@@ -57,13 +58,13 @@ pub(super) type Heard = Result<(Bytes, Charge), Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
 
-/// From the client to one of its connections.
+/// A subscribe or unsubscribe request from the session to one of its connections.
 #[derive(Debug, Clone)]
 pub(super) struct Order {
     pub(super) kind: Kind,
     pub(super) listen: bool,
     pub(super) names: Vec<Bytes>,
-    /// Others confirm it already.
+    /// Suppress the confirmations, because another connection sends them.
     pub(super) quiet: bool,
 }
 
@@ -95,29 +96,29 @@ impl Order {
     }
 }
 
-/// A connection that listens.
+/// The task of one Pub/Sub connection.
 pub(super) struct Feed {
     hub: Arc<Hub>,
     account: Arc<Account>,
     place: Place,
     orders: mpsc::Receiver<Order>,
     messages: mpsc::Sender<Heard>,
-    /// What a server has confirmed.
+    /// The subscriptions that the server has confirmed.
     names: Names,
-    /// What is not confirmed yet, and how many confirmations are missing.
+    /// The unconfirmed request, and the number of missing confirmations.
     pending: Option<(Order, usize)>,
 }
 
-/// Why a feed begins anew, or ends.
+/// Why the connection ended.
 enum End {
     Lost,
     Left,
-    /// The user is deleted, or may not listen to its channels any more.
+    /// The user was deleted, or has lost access to its channels.
     Refused(Bytes),
 }
 
 impl Feed {
-    /// Starts one; it ends when `messages` is closed.
+    /// Spawns the task, which ends when `messages` is closed.
     pub(super) fn start(
         hub: &Arc<Hub>,
         account: &Arc<Account>,
@@ -151,7 +152,8 @@ impl Feed {
                 End::Lost if self.has_subscribed() => {
                     self.hub.cluster.hint();
                     self.hub.metrics.subscriptions_lost.increment(1);
-                    // No error of the router's own: Celery reconnects after a closed connection, but raises an error reply.
+                    // Send no error of the router's own: Celery reconnects after a closed connection, but raises on an
+                    // error reply.
                     let refusal = timeout(BEAT, self.refusal()).await.ok().flatten();
                     return drop(messages.send(Err(refusal.unwrap_or_default())).await);
                 }
@@ -240,7 +242,8 @@ impl Feed {
         }
     }
 
-    /// What the session is told of something that the server has said. An empty message confirms a quiet order.
+    /// Processes a message from the server and returns what to forward to the session. An empty message confirms a
+    /// quiet request.
     fn sort(&mut self, message: Bytes) -> Result<Option<Bytes>, End> {
         if is_pong(&message) {
             return Ok(None);
@@ -255,7 +258,7 @@ impl Feed {
             return Ok(Some(message));
         }
         let is_expected = |(order, _): &&mut (Order, usize)| order.listen != says_leaving(&message);
-        // Otherwise the slot has moved away.
+        // An unexpected confirmation means that the slot has moved away.
         let (order, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
         let told = if order.quiet { Bytes::new() } else { message };
         *missing -= 1;
@@ -267,7 +270,7 @@ impl Feed {
     }
 }
 
-/// `[p|s][un]subscribe`, the name, and how many are left.
+/// Whether a message is a `[p|s][un]subscribe` confirmation.
 pub(super) fn is_confirmation(message: &[u8]) -> bool {
     first_word(message).is_some_and(|word| word.ends_with(b"subscribe"))
 }

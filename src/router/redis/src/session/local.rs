@@ -1,4 +1,4 @@
-//! What the router answers itself, and what it will not do.
+//! Commands that the router answers or rejects without a server.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
@@ -12,7 +12,7 @@ use crate::wire::request::Request;
 pub(super) const ONE_DATABASE: &str = "ERR DB index is out of range: a cluster has 0 only";
 
 impl Session {
-    /// Commands that the router must understand.
+    /// Dispatches a command that the router handles itself.
     pub(super) fn special(
         &mut self,
         special: Special,
@@ -70,7 +70,7 @@ impl Session {
                 }
                 return Asked::Done(request);
             }
-            // Nothing is written while it blocks.
+            // The session writes nothing while `WAIT` blocks, so flush earlier replies first.
             Special::Wait if !self.is_flushed() => return Asked::Later(request),
             Special::Exec
             | Special::Script
@@ -92,7 +92,7 @@ impl Session {
         Asked::Done(request)
     }
 
-    /// The router's scripts follow the servers'.
+    /// Mirrors `SCRIPT LOAD` and `SCRIPT FLUSH` in the router's script cache.
     fn note_scripts(&self, request: &Request) {
         if request.says(0, "script") && request.says(1, "load") {
             self.hub.scripts.keep(request.get(2).unwrap_or_default());
@@ -122,7 +122,7 @@ impl Session {
         }
     }
 
-    /// Of its own connection a client may ask; over others it has no power here.
+    /// `CLIENT`. Only subcommands about the client's own connection are supported.
     fn client(&mut self, request: &Request) -> Bytes {
         let word = request.get(1).unwrap_or_default();
         let known = lowered(word, |word| {
@@ -176,7 +176,7 @@ impl Session {
         }
     }
 
-    /// What `HELLO` is answered: as by a single server.
+    /// The reply to `HELLO`, in the form of a standalone server.
     pub(super) fn greeting(&self) -> Bytes {
         let commands = self.hub.cluster.commands();
         let version = commands.as_ref().map_or("7.0.0", |commands| &commands.version);
@@ -207,7 +207,7 @@ pub(super) fn wrong_number(request: &Request) -> Bytes {
     error(&format!("ERR wrong number of arguments for '{name}' command"))
 }
 
-/// Whether a command is for nobody in particular.
+/// Whether a command goes to all masters or all nodes.
 pub(super) const fn is_for_all(asks: Asks) -> bool {
     matches!(asks, Asks::Shards | Asks::Nodes)
 }

@@ -1,13 +1,13 @@
-//! One client.
+//! One client connection.
 //!
 //! ```text
-//!   client ──► input ─► reader ─► ask: route ─► hub ═══ shared lines ═══► masters
+//!   client ──► input ─► reader ─► route ─► pool ═══ shared connections ═══► masters
 //!          ◄── out ◄──────────── replies (in order) ◄─────┘
-//!                        aside: what needs a connection of its own, or time
+//!                        slow path: requests that block or need a dedicated connection
 //! ```
 //!
-//! Nearly everything is done in [`Session::turn`], which never waits: it writes what is ready, reads what is there and sends requests on. Whatever
-//! cannot be done so is done [`aside`], once all earlier requests are answered.
+//! Nearly all work happens in [`Session::turn`], which never waits: it writes ready replies, reads input and forwards
+//! requests. Other requests run in [`aside`], once all earlier ones are answered.
 
 mod acl;
 mod alone;
@@ -56,16 +56,16 @@ use patience::Patience;
 use subscribe::Subscriptions;
 use transaction::Transaction;
 
-/// What a listener promises.
+/// How a listener behaves when a master is unavailable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
-    /// Commands wait for a master, for so long.
+    /// Commands wait up to `wait` for a master.
     Store { wait: Duration },
-    /// Whoever does not answer within `wait` has nothing. What is stored ends after `keep`.
+    /// A command that is not answered within `wait` gets a fallback reply. Created keys expire after `keep`.
     Cache { wait: Duration, keep: Option<Duration> },
 }
 
-/// One client's side.
+/// The state of one client connection.
 pub(crate) struct Session {
     stream: Socket,
     input: BytesMut,
@@ -87,9 +87,9 @@ pub(crate) struct Session {
     next: Option<Request>,
     /// The map by which its unanswered requests were sent. By a newer one, later requests would overtake them.
     map: Option<Arc<Map>>,
-    /// Its requests go over the lines for large values.
+    /// Requests use the connections for large values.
     large: bool,
-    /// Which of `READONLY` (true) and `READWRITE` it said last.
+    /// Whether the client last sent `READONLY` (true) or `READWRITE`.
     read_only: Option<bool>,
     replica_reads: ReplicaReads,
     near_reads: NearReads,
@@ -99,21 +99,21 @@ pub(crate) struct Session {
     patience: Option<Patience>,
     /// The last `SELECT` was refused, so the client may believe that it uses another database.
     wrong_database: bool,
-    /// The last reply is on its way.
+    /// Close the connection once the outstanding replies are written.
     ending: bool,
 }
 
-/// Why the turns pause.
+/// Why the fast path returned.
 pub(crate) enum Pause {
     Over,
-    /// This needs time.
+    /// This request needs the slow path.
     Aside(Request),
 }
 
-/// What became of a request.
+/// The result of dispatching a request.
 enum Asked {
     Done(Request),
-    /// Not before all earlier ones are answered.
+    /// It must wait until all earlier requests are answered.
     Later(Request),
     Aside(Request),
 }
@@ -167,7 +167,7 @@ impl Session {
                     biased;
                     pause = poll_fn(|cx| self.turn(cx)) => pause,
                     () = stopping.cancelled(), if !self.ending => {
-                        // Whoever reconnects now finds the router that took over, or waits for the next one.
+                        // A client that reconnects now reaches the router that took over, or waits for the next one.
                         self.ending = true;
                         continue;
                     }
@@ -202,7 +202,7 @@ impl Session {
         self.hub.login.protocol
     }
 
-    /// Takes up changed settings.
+    /// Applies the current settings.
     fn reload(&mut self) {
         let side = self.hub.cluster.config.load();
         let (client_mib, total_mib) = side.buffer_limits();
@@ -221,7 +221,7 @@ impl Session {
         };
     }
 
-    /// Everything that can be done without waiting.
+    /// Does all work that is possible without waiting.
     fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Pause> {
         self.reload();
         loop {
@@ -253,7 +253,7 @@ impl Session {
                 }
             }
             if self.next.is_some() || standing.room == 0 {
-                // More is read when there is room again; whoever makes it wakes this.
+                // Reading resumes when the window has room again, which wakes this task.
                 if !wrote && ready!(self.read_ahead(cx)).is_err() {
                     return Poll::Ready(Pause::Over);
                 }
@@ -300,7 +300,7 @@ impl Session {
         self.backlog.poll_fill(&mut self.stream, self.charge.account(), cx)
     }
 
-    /// Sends on what was read. None: nothing whole is there, or it must wait.
+    /// Parses and dispatches buffered requests. `None` if no request is complete, or the next one must wait.
     fn ask(&mut self, standing: Standing) -> Result<Option<Asked>, super::wire::Malformed> {
         let (mut idle, mut done) = (standing.idle, None);
         // An idle client keeps no old map alive.
@@ -329,7 +329,7 @@ impl Session {
             };
             let large = standing.large || super::replies::is_large(request.bytes.len());
             if large != self.large || is_outdated {
-                // Two lines do not keep one order.
+                // Order is not preserved across two connections, so wait for the outstanding replies.
                 if !idle {
                     self.next = Some(request);
                     break;
@@ -375,7 +375,7 @@ impl Session {
         self.hub.send(map, ticket);
     }
 
-    /// How long a request may wait.
+    /// The deadline of a request that starts at `now`.
     fn until(&self, now: Moment) -> Moment {
         match self.manner {
             Manner::Store { wait } | Manner::Cache { wait, .. } => now.after(wait),
@@ -386,7 +386,8 @@ impl Session {
         Ok(!self.cork.holds(standing.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
     }
 
-    /// Whether something was read. After a short read the socket is known to be empty, and is not asked again.
+    /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system
+    /// call.
     fn read(&mut self, cx: &mut Context<'_>) -> std::io::Result<bool> {
         if self.backlog.pop_into(&mut self.input) {
             return Ok(true);

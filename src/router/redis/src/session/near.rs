@@ -1,7 +1,8 @@
-//! Reads that a replica may answer.
+//! Decides which reads a replica may serve.
 //!
-//! If a replica finds nothing, the master is asked (docs/decisions/redis-replies.md). So such a read must have one key and a reply that shows its absence,
-//! and the client's next write to that slot must not get to the master first.
+//! On the store port, a read for which the replica finds nothing is repeated on the master
+//! (docs/decisions/redis-replies.md). So it must have one key and a reply that shows the key's absence, and the
+//! client's next write to that slot must not reach the master first.
 
 use std::collections::VecDeque;
 
@@ -12,26 +13,27 @@ use crate::ticket::Place;
 use crate::wire::request::Request;
 use crate::wire::slot;
 
-/// A store's reads that may still go to the master, the oldest first: the number and the slot of each.
+/// Replica reads on the store port that may still be repeated on the master, oldest first, as request number and slot.
 #[derive(Debug, Default)]
 pub(super) struct NearReads(VecDeque<(u64, u16)>);
 
 impl NearReads {
-    /// All requests before `next` are answered.
+    /// Drops the reads before the request `next`, which are answered.
     pub(super) fn forget_before(&mut self, next: u64) {
         while self.0.pop_front_if(|(number, _)| *number < next).is_some() {}
     }
 }
 
 impl Session {
-    /// Who answers a command with so many `keys` of one slot. It is the next request to be numbered.
+    /// Chooses the destination of a command with `keys` keys in one slot. Must be called before the request gets its
+    /// number.
     pub(super) fn place(&mut self, command: &Command, slot: u16, keys: usize) -> Place {
-        // `WATCH` does not see a write from before it, which a replica may still lack.
+        // `WATCH` does not detect an earlier write, which a replica may still lack.
         if !command.reads || !self.replica_reads.allows(self.read_only) || self.transaction.is_watching() {
             return Place::Slot(slot);
         }
         if self.patience.is_none() {
-            // Scripts count their keys, and may reply anything.
+            // Commands with a key count, such as scripts, may return any reply.
             if keys > 1
                 || command
                     .keys
@@ -45,7 +47,7 @@ impl Session {
         Place::Near(slot)
     }
 
-    /// Whether a request could change what one of those reads finds at the master.
+    /// Whether a request could change the result of a pending read that is repeated on the master.
     pub(super) fn overtakes_read(&mut self, command: &Command, request: &Request) -> bool {
         if self.near_reads.0.is_empty() || command.reads {
             return false;

@@ -1,4 +1,4 @@
-//! A cache that does not answer soon has nothing.
+//! Request deadlines on the cache port. A request that is not answered in time gets its fallback reply.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -13,10 +13,11 @@ use crate::miss::Miss;
 use crate::replies::Standing;
 use crate::ticket::Place;
 
-/// Bytes that a server stores in a microsecond, log and replica included, if it is slow.
+/// Bytes per microsecond that a slow server stores, including AOF and replication. Large requests get more time
+/// accordingly.
 const STORED_PER_US: u64 = 50;
 
-/// What was asked, and until when an answer is worth something.
+/// The deadlines of a session's unanswered requests.
 #[derive(Debug)]
 pub(super) struct Patience {
     pub(super) wait: Duration,
@@ -28,13 +29,13 @@ pub(super) struct Patience {
     deadline: Option<Moment>,
 }
 
-/// A request that is not answered.
+/// An unanswered request.
 #[derive(Debug)]
 struct Asked {
     number: u64,
     until: Moment,
     miss: Miss,
-    /// Where its answer comes from, if that is one place.
+    /// Its destination, if it has a single one.
     place: Option<Place>,
 }
 
@@ -49,7 +50,7 @@ impl Patience {
         }
     }
 
-    /// A request was sent.
+    /// Starts the deadline of a request that was sent.
     pub(super) fn asked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Place>, bytes: usize) {
         let storing = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
         let wait = if miss == Miss::Strict {
@@ -68,7 +69,7 @@ impl Patience {
 }
 
 impl Session {
-    /// Answers what nobody has answered in time.
+    /// Gives the fallback reply to requests whose deadline has passed.
     pub(super) fn lose_patience(&mut self, standing: Standing, cx: &mut Context<'_>) {
         let Some(patience) = &mut self.patience else { return };
         while let Some(first) = patience.asked.front()
@@ -82,7 +83,7 @@ impl Session {
                 return;
             };
             let now = self.hub.clock.now();
-            // A large value is on its way.
+            // Extend the deadline while the connection is active, for example with a large value.
             let moved = first
                 .place
                 .as_ref()
@@ -100,7 +101,7 @@ impl Session {
                 if patience.timer.as_mut().poll(cx).is_pending() {
                     return;
                 }
-                // For an earlier request that was answered.
+                // The timer was set for an earlier request, which has been answered.
                 patience.deadline = None;
                 continue;
             }

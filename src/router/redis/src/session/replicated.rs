@@ -16,7 +16,7 @@ use crate::wire::frame::is_error;
 use crate::wire::request::Request;
 
 impl Session {
-    /// What this listener requires of a request that `writes`, or does not.
+    /// The durability requirement of this listener for a read or a write.
     pub(super) const fn guard(&self, writes: bool) -> Guard {
         match self.durability {
             Durability::Asynchronous => Guard::Off,

@@ -1,4 +1,9 @@
-//! Where each request goes.
+//! Routes each request, and classifies whether it may be retried.
+//!
+//! Inputs: the command table, the request's keys and the session state. Rule: keys of one slot go to that slot's owner
+//! or replica. Keys of several slots are split if the command allows it, and otherwise fail with `CROSSSLOT`. A command
+//! without keys goes to one master or to all. Invariant: a known command is retried after a lost reply only if it is a
+//! read or is listed in `repeatable`.
 
 use std::collections::HashMap;
 
@@ -24,7 +29,7 @@ const CROSSSLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 const WRONG_DATABASE: &str = "ERR the last SELECT on this connection was refused: a cluster has database 0 only. \
     Send SELECT 0, or use database 0 in the client's URL";
 
-/// What a request is sent as.
+/// A request's destination and retry class.
 struct Way {
     place: Place,
     again: Again,
@@ -38,10 +43,10 @@ impl Way {
 }
 
 impl Session {
-    /// Sends one request on, or answers it.
+    /// Forwards one request, answers it locally, or defers it.
     pub(super) fn dispatch(&mut self, request: Request, idle: bool, now: Moment) -> Asked {
         if request.says(0, "post") || request.says(0, "host:") {
-            // A browser that was led here. A server would close the connection, which others share.
+            // A cross-protocol request from a browser. A server would close the connection, which other clients share.
             self.ending = true;
             return Asked::Done(request);
         }
@@ -61,7 +66,7 @@ impl Session {
             return Asked::Done(request);
         }
         let Some(known) = known else {
-            // The server says what is wrong with it.
+            // Forward an unknown command, so that the server returns its own error.
             if self.transaction.is_open() {
                 self.transaction.spoil();
             }
@@ -93,7 +98,7 @@ impl Session {
             return self.special(special, Some(known), request, idle, now);
         }
         if (command.blocks && may_block(&request)) || (command.asks == Asks::Nodes && changes_users(&request)) {
-            // Nothing is written while it blocks.
+            // The session writes nothing while the command blocks, so flush earlier replies first.
             return if idle && self.is_flushed() {
                 Asked::Aside(request)
             } else {
@@ -105,7 +110,7 @@ impl Session {
         Asked::Done(request)
     }
 
-    /// A request that only servers can answer.
+    /// Sends a request to the servers that its keys and metadata select.
     pub(super) fn route(&mut self, command: &Command, request: &Request, now: Moment) {
         let mut keys = std::mem::take(&mut self.keys);
         command.keys_of(request, &mut keys);
@@ -128,7 +133,8 @@ impl Session {
         self.keys = keys;
     }
 
-    /// The master for what any can answer: for one client always the same, so that what it publishes keeps its order.
+    /// The destination of commands that any master can serve. It is stable for each client, so that its published
+    /// messages keep their order.
     pub(super) fn anybody(&self) -> Place {
         Place::Anybody(usize::try_from(self.id).unwrap_or_default())
     }
@@ -161,7 +167,7 @@ impl Session {
         self.send(ticket);
     }
 
-    /// In a cache: notes until when an answer is worth something, and says what is answered else.
+    /// On the cache port, starts the request's deadline and returns its fallback reply.
     fn expect(&mut self, number: u64, request: &Request, place: Option<&Place>, now: Moment) -> Option<Miss> {
         let patience = self.patience.as_mut()?;
         let miss = Miss::of(request);
@@ -169,13 +175,14 @@ impl Session {
         Some(miss)
     }
 
-    /// Each owner gets the keys that are its own, with what belongs to them.
+    /// Splits a multi-key command into one request for each slot.
     fn split(&mut self, rules: &Command, request: &Request, keys: &[usize], again: Again, now: Moment) {
         let step = match keys {
             [first, second, ..] => second - first,
             _ => 1,
         };
-        // Words before or after the keys would be in no part; a key without its value would fail alone, after the others are set.
+        // Arguments before or after the keys would belong to no part. A key without its value would fail alone, after
+        // the others are set.
         if keys.first() != Some(&1) || 1 + keys.len() * step < request.len() {
             return self.replies.say(error(CROSSSLOT));
         }
@@ -225,7 +232,8 @@ impl Session {
         }
     }
 
-    /// All masters are asked. Replicas are told as well if it concerns every node, but nobody waits for them.
+    /// Sends a command to all masters. One that applies to every node also goes to the replicas, whose replies are
+    /// ignored.
     pub(super) fn everywhere(&mut self, command: &Command, request: &Request, now: Moment) {
         let map = self.hub.cluster.map();
         let shards = map.one_slot_each();
@@ -249,7 +257,7 @@ impl Session {
         }
     }
 
-    /// One step of a walk over all keys.
+    /// One step of a `SCAN` over all masters.
     pub(super) fn scan(&mut self, request: &Request, now: Moment) {
         let map = self.hub.cluster.map();
         let found = scan::resume(request.get(1).unwrap_or_default(), &map);
@@ -275,7 +283,7 @@ impl Session {
         self.send(ticket);
     }
 
-    /// Some key of some master that has one.
+    /// `RANDOMKEY`: queries all masters and picks one of the returned keys.
     pub(super) fn random_key(&mut self, known: &Known, request: &Request, now: Moment) {
         let any = Command {
             asks: Asks::Shards,
@@ -294,7 +302,7 @@ impl Session {
         Expiry::of(commands.as_ref()?.find(request.name())?.command(request), request, keep)
     }
 
-    /// With version 2 of the protocol, messages and replies cannot be told apart: so there are no replies.
+    /// RESP2 cannot distinguish messages from replies, so a subscriber may send only a few commands, as on a server.
     fn refused_while_subscribed(&self, request: &Request, special: Option<Special>) -> Option<bytes::Bytes> {
         let listens = self.is_subscribed();
         let allowed = matches!(
@@ -315,18 +323,18 @@ const fn uses_database(command: &Command) -> bool {
     command.reads || command.writes || !command.keys.is_empty()
 }
 
-/// `XREAD` waits only if it is told to.
+/// `XREAD` and `XREADGROUP` block only with the `BLOCK` option.
 fn may_block(request: &Request) -> bool {
     !(request.says(0, "xread") || request.says(0, "xreadgroup"))
         || request.from(1).any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
-/// Only known ones: newer servers add conditions, such as `IFEQ`.
+/// An allowlist, because newer servers add conditions, such as `IFEQ`.
 fn is_plain_set_option(word: &[u8]) -> bool {
     is_ttl_option(word) || word.eq_ignore_ascii_case(b"XX")
 }
 
-/// Whether a command does the same once more.
+/// Classifies whether a command may be retried when its outcome is unknown.
 pub(super) fn repeatable(command: &Command, request: &Request) -> Again {
     if command.reads {
         return Again::Harmless;

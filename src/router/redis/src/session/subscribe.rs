@@ -1,7 +1,7 @@
-//! Channels. A subscriber receives every message that reaches its server, or is disconnected.
+//! Pub/Sub. A subscriber receives every message that reaches its server, or is disconnected.
 //!
-//! Messages on plain channels reach every node, so one connection to any of them is enough. Those on sharded channels are told by the owner
-//! of the channel's slot alone: each slot has a connection of its own.
+//! Messages on plain channels reach every node, so one connection to any node is enough. Messages on sharded channels
+//! come only from the owner of the channel's slot, so each slot has its own connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll};
@@ -20,20 +20,20 @@ use crate::wire::frame::is_error;
 use crate::wire::request::Request;
 use crate::wire::slot;
 
-/// Messages on their way to the session. Those for a slow client wait in its output buffer.
+/// Capacity of the channel to the session. Messages for a slow client wait in its output buffer.
 const MESSAGES_MAX: usize = 64;
-/// Connections of one client for sharded channels.
+/// Maximum number of Pub/Sub connections for one client.
 const SHARDS_MAX: usize = 64;
 
-/// What a client listens to.
+/// A client's subscriptions.
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
     names: Names,
-    /// By slot; none for plain channels.
+    /// Connections by slot; the key is `None` for plain channels.
     feeds: BTreeMap<Option<u16>, mpsc::Sender<Order>>,
     messages: mpsc::Receiver<Heard>,
     inbox: mpsc::Sender<Heard>,
-    /// A slot of each master, once it listens to what happens to keys.
+    /// One slot of each master, set at the first subscription to keyspace notifications.
     masters: Vec<u16>,
 }
 
@@ -53,21 +53,21 @@ impl Subscriptions {
         self.names.values().all(BTreeSet::is_empty)
     }
 
-    /// As a server counts them in a confirmation: sharded channels apart from the rest.
+    /// The subscription count for a confirmation. As on a server, sharded channels are counted separately.
     fn count(&self, kind: Kind) -> usize {
         let is_alike = |other: Kind| (other == Kind::Sharded) == (kind == Kind::Sharded);
         let alike = self.names.iter().filter(|(other, _)| is_alike(**other));
         alike.map(|(_, names)| names.len()).sum()
     }
 
-    /// Which connection is told which names, and whether another one confirms them.
+    /// Groups `names` by connection. The flag marks groups whose confirmations another connection provides.
     fn orders(&mut self, kind: Kind, names: Vec<Bytes>, hub: &Hub) -> BTreeMap<(bool, Option<u16>), Vec<Bytes>> {
         let mut orders: BTreeMap<(bool, Option<u16>), Vec<Bytes>> = BTreeMap::new();
         for name in names {
             if kind == Kind::Sharded {
                 orders.entry((false, Some(slot(&name)))).or_default().push(name);
             } else if name.starts_with(b"__key") {
-                // Each master tells of its own keys only.
+                // Each master sends keyspace notifications for its own keys only.
                 if self.masters.is_empty() {
                     self.masters = hub.cluster.map().one_slot_each();
                 }
@@ -102,7 +102,7 @@ impl Session {
         self.subscriptions.as_ref().is_some_and(|it| !it.is_empty())
     }
 
-    /// Any of the six commands. Its confirmations are the server's.
+    /// Handles `[P|S][UN]SUBSCRIBE` and forwards the server's confirmations.
     pub(super) async fn subscribe(&mut self, request: &Request) {
         let listen = !request
             .name()
@@ -137,7 +137,8 @@ impl Session {
         }
     }
 
-    /// Tells one connection, and passes on its confirmations: what the client asks next is answered after them. An error is a whole reply.
+    /// Sends a change to one connection and forwards its confirmations before any later reply. An error is an encoded
+    /// reply.
     async fn order(&mut self, slot: Option<u16>, order: Order) -> Result<(), Bytes> {
         let place = slot.map_or_else(|| self.anybody(), Place::Slot);
         let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
@@ -171,7 +172,8 @@ impl Session {
     }
 }
 
-/// A confirmation ends with the count of one connection, and a client may have several. At zero it would stop listening.
+/// Replaces the count in a confirmation, which covers one connection, with the client's total. A client that saw zero
+/// would stop listening.
 fn recounted(confirmation: Bytes, count: usize) -> Bytes {
     let Some(number) = confirmation.iter().rposition(|byte| *byte == b':') else {
         return confirmation;
@@ -181,7 +183,7 @@ fn recounted(confirmation: Bytes, count: usize) -> Bytes {
     out.freeze()
 }
 
-/// What is said to somebody who leaves channels that it did not listen to.
+/// The reply to an unsubscribe without names when the client has no such subscriptions.
 fn nothing_left(request: &Request, left: usize, protocol: Protocol) -> Bytes {
     let mut out = BytesMut::new();
     match protocol {

@@ -1,8 +1,8 @@
 //! `MULTI`, `WATCH` and `EXEC`.
 //!
-//! Commands are kept here until `EXEC`, and then sent as a whole. So a transaction needs no connection of its own, nothing of it is done if the master
-//! changes before, and it simply goes to the new one. Watched keys need a connection that the server remembers them on; if that is lost, the keys
-//! count as changed, and the client tries again as it does anyhow.
+//! Commands are buffered until `EXEC` and then sent together. So a transaction needs no dedicated connection, and is
+//! unaffected by a failover before `EXEC`. `WATCH` does need one. If that connection is lost, the keys count as
+//! changed, and the client retries as it would after any conflict.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
@@ -30,11 +30,11 @@ static MULTI: &[u8] = b"*1\r\n$5\r\nMULTI\r\n";
 static EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
 static DISCARD: &[u8] = b"*1\r\n$7\r\nDISCARD\r\n";
 
-/// How far a client's transaction is.
+/// A client's transaction state.
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     open: Option<Queue>,
-    /// Where its keys are; none if there are none yet.
+    /// The slot of its keys; `None` until a command has a key.
     slot: Option<u16>,
     watching: Option<Watching>,
 }
@@ -43,13 +43,13 @@ pub(super) struct Transaction {
 struct Queue {
     bytes: BytesMut,
     commands: u32,
-    /// A command was refused: `EXEC` will be, too.
+    /// A command was rejected, so `EXEC` will fail.
     spoilt: bool,
-    /// All of them may be repeated.
+    /// The whole transaction may be retried.
     harmless: bool,
-    /// One of them reads. Repeated, it would see what the later ones wrote.
+    /// A queued command reads. On a retry it would see the writes that follow it.
     reads: bool,
-    /// One of them may change data.
+    /// A queued command may change data.
     writes: bool,
     expiry: Option<Box<Expiry>>,
 }
@@ -57,7 +57,7 @@ struct Queue {
 #[derive(Debug)]
 enum Watching {
     On(Box<Alone>),
-    /// Its connection is gone, and with it what the server knew.
+    /// The connection was lost, and with it the server's watch on the keys.
     Lost,
 }
 
@@ -159,7 +159,7 @@ impl Session {
         let together = slots.all(|slot| *transaction.slot.get_or_insert(slot) == slot);
         self.keys = keys;
         let size = self.transaction.size();
-        // `FUNCTION LOAD` and its like must reach every master.
+        // Commands such as `FUNCTION LOAD` must reach every master.
         let is_plain = known.special.is_none() || request.says(0, "function");
         if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
@@ -173,7 +173,8 @@ impl Session {
         (size + request.bytes.len() > BYTES_MAX).then(|| error("ERR the transaction is too large"))
     }
 
-    /// `EXEC` without watched keys: all commands go over a shared line, where nothing comes between them.
+    /// `EXEC` without watched keys. The transaction is one request on a shared connection, so no other client's
+    /// commands interleave.
     pub(super) fn exec(&mut self, now: Moment) {
         let transaction = std::mem::take(&mut self.transaction);
         let Some(queue) = transaction.open else {
@@ -201,7 +202,7 @@ impl Session {
         self.send(ticket);
     }
 
-    /// `WATCH`: the server is to remember these keys.
+    /// `WATCH`, on a dedicated connection.
     pub(super) async fn watch(&mut self, request: &Request) -> Bytes {
         if self.transaction.is_open() {
             return error("ERR WATCH inside MULTI is not allowed");
@@ -218,7 +219,7 @@ impl Session {
             return error("CROSSSLOT Keys in request don't hash to the same slot");
         }
         if let Some(before) = self.transaction.watching.take() {
-            // What one server has forgotten, another one does not make up for.
+            // A lost watch stays lost: a new connection would miss the changes made meanwhile.
             let (watching, reply) = match before {
                 Watching::Lost => (Watching::Lost, OK),
                 Watching::On(mut alone) => match self.ask_master(&mut alone, &request.bytes, SILENCE_MAX).await {
@@ -259,7 +260,7 @@ impl Session {
             return changed;
         };
         let admitted = self.await_admission(&alone.node, queue.writes).await;
-        // Only the master that remembers the keys can tell whether they changed, and only if it is the master still.
+        // Only the server that holds the watch can detect a change, and only while it is still the master.
         self.hub.cluster.look_again().await;
         if alone.has_ended() || !self.hub.cluster.map().has_master(&alone.node) {
             return changed;
@@ -293,15 +294,16 @@ impl Session {
         }
     }
 
-    /// Everything at once; the reply to `EXEC`, or the error for which the transaction was discarded.
+    /// Sends the whole transaction. Returns the reply to `EXEC`, or the error that aborted the transaction.
     async fn execute(&self, alone: &mut Alone, queue: &Queue) -> Result<Bytes, Lost> {
         alone.skip = queue.commands + 1;
         let reply = self.ask_master(alone, &whole(&queue.bytes), SILENCE_MAX).await?;
         Ok(alone.trouble.take().filter(|_| is_error(&reply)).unwrap_or(reply))
     }
 
-    /// The master has refused a transaction for lack of a replica, and forgotten the watched keys with it. So the client must try again,
-    /// but not before that is of use: the commands are queued and discarded until the master accepts them. Returns its refusal if it never does.
+    /// Waits until the master accepts writes again, by queuing and discarding the commands. Returns its `NOREPLICAS`
+    /// error at the deadline. The rejected `EXEC` has cleared the watch, so the client must retry, and an earlier retry
+    /// would fail too.
     async fn wait_for_writes(&self, alone: &mut Alone, queue: &Queue) -> Option<Bytes> {
         let until = self.until(self.hub.clock.now());
         let probe = [MULTI, &queue.bytes, DISCARD].concat();

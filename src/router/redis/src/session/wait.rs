@@ -1,7 +1,11 @@
-//! `WAIT`: how many replicas have what a client has written.
+//! `WAIT`: counts the replicas that have a client's writes.
 //!
-//! The writes went over shared connections, which must not block. On any other connection a server's own `WAIT` is of no use: from Redis 7.2
-//! on it covers only that connection's writes. So the router compares replication offsets itself (docs/decisions/redis-replies.md).
+//! The writes used shared connections, which must not block. A server's own `WAIT` on another connection is useless,
+//! because since Redis 7.2 it covers only that connection's writes. So the router compares replication offsets itself
+//! (docs/decisions/redis-replies.md).
+//!
+//! Rule: the result is the minimum over all masters that the client wrote to. Invariant: unconfirmed writes on a master
+//! that was replaced or restarted count as 0 replicas.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,19 +24,19 @@ use crate::wire::frame::{integer, is_error};
 use crate::wire::number;
 use crate::wire::request::Request;
 
-/// Between the first readings of the offsets; it doubles up to the second value.
+/// Pause between the first readings of the offsets. It doubles up to `PAUSE_MAX`.
 const PAUSE: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Readings without a pause. A replica nearby answers within a few round trips, and the shortest pause is longer.
 const AT_ONCE: u32 = 3;
-/// After so long the wait blocks at the master too, where operators see it and can end it.
+/// After this long a `WAIT` also blocks on the master, where operators can see and unblock it.
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of `WAIT`.
 #[derive(Debug, Clone, Copy)]
 struct Wanted {
     replicas: i64,
-    /// None: for ever.
+    /// `None` means no timeout.
     within: Option<Duration>,
 }
 
@@ -47,16 +51,17 @@ impl Wanted {
 }
 
 impl Session {
-    /// Each master that has carried out writes of this client is asked, and the fewest replicas count. For one that does not lead any more
-    /// nobody can vouch: its successor may not have had the last of them.
+    /// Returns the lowest replica count among the masters that executed this client's writes. A replaced master counts
+    /// as 0 unless its writes were already confirmed, because its successor may lack them.
     pub(super) async fn wait_for_replicas(&self, request: &Request) -> Bytes {
         let Some(wanted) = Wanted::of(request) else {
-            // A server says best what is wrong with it. It may take a longer number than the router, and that must confirm nothing.
+            // Let a server produce the error. It may accept a longer number than the router, and that must not confirm
+            // any write.
             let reply = self.wait_anywhere(request).await;
             return if is_error(&reply) { reply } else { integer_reply(0) };
         };
         if matches!(self.manner, Manner::Cache { .. }) {
-            // It confirms writes that it has dropped.
+            // The cache port acknowledges writes that it drops, so it can confirm none.
             return integer_reply(0);
         }
         let writers = self.replies.writers();
@@ -87,12 +92,12 @@ impl Session {
         }
         match fewest {
             Some(fewest) => integer_reply(fewest),
-            // Nothing was written, or all of it is where it shall be.
+            // Nothing was written, or all writes were already confirmed.
             None => self.wait_anywhere(request).await,
         }
     }
 
-    /// What any master says to a client that has written nothing.
+    /// Forwards `WAIT` to any master, for a client without writes to confirm.
     async fn wait_anywhere(&self, request: &Request) -> Bytes {
         match self.ask_alone(&self.anybody(), &command(&[b"PING"])).await {
             Ok((mut alone, _)) => {
@@ -114,7 +119,7 @@ impl Session {
         }
         let mut alone = match self.hub.pool.take(node) {
             Some(alone) => alone,
-            // Returns at once, and shows whether this client may ask.
+            // Returns at once, and checks that this user may run `WAIT`.
             None => match self.ask_node(node, &command(&[b"WAIT", b"0", b"1"])).await? {
                 (_, reply) if is_error(&reply) => return Ok(reply),
                 (alone, _) => alone,
@@ -126,7 +131,7 @@ impl Session {
         while cluster.map().still_leads(node) {
             let read = cluster.ask(&node.address, |mut peer| async move { peer.acknowledgements().await });
             if let Ok(offsets) = read.await {
-                // It is a replica by now, or was restarted: the map is behind.
+                // The node has become a replica or has restarted, and the map is stale.
                 let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run == node.run) else {
                     cluster.look_again().await;
                     return Err(Lost::Replaced);
@@ -151,13 +156,13 @@ impl Session {
                 return Ok(integer_reply(replicas));
             }
             if waited > SHOWN_AFTER && !std::mem::replace(&mut is_blocked, true) {
-                // It ends with its connection.
+                // This `WAIT` ends when its connection is closed.
                 alone.tell(&command(&[b"WAIT", b"1000000", b"0"])).await?;
             }
             if readings > AT_ONCE
                 && let Ok(ended) = timeout(waited.clamp(PAUSE, PAUSE_MAX).min(left), alone.reply()).await
             {
-                // `CLIENT UNBLOCK` ends it with the server's own count.
+                // `CLIENT UNBLOCK` ends it with the server's own count, which does not cover this client's writes.
                 return ended.map(|reply| {
                     if is_error(&reply) {
                         reply
@@ -177,7 +182,7 @@ async fn request_acks(alone: &mut Alone) -> std::io::Result<()> {
     alone.tell(&command(&[b"WAIT", b"1000000", b"1"])).await
 }
 
-/// Whether a reply to `WAIT` says that the master has become a replica. The map learns that a moment later.
+/// Whether a reply to `WAIT` shows that the master has become a replica. The map reflects that a moment later.
 fn is_demoted(reply: &[u8]) -> bool {
     reply.starts_with(b"-UNBLOCKED") || reply.starts_with(b"-ERR WAIT cannot be used with replica")
 }

@@ -12,7 +12,7 @@ pub(crate) enum Protocol {
     Resp3,
 }
 
-/// A request of these words.
+/// Encodes a command as an array of bulk strings.
 pub(crate) fn command(words: &[&[u8]]) -> Bytes {
     let size = words.iter().map(|word| word.len() + 16).sum::<usize>();
     let mut out = BytesMut::with_capacity(size + 16);
@@ -21,12 +21,12 @@ pub(crate) fn command(words: &[&[u8]]) -> Bytes {
     out.freeze()
 }
 
-/// The head of a list of so many elements.
+/// Writes an array header.
 pub(crate) fn list(out: &mut BytesMut, elements: usize) {
     head(out, b'*', elements);
 }
 
-/// The head of so many pairs; a list of twice as many where there are no maps.
+/// Writes a map header; in RESP2, that of an array with twice as many elements.
 pub(crate) fn map(out: &mut BytesMut, pairs: usize, protocol: Protocol) {
     match protocol {
         Protocol::Resp2 => list(out, pairs * 2),
@@ -34,37 +34,37 @@ pub(crate) fn map(out: &mut BytesMut, pairs: usize, protocol: Protocol) {
     }
 }
 
-/// A value.
+/// Writes a bulk string.
 pub(crate) fn value(out: &mut BytesMut, bytes: &[u8]) {
     head(out, b'$', bytes.len());
     out.put_slice(bytes);
     out.put_slice(b"\r\n");
 }
 
-/// A number.
+/// Writes an integer.
 pub(crate) fn integer(out: &mut BytesMut, number: i64) {
     out.put_slice(format!(":{number}\r\n").as_bytes());
 }
 
-/// A value as a whole reply.
+/// A bulk string reply.
 pub(crate) fn value_reply(bytes: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(bytes.len() + 16);
     value(&mut out, bytes);
     out.freeze()
 }
 
-/// A number as a whole reply.
+/// An integer reply.
 pub(crate) fn integer_reply(number: i64) -> Bytes {
     Bytes::from(format!(":{number}\r\n"))
 }
 
-/// An error as a whole reply: its code and what it says, on one line.
+/// An error reply. `text` begins with the error code; control characters become spaces.
 pub(crate) fn error(text: &str) -> Bytes {
     let line: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     Bytes::from(format!("-{line}\r\n"))
 }
 
-/// No value.
+/// The nil reply.
 pub(crate) const fn nil(protocol: Protocol) -> Bytes {
     match protocol {
         Protocol::Resp2 => Bytes::from_static(b"$-1\r\n"),
@@ -72,7 +72,7 @@ pub(crate) const fn nil(protocol: Protocol) -> Bytes {
     }
 }
 
-/// No list: what `EXEC` answers when a watched key has changed.
+/// The null array, which `EXEC` returns when a watched key has changed.
 pub(crate) const fn no_list(protocol: Protocol) -> Bytes {
     match protocol {
         Protocol::Resp2 => Bytes::from_static(b"*-1\r\n"),
@@ -80,7 +80,7 @@ pub(crate) const fn no_list(protocol: Protocol) -> Bytes {
     }
 }
 
-/// Done.
+/// The `OK` reply.
 pub(crate) const OK: Bytes = Bytes::from_static(b"+OK\r\n");
 
 fn head(out: &mut BytesMut, kind: u8, count: usize) {

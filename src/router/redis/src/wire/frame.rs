@@ -1,4 +1,4 @@
-//! Where one reply ends and the next begins.
+//! Finds the boundaries of RESP replies and classifies them.
 
 use bytes::{Buf as _, BytesMut};
 
@@ -7,18 +7,19 @@ use super::{Extent, Malformed, line, number};
 /// Longest single value, as Redis allows it (`proto-max-bulk-len`).
 const VALUE_MAX: i64 = 512 * 1024 * 1024;
 
-/// Measures replies as they arrive. What was measured already is not looked at again, however slowly the rest comes.
+/// Finds the end of a reply incrementally, without scanning any bytes twice.
 #[derive(Debug, Default)]
 pub(crate) struct Framer {
     at: usize,
-    /// Elements that are still to come, those of the elements included.
+    /// The number of elements still expected, including nested ones.
     open: u64,
-    /// No line ends between `at` and here.
+    /// No line ends between `at` and this offset.
     searched: usize,
 }
 
 impl Framer {
-    /// The extent of the first reply in `bytes`. Until it is whole, the next call must bring the same bytes with more behind them.
+    /// The extent of the first reply in `bytes`. Until it is complete, each call must pass the same bytes with more
+    /// appended.
     pub(crate) fn measure(&mut self, bytes: &[u8]) -> Result<Extent, Malformed> {
         if self.open == 0 {
             *self = Self {
@@ -43,7 +44,7 @@ impl Framer {
             match kind {
                 b'$' | b'!' | b'=' => {
                     let length = length(text, VALUE_MAX)?;
-                    // Nothing follows where there is no value.
+                    // A nil has no payload.
                     let end = length.map_or(next, |length| next + length + 2);
                     if bytes.len() < end {
                         return Ok(Extent::Missing(end - bytes.len()));
@@ -52,7 +53,7 @@ impl Framer {
                 }
                 b'*' | b'~' | b'>' => self.pass(next, elements(text)?),
                 b'%' => self.pass(next, 2 * elements(text)?),
-                // Said in addition to the reply, which is still to come.
+                // Attributes precede the actual reply, which counts as one more element.
                 b'|' => self.pass(next, 1 + 2 * elements(text)?),
                 _ => return Err(Malformed("unknown type of reply")),
             }
@@ -130,7 +131,7 @@ fn elements(text: &[u8]) -> Result<u64, Malformed> {
     Ok(length(text, i64::from(u32::MAX))?.map_or(0, |count| count as u64))
 }
 
-/// The elements of a whole reply that is a list, each as its own bytes; none if it is something else.
+/// The encoded elements of a complete aggregate reply; `None` for any other type.
 pub(crate) fn elements_of(reply: &[u8]) -> Option<Vec<&[u8]>> {
     if !matches!(reply.first()?, b'*' | b'~' | b'>' | b'%') {
         return None;
@@ -153,9 +154,9 @@ pub(crate) fn is_error(reply: &[u8]) -> bool {
     reply.starts_with(b"-")
 }
 
-/// Whether the reply only says that another node, or another time, would be right.
+/// Whether the reply rejects a request that another node, or a later attempt, could serve.
 pub(crate) fn is_elsewhere(reply: &[u8]) -> bool {
-    /// A blocked client is also told `UNBLOCKED` when its stream is deleted, or by an operator.
+    /// Only this form means a demotion. A client also gets `UNBLOCKED` when its stream is deleted, or from an operator.
     const DEMOTED: &[u8] = b"-UNBLOCKED force unblock";
     const CODES: [&[u8]; 7] = [
         b"-MOVED",
@@ -179,19 +180,19 @@ pub(crate) fn may_mean_absent(reply: &[u8]) -> bool {
     let is_empty = |line: &[u8]| {
         matches!(
             line.strip_suffix(b"\r").unwrap_or(line),
-            // `0` is the cursor at the end of a walk.
+            // `0` is the cursor at the end of a scan.
             [] | b"$-1" | b"_" | b":0" | b":-1" | b":-2" | b"$0" | b"+none" | b"$1" | b"0" | [b'*' | b'%' | b'~', ..]
         )
     };
     is_error(reply) || reply.split(|byte| *byte == b'\n').all(is_empty)
 }
 
-/// The number that a whole reply is.
+/// The value of an integer reply.
 pub(crate) fn integer(reply: &[u8]) -> Option<i64> {
     number(reply.strip_prefix(b":")?.trim_ascii_end())
 }
 
-/// The text that a whole reply is.
+/// The payload of a status, error or string reply.
 pub(crate) fn text(reply: &[u8]) -> Option<&[u8]> {
     match reply.split_first()? {
         (b'+' | b'-', text) => Some(text.trim_ascii_end()),

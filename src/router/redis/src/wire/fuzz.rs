@@ -1,6 +1,6 @@
-//! Fuzzing of the reply framer and the request reader: generated streams, valid and damaged, in arbitrary pieces.
+//! Fuzzes the reply framer and the request reader with valid and damaged streams, split at arbitrary points.
 //!
-//! The `redis` crate is the second opinion. `cargo test` tries a few hundred cases; `make fuzz` goes on for as long as it is told.
+//! The `redis` crate is the reference parser. `cargo test` runs a few hundred cases; `make fuzz` runs for a given time.
 
 use bytes::BytesMut;
 use proptest::collection::vec;
@@ -15,7 +15,7 @@ use super::{Extent, LINE_MAX, Malformed};
 /// Most that a parser may ask its caller to reserve: the longest value and its line end.
 const RESERVE_MAX: usize = 512 * 1024 * 1024 + 2;
 
-/// What is inserted: RESP's own signs, and numbers at the limits.
+/// Tokens to insert: RESP syntax, and numbers at the limits.
 const TOKENS: [&str; 22] = [
     "\r",
     "\n",
@@ -215,7 +215,8 @@ fn requests(stream: &[u8], arrivals: &[usize]) -> (Vec<Vec<Vec<u8>>>, Option<Mal
     (found, None)
 }
 
-/// Its words. Its bytes go to a connection that clients share, so a server must read exactly these words from them.
+/// Returns a request's arguments, after checking that a server would parse exactly these from its bytes. The bytes go
+/// to a shared connection.
 fn checked(request: &Request) -> Vec<Vec<u8>> {
     let words: Vec<Vec<u8>> = request.from(0).map(<[u8]>::to_vec).collect();
     assert!(!words.is_empty());

@@ -1,4 +1,4 @@
-//! RESP, versions 2 and 3, as bytes: where a request or a reply ends, and no more than is needed of what is in it.
+//! RESP2 and RESP3 framing. Messages stay encoded, and are parsed only as far as routing requires.
 
 pub(crate) mod compose;
 pub(crate) mod frame;
@@ -10,21 +10,21 @@ pub(crate) mod socket;
 
 pub(crate) use quorate_model::redis::key_slot as slot;
 
-/// What was received is no RESP. The text is what Redis says then.
+/// A protocol violation. The text is the error that Redis returns for it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("Protocol error: {0}")]
 pub(crate) struct Malformed(pub(crate) &'static str);
 
-/// How far a message is.
+/// How much of a message has arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// It is there: so many bytes.
+    /// It is complete, with this length in bytes.
     Whole(usize),
-    /// At least so many bytes are to come.
+    /// At least this many bytes are missing.
     Missing(usize),
 }
 
-/// Longest line that is not a value: a length, or a typed command.
+/// Longest line that is not a value: a length, or an inline command.
 const LINE_MAX: usize = 64 * 1024;
 
 /// The line that begins at `at`, without its CRLF, and where the next one begins. A server would not end the line at a bare LF, and
@@ -36,7 +36,7 @@ fn line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
     }
 }
 
-/// The same for a line that a person has typed, which may end with LF alone.
+/// The same for an inline command, which may end with a bare LF.
 fn typed_line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
     let rest = bytes.get(at..).unwrap_or_default();
     let end = rest.iter().take(LINE_MAX).position(|byte| *byte == b'\n');

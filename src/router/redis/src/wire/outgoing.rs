@@ -1,4 +1,4 @@
-//! Bytes on their way out: small ones are copied together, large ones go as they are.
+//! An output buffer that coalesces small writes and queues large ones without copying.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -10,9 +10,9 @@ use tokio::net::TcpStream;
 pub(crate) const LARGE: usize = 16 * 1024;
 /// Pieces in one system call.
 const AT_ONCE: usize = 32;
-/// Room that an idle client may keep.
+/// Capacity that an idle client's buffer may keep.
 const KEPT: usize = 12 * 1024;
-/// The same for a connection that clients share. There are few, and they would grow anew for each write.
+/// The same for a shared connection. There are few of them, and they would otherwise reallocate for each write.
 const KEPT_SHARED: usize = 256 * 1024;
 /// Copied bytes are split into pieces of about this size, so that a long queue is freed as it is sent.
 const PIECE: usize = 256 * 1024;
@@ -46,12 +46,12 @@ impl Outgoing {
         }
     }
 
-    /// How many bytes wait.
+    /// The number of queued bytes.
     pub(crate) const fn len(&self) -> usize {
         self.length
     }
 
-    /// Whether none wait.
+    /// Whether the queue is empty.
     pub(crate) const fn is_empty(&self) -> bool {
         self.length == 0
     }
@@ -92,7 +92,7 @@ impl Outgoing {
         self.pieces.push_back(bytes);
     }
 
-    /// Takes everything that `other` has.
+    /// Moves all bytes of `other` to the end of this queue.
     pub(crate) fn take(&mut self, other: &mut Self) {
         if self.is_empty() {
             std::mem::swap(self, other);
@@ -109,7 +109,7 @@ impl Outgoing {
         self.length += std::mem::take(&mut other.length);
     }
 
-    /// Writes as much as the socket takes now. Says how much that was.
+    /// Writes as much as the socket accepts without blocking, and returns the number of bytes.
     pub(crate) fn write(&mut self, socket: &TcpStream) -> io::Result<usize> {
         let written = if self.pieces.is_empty() {
             socket.try_write(&self.tail)?
@@ -129,7 +129,7 @@ impl Outgoing {
         Ok(written)
     }
 
-    /// The next bytes, as far as they lie in one piece.
+    /// The next contiguous bytes to send.
     pub(super) fn first(&self) -> &[u8] {
         self.pieces.front().map_or(&self.tail[..], AsRef::as_ref)
     }

@@ -1,4 +1,4 @@
-//! Requests, word by word as they arrive.
+//! An incremental parser for client requests.
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::redis::Words;
@@ -6,19 +6,19 @@ use quorate_model::redis::Words;
 use super::compose::command;
 use super::{Extent, Malformed, line, number, typed_line};
 
-/// Most words of one request, and the longest word, as Redis has them.
+/// Limits on the number of arguments and on the length of one, as in Redis.
 const WORDS_MAX: i64 = 1024 * 1024;
 const WORD_MAX: i64 = 512 * 1024 * 1024;
 /// Longest request: what Redis lets a client send before it is served (`client-query-buffer-limit`).
 const REQUEST_MAX: usize = 1024 * 1024 * 1024;
 
-/// Where a word is in its request.
+/// The start and end offsets of an argument.
 type Place = (u32, u32);
 
-/// One request with the places of its words.
+/// An encoded request with the offsets of its arguments.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Request {
-    /// As it is sent on.
+    /// The bytes that are forwarded to a server.
     pub(crate) bytes: Bytes,
     words: Vec<Place>,
 }
@@ -29,29 +29,29 @@ impl Request {
         self.get(0).unwrap_or_default()
     }
 
-    /// A word; the name is 0.
+    /// The argument at index `at`; the command name is at 0.
     pub(crate) fn get(&self, at: usize) -> Option<&[u8]> {
         let (start, end) = *self.words.get(at)?;
         self.bytes.get(start as usize..end as usize)
     }
 
-    /// How many words, the name included.
+    /// The number of arguments, including the command name.
     pub(crate) fn len(&self) -> usize {
         self.words.len()
     }
 
-    /// Its words, from `at` on.
+    /// The arguments from index `at` on.
     pub(crate) fn from(&self, at: usize) -> impl Iterator<Item = &[u8]> {
         (at..self.len()).filter_map(|at| self.get(at))
     }
 
-    /// Whether a word is this one, in any case.
+    /// Whether the argument at `at` equals `word`, ignoring case.
     pub(crate) fn says(&self, at: usize, word: &str) -> bool {
         self.get(at)
             .is_some_and(|found| found.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// The same with one word replaced.
+    /// A copy with one argument replaced.
     pub(crate) fn with(&self, at: usize, word: &[u8]) -> Self {
         let words = self.from(0).enumerate();
         Self::of(
@@ -61,12 +61,12 @@ impl Request {
         )
     }
 
-    /// From words.
+    /// Encodes a request from its arguments.
     pub(crate) fn of(words: &[&[u8]]) -> Self {
         Self::read(&command(words)).unwrap_or_default()
     }
 
-    /// From the bytes of one whole request.
+    /// Parses one complete request.
     pub(crate) fn read(bytes: &Bytes) -> Option<Self> {
         let mut reader = Reader::default();
         match reader.measure(bytes) {
@@ -86,20 +86,20 @@ impl Words for Request {
     }
 }
 
-/// Reads requests. As with replies, nothing is looked at twice.
+/// Parses requests incrementally, without scanning an argument twice.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     at: usize,
-    /// Words that are still to come; none before the first line is there.
+    /// The number of arguments still expected; `None` until the array header has arrived.
     left: Option<i64>,
     words: Vec<Place>,
 }
 
 impl Reader {
-    /// The next request, taken out of `input`; or how many bytes are missing at least.
+    /// Takes the next request from `input`, or returns the minimum number of missing bytes.
     pub(crate) fn next(&mut self, input: &mut BytesMut) -> Result<Result<Request, usize>, Malformed> {
         loop {
-            // People type commands as plain lines, and so do some health checks.
+            // Inline commands come from people and from some health checks.
             if self.left.is_none() && input.first().is_some_and(|byte| *byte != b'*') {
                 let Some((text, end)) = typed_line(input, 0)? else {
                     return Ok(Err(1));
@@ -185,7 +185,7 @@ impl Reader {
     }
 }
 
-/// A typed command. Words may be in quotes, with `\\` before what is meant as it is.
+/// Parses an inline command. Arguments may be quoted, with backslash escapes inside the quotes.
 fn inline(text: &[u8]) -> Result<Option<Request>, Malformed> {
     let unbalanced = Malformed("unbalanced quotes in request");
     let mut words: Vec<Vec<u8>> = Vec::new();

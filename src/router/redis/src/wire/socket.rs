@@ -1,4 +1,4 @@
-//! A connection, encrypted or not.
+//! A TCP connection with optional TLS.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind};
@@ -12,15 +12,15 @@ use tokio_rustls::TlsStream;
 
 use super::outgoing::Outgoing;
 
-/// Room for one read.
+/// The buffer size for one read.
 pub(crate) const READ: usize = 16 * 1024;
 
 thread_local! {
-    /// For all clients of a thread. A buffer of this size for each request costs more than a copy of its few bytes.
+    /// A read buffer for all clients of a thread. Allocating one for each request costs more than copying the request.
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; READ]);
 }
 
-/// A connection, encrypted or not.
+/// A TCP connection with optional TLS.
 #[derive(Debug)]
 pub(crate) enum Socket {
     Plain(TcpStream),
@@ -30,7 +30,7 @@ pub(crate) enum Socket {
 #[derive(Debug)]
 pub(crate) struct Encrypted {
     stream: TlsStream<TcpStream>,
-    /// Encrypted bytes that the socket has not taken yet.
+    /// The TLS layer may hold bytes that are not yet written to the socket.
     unsent: bool,
 }
 
@@ -42,7 +42,7 @@ impl Socket {
         }))
     }
 
-    /// What is below.
+    /// The underlying TCP stream.
     pub(crate) fn tcp(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
@@ -50,18 +50,18 @@ impl Socket {
         }
     }
 
-    /// Whether the kernel has everything that [`Self::send`] has taken.
+    /// Whether everything that [`Self::send`] has accepted has reached the kernel.
     pub(crate) fn is_flushed(&self) -> bool {
         !matches!(self, Self::Tls(tls) if tls.unsent)
     }
 
-    /// Whether the other side has closed it, as far as is known here.
+    /// Whether the peer is known to have closed the connection.
     pub(crate) fn has_ended(&self) -> bool {
         match self {
             Self::Plain(stream) => {
                 !matches!(stream.try_read(&mut [0]), Err(error) if error.kind() == ErrorKind::WouldBlock)
             }
-            // There may be something that is no data, such as a ticket.
+            // Pending bytes need not be application data: they may be a TLS session ticket.
             Self::Tls(_) => {
                 let waker = std::task::Waker::noop();
                 let mut byte = [0];
@@ -73,7 +73,7 @@ impl Socket {
         }
     }
 
-    /// Appends what has arrived to `input`, and says how much. An empty `input` gets only the room that this needs.
+    /// Appends the available bytes to `input` and returns their number. An empty `input` grows only as far as needed.
     pub(crate) fn receive(&mut self, input: &mut BytesMut, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         if !input.is_empty() {
             input.reserve(READ);
@@ -87,7 +87,7 @@ impl Socket {
         })
     }
 
-    /// Sends as much as the other side takes now. Says how much of it.
+    /// Writes as much as possible without blocking, and returns the number of bytes.
     pub(crate) fn send(&mut self, out: &mut Outgoing, cx: &mut Context<'_>) -> io::Result<usize> {
         let mut sent = 0;
         match self {
