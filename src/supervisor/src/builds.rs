@@ -1,4 +1,4 @@
-//! The version and commit of each connected component, for the status. Nothing is decided by them, and they are never committed.
+//! The version and commit of each connected component, for the status. They affect no decision and are never committed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,7 +23,7 @@ pub(crate) enum Component {
 #[derive(Debug)]
 pub(crate) struct Builds {
     own: BuildInfo,
-    /// With the connection that reported it.
+    /// Each build with the ID of the connection that reported it.
     peers: Mutex<BTreeMap<Component, (u64, Option<BuildInfo>)>>,
 }
 

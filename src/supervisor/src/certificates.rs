@@ -1,4 +1,4 @@
-//! Everybody's certificates, as shown on their links: what must be renewed, and by when.
+//! Tracks the certificates that peers present on their links, for renewal, findings and metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +12,7 @@ use rustls::pki_types::CertificateDer;
 
 use crate::metric;
 
-/// Names in one finding; the rest are counted.
+/// The maximum number of names in one finding; the rest are only counted.
 const NAMES_MAX: usize = 8;
 
 /// The certificates of this supervisor and of every peer that has a link.
@@ -20,13 +20,13 @@ const NAMES_MAX: usize = 8;
 pub(crate) struct Certificates {
     tls: Arc<Tls>,
     renewer: Option<Renewer>,
-    /// By the holder's full name, with the connection that showed it.
+    /// By the holder's full name, with the ID of the connection that presented it.
     shown: Mutex<BTreeMap<String, (u64, Certificate)>>,
-    /// Whom the gauges name.
+    /// The holders that have ever had a gauge, so that a stale one can be set to NaN.
     gauged: Mutex<BTreeSet<String>>,
 }
 
-/// Forgets a certificate when its connection is over.
+/// Removes a certificate when its connection ends.
 #[derive(Debug)]
 pub(crate) struct Shown {
     all: Arc<Certificates>,
@@ -44,7 +44,7 @@ impl Certificates {
         })
     }
 
-    /// The connection `id` began with this certificate.
+    /// Records the certificate that the connection `id` presented.
     pub(crate) fn show(self: &Arc<Self>, id: u64, certificate: Certificate) -> Shown {
         let holder = certificate.holder.to_string();
         let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
@@ -56,7 +56,7 @@ impl Certificates {
         }
     }
 
-    /// The successor, as PEM, of a verified certificate that is due, if this supervisor renews certificates.
+    /// The renewed certificate as PEM, if the verified one is due and this supervisor renews certificates.
     pub(crate) fn renewal(&self, verified: &[CertificateDer<'_>]) -> Option<String> {
         let renewed = self.renewer.as_ref()?.renew(verified.first()?);
         renewed.unwrap_or_else(|error| {
@@ -71,7 +71,7 @@ impl Certificates {
         self.tls.own().ok().into_iter().chain(peers).collect()
     }
 
-    /// Adds what is wrong with them to what the doctor says.
+    /// Adds the certificate findings to the doctor's report.
     pub(crate) fn complete(&self, mut doctor: DoctorView) -> DoctorView {
         let mut found = findings(&self.all(), &self.tls.authorities(), Clock.unix());
         found.extend(self.tls.revoked_callers().iter().map(revoked));
@@ -80,7 +80,7 @@ impl Certificates {
         doctor
     }
 
-    /// Adds the peers that are refused, which would otherwise only read "silent".
+    /// Adds an alarm for each peer with a revoked certificate, which would otherwise only appear as silent.
     pub(crate) fn with_alarms(&self, mut status: StatusView) -> StatusView {
         let refused = self.tls.revoked_callers();
         for cluster in &mut status.clusters {
@@ -90,7 +90,7 @@ impl Certificates {
         status
     }
 
-    /// Sets the gauges. There may be any number of routers, so of these only the one is told that ends first.
+    /// Sets the gauges. Routers share one, for the earliest expiry, because their number is unbounded.
     pub(crate) fn observe(&self) {
         let mut lives: BTreeMap<String, Life> = BTreeMap::new();
         for certificate in self.all() {

@@ -35,8 +35,8 @@ pub struct Config {
     /// MariaDB cluster; otherwise the id of any MariaDB cluster serves too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier: Option<String>,
-    /// The MariaDB clusters, by name. A change counts once the leader and a majority of the supervisors have it; a cluster that is missing here
-    /// goes on: `quorate cluster remove` ends it.
+    /// The MariaDB clusters, by name. A change takes effect once the leader and a majority of the supervisors have it.
+    /// A cluster that is deleted here stays supervised until `quorate cluster remove`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, ClusterConfig>,
     /// Deprecated: a single cluster, in place of `clusters`.
@@ -58,9 +58,9 @@ pub struct Config {
     pub backup: Option<BackupConfig>,
     /// All supervisors, this one included.
     pub peers: Vec<PeerConfig>,
-    /// Where to listen.
+    /// The listen addresses.
     pub listen: ListenConfig,
-    /// Folder of the Raft log and snapshots.
+    /// Directory of the Raft log and snapshots.
     pub data_dir: PathBuf,
     /// Certificates.
     pub tls: TlsFiles,
@@ -69,11 +69,11 @@ pub struct Config {
     pub renewal: Option<RenewalConfig>,
     /// JSON file with the REST API's tokens: a list of `{name, role, sha256}`.
     pub tokens_file: PathBuf,
-    /// How fast the loss of the leading supervisor is noticed.
+    /// Raft timing, which determines how quickly the loss of the leader is detected.
     #[serde(default)]
     pub raft_profile: RaftProfile,
-    /// How long, in seconds, all supervisors must have run a new version before they write what older ones do not understand. Until then
-    /// each of them can go back to the older version.
+    /// The rollback window: how long, in seconds, all supervisors must have run a new version before they write a log
+    /// format that older versions cannot read. Until then, each can be downgraded.
     #[serde(default = "default_upgrade_patience")]
     pub upgrade_patience_s: u64,
     /// For supervisors in pods: certificates for routers in other pods, role labels.
@@ -88,19 +88,19 @@ const fn default_upgrade_patience() -> u64 {
     UPGRADE_PATIENCE_S
 }
 
-/// Automatic renewal of certificates, after two thirds of their life.
+/// Automatic renewal of certificates, after two thirds of their lifetime.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewalConfig {
-    /// PEM of the private key of an authority in `tls.ca`. Whoever can read it can issue any certificate.
+    /// PEM file with the private key of a CA in `tls.ca`. Read access to it allows issuing any certificate.
     pub ca_key: PathBuf,
 }
 
 impl Config {
-    /// Who renews certificates, if that is configured.
+    /// Loads the certificate renewer, if renewal is configured.
     ///
     /// # Errors
-    /// If the key cannot be read, or is of no authority in `tls.ca`.
+    /// If the key cannot be read, or belongs to no CA in `tls.ca`.
     pub fn renewer(&self) -> Result<Option<Renewer>, PkiError> {
         let load = |renewal: &RenewalConfig| Renewer::load(&self.tls.ca, &renewal.ca_key);
         self.renewal.as_ref().map(load).transpose()
@@ -119,7 +119,8 @@ pub struct ClusterConfig {
     pub id: Option<String>,
     /// The MariaDB nodes by id.
     pub nodes: BTreeMap<String, NodeConfig>,
-    /// The routers that may connect; unless set, every one with a certificate for this cluster. Agents have the same setting, `door.routers`.
+    /// The routers that may connect; by default, every router with a certificate for this cluster. Agents have the same
+    /// setting, `door.routers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<BTreeSet<String>>,
     /// Failover policy.
@@ -154,7 +155,7 @@ impl From<&SingleClusterConfig> for ClusterConfig {
     }
 }
 
-/// What a cluster runs.
+/// The engine of a cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Engine {
@@ -169,7 +170,7 @@ pub enum Engine {
 pub struct NodeConfig {
     /// `host:port` of its agent's proxy port.
     pub door: String,
-    /// Higher is preferred among equally advanced candidates; 0 never leads.
+    /// Higher is preferred among equally advanced candidates. A node with 0 never becomes primary.
     #[serde(default = "default_priority")]
     pub priority: u32,
 }
@@ -182,9 +183,9 @@ const fn default_priority() -> u32 {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftProfile {
-    /// Quiet machines with fast disks.
+    /// For lightly loaded machines with fast disks.
     Fast,
-    /// Under 0.7 s to a new leader; forgives a stall of 150 ms.
+    /// Elects a new leader in under 0.7 s, and tolerates a stall of 150 ms.
     #[default]
     Balanced,
     /// Shared machines and slow disks.
@@ -205,15 +206,15 @@ pub struct PeerConfig {
     pub api: String,
 }
 
-/// Where to listen.
+/// The listen addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ListenConfig {
-    /// For other supervisors' Raft.
+    /// For Raft traffic from other supervisors.
     pub raft: SocketAddr,
-    /// For agents, routers and other supervisors.
+    /// For links from agents, routers and other supervisors.
     pub link: SocketAddr,
-    /// For operators.
+    /// For the REST API.
     pub api: SocketAddr,
 }
 

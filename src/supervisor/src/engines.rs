@@ -18,7 +18,7 @@ use crate::redis::{self, RedisController};
 use crate::runner::{Controller, Environment, Event, Handle, Runner, Settings, Votes, spawn};
 use crate::seaweedfs::{self, SeaweedfsController};
 
-/// The running clusters by name, and what they send to other supervisors and to routers.
+/// The running clusters by name, and the channels for their votes and Redis maps.
 #[derive(Debug, Default)]
 pub(crate) struct Engines {
     pub(crate) redis: BTreeMap<String, Handle<RedisController>>,

@@ -1,4 +1,4 @@
-//! Why a supervisor cannot start or go on.
+//! Fatal errors of a supervisor.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,34 +14,34 @@ use thiserror::Error;
 
 use crate::config::ConfigError;
 
-/// Why a supervisor cannot start or go on. Each says what to do.
+/// An error that prevents a supervisor from starting or continuing.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// The settings contradict each other.
+    /// The configuration is invalid.
     #[error("the configuration is wrong")]
     Config(#[from] ConfigError),
     /// The certificates are unusable.
     #[error("the certificates are unusable")]
     Tls(#[from] TlsError),
-    /// The certificate is somebody else's.
+    /// The certificate was issued to another identity.
     #[error("the certificate in `tls.cert` is for {found}, but this is {wanted}; issue one with `quorate pki`")]
     Certificate {
-        /// Whose it is.
+        /// The identity in the certificate.
         found: String,
-        /// Whose it must be.
+        /// The required identity.
         wanted: String,
     },
     /// The tokens are unusable.
     #[error("the REST API's tokens are unusable")]
     Tokens(#[from] TokenError),
-    /// An address is taken.
+    /// A listen address cannot be bound.
     #[error("cannot listen on {addr} (listen.{what}); stop what uses it or choose another address")]
     Listen {
-        /// Which listener.
+        /// The listener's key under `listen`.
         what: &'static str,
         /// Its address.
         addr: SocketAddr,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -65,54 +65,54 @@ pub enum Error {
         "Raft has stopped, usually because of a full or failing disk; fix the cause shown in the log, then restart"
     )]
     RaftStopped,
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("cannot use the data directory `{}`; check its owner, mode and free space", data_dir.display())]
     DataFolder {
-        /// The folder.
+        /// The directory.
         data_dir: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The data folder is another supervisor's.
+    /// The data directory belongs to another supervisor.
     #[error(
         "`{}` belongs to supervisor {found}, but this is {wanted}; correct data_dir or the ids",
         data_dir.display()
     )]
     ForeignData {
-        /// The folder.
+        /// The directory.
         data_dir: PathBuf,
-        /// Whose it is.
+        /// The id of its owner.
         found: String,
-        /// Who wanted it.
+        /// This supervisor's id.
         wanted: String,
     },
-    /// Another process uses the data folder.
+    /// Another process has locked the data directory.
     #[error("another process uses `{}`; stop it first", data_dir.display())]
     DataInUse {
-        /// The folder.
+        /// The directory.
         data_dir: PathBuf,
     },
-    /// The note whose folder it is cannot be read.
+    /// The file that records the data directory's owner is damaged.
     #[error("`{}` is damaged; if the directory is this supervisor's, remove that file and start again", path.display())]
     Owner {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: serde_json::Error,
     },
-    /// The data folder belongs to another deployment.
+    /// The data directory belongs to another tier.
     #[error(
         "`{}` holds the state of cluster `{found}`, but `clusters` has {wanted:?} only; correct their ids, or use another data_dir",
         data_dir.display()
     )]
     ForeignState {
-        /// The folder.
+        /// The directory.
         data_dir: PathBuf,
-        /// Whose state it holds.
+        /// The cluster whose state it holds.
         found: ClusterId,
-        /// Whose it should be.
+        /// The configured cluster ids.
         wanted: Vec<String>,
     },
     /// The REST API's listener failed.

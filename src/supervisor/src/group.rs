@@ -1,4 +1,8 @@
-//! The supervisors as a group: who is there, and whether they can decide anything.
+//! Assesses whether the supervisors have a quorum, and explains why not.
+//!
+//! Inputs: this node's Raft state and the peers' last reports. Rule: there is a quorum if a working leader is known,
+//! and a majority of the voters is linked, receives its log and has a writable disk. The result feeds the status,
+//! findings and metrics; the right to act comes from `Authority`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,36 +18,38 @@ use crate::mariadb::machine::Machine;
 pub(crate) use crate::runner::SILENT_AFTER;
 use crate::runner::Voter;
 
-/// What to look at if Raft does not work between supervisors that run.
+/// The advice for when Raft fails between supervisors that are running.
 pub(crate) const RAFT_PORT: &str =
     "check the supervisors' logs and disks, and that packets of full size pass between their Raft ports (MTU)";
 
-/// What Raft says of the group at one moment, and what was heard of its members.
+/// A snapshot of the Raft group, combined with its members' reports.
 #[derive(Debug, Clone)]
 pub(crate) struct Group {
-    /// As the API tells it.
+    /// The view that the API returns.
     pub(crate) view: RaftView,
     /// For how long no leader has been known; zero while one is.
     leaderless: Duration,
-    /// Voters that are there and cannot write their log, in words.
+    /// A description of each reachable voter that cannot write its log.
     pub(crate) bad_disks: Vec<String>,
-    /// The same of voters that are gone, by their last word. They end for it, and would again.
+    /// The same for unreachable voters, from their last report. Such a fault stops a supervisor, and would do so again
+    /// after a restart.
     last_disks: Vec<String>,
-    /// A majority follows a leader, and only these disks speak against a quorum. A log on a full disk may have room left in its file.
+    /// A majority follows a leader, and only `bad_disks` put the quorum in doubt. A log on a full disk may still have
+    /// room in its file.
     pub(crate) only_disks: bool,
     /// Voters that have a link, and that the leader's log does not reach.
     stragglers: Vec<String>,
-    /// Voters by name that have a link, and say themselves that they have no vote.
+    /// The names of voters that have a link, but report that they have no vote.
     voteless: Vec<String>,
-    /// There is a leader with a majority in Raft, and this keeps it from failing over.
+    /// What prevents a failover although the leader has a Raft majority.
     pub(crate) hindrance: Option<Hindrance>,
     /// Another supervisor that has a quorum, while this one has none.
     pub(crate) witness: Option<SupervisorId>,
-    /// The agents prove that this supervisor's log lacks decisions. Known after [`Group::look`].
+    /// The agents' reports prove that this supervisor's log lacks decisions. Set by [`Group::look`].
     pub(crate) is_behind: bool,
 }
 
-/// How many vote, and how many of them are there.
+/// The number of voters, and how many of them are reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Voters {
     pub(crate) all: usize,
@@ -51,7 +57,7 @@ pub(crate) struct Voters {
 }
 
 impl Group {
-    /// The group as this node's Raft knows it, with every configured peer. Who is there is not known yet: [`Group::seen_by`].
+    /// The group according to this node's Raft state, with every configured peer. [`Group::seen_by`] adds reachability.
     pub(crate) fn read(me: &str, peers: &[PeerConfig], node: &Node) -> Self {
         let leadership = *node.leadership().borrow();
         let members = node.members();
@@ -97,7 +103,7 @@ impl Group {
         }
     }
 
-    /// Adds who is there, as the machine hears of them.
+    /// Adds the members' reachability from the reports that `machine` has received, and determines the quorum.
     pub(crate) fn seen_by(mut self, machine: &impl Voter, now: Moment) -> (Self, Voters) {
         let me = self.view.answered_by.clone();
         let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader);
@@ -112,11 +118,12 @@ impl Group {
         };
         self.hindrance = match machine.hindrance(now) {
             Some(Hindrance::Uncommitted) => Some(Hindrance::Uncommitted),
-            // Raft knows better who votes than the configuration does.
+            // Count voters by the Raft membership, which is more accurate than the configuration.
             _ if machine.is_acknowledged(now) => (linked.reachable * 2 <= linked.all).then_some(Hindrance::Unlinked),
             _ => told.and_then(|told| told.value.hindrance),
         };
-        // Raft gives its title before a majority has stored an entry of the term, and keeps it until it hears of a higher one.
+        // Raft reports a node as leader before a majority has stored an entry of its term, and until it learns of a
+        // higher term.
         let is_unproven = has_title && !machine.leads();
         let is_deserted = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
         let has_leader = self.leaderless < SILENT_AFTER && !is_deserted && self.hindrance.is_none();
@@ -135,7 +142,7 @@ impl Group {
         (self, voters)
     }
 
-    /// Marks the members that are not there, notes disks and stragglers, and counts the voters that have a link.
+    /// Marks unreachable members, records disk faults and stragglers, and counts the voters that have a link.
     fn count(&mut self, machine: &impl Voter, now: Moment, stragglers: &[SupervisorId]) -> Voters {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {
@@ -176,7 +183,7 @@ impl Group {
         linked
     }
 
-    /// What people are shown: who is there, and the plan without what this supervisor cannot know.
+    /// The group and the plan for display. The plan is qualified where this supervisor's state may be stale.
     pub(crate) fn look(self, machine: &mut Machine, now: Moment) -> (Self, Voters, Arc<Plan>) {
         let plan = machine.look(now);
         let (mut group, voters) = self.seen_by(machine, now);
@@ -196,17 +203,17 @@ impl Group {
         (group, voters, qualified.map_or(plan, Arc::new))
     }
 
-    /// Whether there are signs that the others decide without this supervisor.
+    /// Whether the other supervisors appear to be deciding without this one.
     pub(crate) const fn is_left_out(&self) -> bool {
         self.is_behind || self.witness.is_some()
     }
 
-    /// Whether a majority follows a leader, whatever else may stand in the way of a failover.
+    /// Whether a majority follows a leader, even if something else prevents a failover.
     pub(crate) const fn has_majority(&self) -> bool {
         self.view.quorum || self.only_disks || self.hindrance.is_some()
     }
 
-    /// Why nothing can be decided, if so: nobody takes over if the primary's machine is lost now.
+    /// Explains why there is no quorum, if there is none. A lost primary would then not be replaced.
     pub(crate) fn powerless(&self) -> Option<String> {
         if self.view.quorum {
             return None;
@@ -278,7 +285,7 @@ impl Group {
         })
     }
 
-    /// What else to know while so many supervisors are missing.
+    /// Further advice for when `missing` supervisors are unreachable.
     fn besides(&self, missing: usize) -> String {
         if !self.stragglers.is_empty() {
             let stragglers = self.stragglers.join(", ");

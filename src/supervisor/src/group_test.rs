@@ -1,4 +1,4 @@
-//! Who counts as there, and what is said while nothing can be decided.
+//! Tests which supervisors count as reachable, and how a missing quorum is explained.
 
 use std::collections::BTreeMap;
 
@@ -133,7 +133,7 @@ fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
     assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
 }
 
-/// It was said that no majority is there, while the leader committed a failover.
+/// A leader without links can still commit a failover, so it must not report a lost majority.
 #[test]
 fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
     let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
@@ -194,7 +194,8 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
     }
 }
 
-/// Cut from the leader only, it said that no failover is possible, while the other two carried one out.
+/// A supervisor that is cut off from the leader only must not claim that no failover is possible: the other two can
+/// perform one.
 #[test]
 fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
     let (mut other, mut apart) = (machine(), machine());
@@ -213,7 +214,7 @@ fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
     assert!(why(START.after(SILENT_AFTER)).starts_with("no majority"));
 }
 
-/// What a supervisor tells the others at a tick.
+/// The view that a supervisor sends to the others at a tick.
 fn told(machine: &mut Machine, now: Moment) -> VoterView {
     view_among(machine.handle(now, Event::Tick { unix: UnixMillis(0) }))
 }

@@ -28,7 +28,7 @@ pub(crate) struct Inference {
     reports: BTreeMap<RouterId, Seen<Vec<InferencePod>>>,
     /// The worst problem at the last check.
     checked: Option<Seen<Option<Problem>>>,
-    /// The same in the last event.
+    /// The worst problem in the last event.
     announced: Option<Problem>,
 }
 

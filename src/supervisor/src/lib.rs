@@ -1,4 +1,4 @@
-//! The loop that observes, plans, audits, commits and acts.
+//! The supervisor: a control loop that observes, plans, audits, commits and acts.
 //!
 //! ```text
 //!   agents, routers ──link──► ┌────────────────── supervisor ───────────────────┐
@@ -8,8 +8,9 @@
 //!                             └──────────────── quorate-raft ───────────────────┘
 //! ```
 //!
-//! MariaDB's decisions are in [`mariadb::machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the [`runner`].
-//! None of them has IO; the rest carries events in and effects out. Start there, then [`run`].
+//! MariaDB's decisions are in [`mariadb::machine`]; those of [`redis`] and [`seaweedfs`] are controllers of the
+//! [`runner`]. None of them does IO; the other modules deliver their events and execute their effects. Start with the
+//! decisions, then read [`run`].
 
 pub mod config;
 pub mod mariadb;

@@ -1,12 +1,12 @@
-//! Links: agents, routers and other supervisors dial in, and this supervisor dials the others.
+//! Links: the control connections from agents, routers and other supervisors, and those to the other supervisors.
 //!
 //! ```text
 //!   accept ─► TLS ─► greet (version, cluster, name) ─► session ── frames ──► core
 //!                                                        ▲ orders, leases, routes: newest wins
 //! ```
 //!
-//! There is one live connection per peer: a new one replaces the old one, since the peer knows best which of them works. What is to be sent
-//! lies in `watch` channels, so a slow peer costs no memory and gets the newest order first.
+//! Each peer has one live connection. A new one replaces the old one, because the peer knows best which of them works.
+//! Outgoing messages wait in `watch` channels, so a slow peer costs no memory and receives only the newest order.
 
 mod dial;
 mod fanout;
@@ -32,9 +32,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// A peer's live connection, as the core holds it. Dropping it ends the connection.
 #[derive(Debug)]
 pub(crate) struct Live {
-    /// Which connection.
+    /// The connection ID.
     pub(crate) id: u64,
-    /// Where to put what an agent shall get; routers and supervisors have none.
+    /// The channels to an agent; routers and supervisors have none.
     pub(crate) outbox: Option<Outbox>,
     /// Whether the peer's certificate was due for renewal.
     due: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Live {
 }
 
 impl Live {
-    /// Whether the peer has dialled anew to show its renewed certificate.
+    /// Whether the peer has reconnected to present its renewed certificate.
     pub(crate) const fn renews(&self, old: &Self) -> bool {
         old.due && !self.due
     }
@@ -57,7 +57,7 @@ impl Live {
     }
 }
 
-/// What an agent shall get next.
+/// The next messages for an agent.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     /// The newest order.
@@ -66,34 +66,34 @@ pub(crate) struct Outbox {
     pub(crate) leases: watch::Sender<Option<LeaseGrant>>,
 }
 
-/// What links tell the core.
+/// An event from a link to the core.
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
-    /// A connection stands; it replaces the peer's old one.
+    /// A connection was established. It replaces the peer's previous one.
     Up {
-        /// The cluster that it comes for; of another supervisor's link it says nothing.
+        /// The peer's cluster; meaningless for another supervisor's link.
         cluster: ClusterId,
-        /// Whose.
+        /// The peer.
         peer: PeerName,
         /// The connection.
         live: Live,
     },
     /// A connection ended.
     Down {
-        /// The cluster that it came for.
+        /// The peer's cluster.
         cluster: ClusterId,
-        /// Whose.
+        /// The peer.
         peer: PeerName,
-        /// Which connection.
+        /// The connection ID.
         id: u64,
-        /// By a reset or an end of file, rather than by silence.
+        /// It ended with a reset or an end of file, rather than a timeout.
         reset: bool,
     },
-    /// A frame came, from the peer that it names.
+    /// A frame was received. Its sender was verified to be the peer that it names.
     Frame {
-        /// The cluster that the peer came for.
+        /// The peer's cluster.
         cluster: ClusterId,
-        /// What it says.
+        /// The message.
         frame: quorate_api::link::ToSupervisor,
     },
 }

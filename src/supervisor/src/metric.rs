@@ -1,4 +1,4 @@
-//! Metrics: every name, what it means, where it is set. Labels have few values: nodes, phases, kinds.
+//! The supervisor's metrics and their help texts. Labels have low cardinality: nodes, phases and kinds.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -16,7 +16,7 @@ use crate::mariadb::machine::{Machine, ProposalOutcome};
 use crate::runner::Voter;
 use crate::tier::TierMachine;
 
-/// What was heard longer ago is not told as if it were so now.
+/// A measurement older than this is exported as NaN.
 const LATELY: Duration = Duration::from_secs(2);
 
 static EXPORTER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
@@ -211,7 +211,7 @@ pub(crate) fn paused(cluster: &str, is_paused: bool) {
     of_cluster("quorate_paused", cluster).set(flag(is_paused));
 }
 
-/// Sets the gauges that follow the machine.
+/// Sets the gauges of one MariaDB cluster.
 pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     let (group, voters, plan) = group.look(machine, now);
     let (machine, state) = (&*machine, machine.state());
@@ -259,7 +259,8 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     }
 }
 
-/// Whether clients' writes are carried out, as far as it can be told from here. A silent primary blocks them unless replicas still hear it.
+/// Whether clients' writes succeed, as far as this supervisor can tell. A silent primary blocks them unless its
+/// replicas still reach it.
 fn is_writable(machine: &Machine, plan: &Plan) -> bool {
     let state = machine.state();
     let primary = state.primary.as_ref().and_then(|primary| plan.nodes.get(primary));
@@ -268,7 +269,7 @@ fn is_writable(machine: &Machine, plan: &Plan) -> bool {
         && primary.is_some_and(|primary| matches!(primary.state, NodeState::Healthy | NodeState::Silent))
 }
 
-/// Whether applications can get at the nodes.
+/// Sets the gauges that show whether routers can reach the nodes.
 fn routers(machine: &Machine, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let closed = machine.unreachable_doors(now).len().max(machine.refusing_doors(now));
@@ -277,7 +278,7 @@ fn routers(machine: &Machine, now: Moment) {
     of_cluster("quorate_routers_silence_seconds", cluster).set(silence);
 }
 
-/// What is known of each node. What is not known lately is not a number, rather than what it was.
+/// Sets the gauges of each node. A value that is not currently known is NaN rather than stale.
 fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
@@ -296,7 +297,7 @@ fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     }
 }
 
-/// A node that is silent may have filled its disk meanwhile.
+/// Sets the disk gauges. A silent node's free space is NaN, because its disk may have filled up meanwhile.
 #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
 fn disks(machine: &Machine, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
@@ -312,7 +313,7 @@ fn disks(machine: &Machine, now: Moment) {
     }
 }
 
-/// The state of a Redis Cluster.
+/// Sets the gauges of a Redis Cluster.
 pub(crate) fn redis(status: &quorate_api::rest::RedisStatus) {
     let cluster = [("cluster", status.name.clone())];
     let unprotected = status.shards.iter().filter(|shard| shard.successor.is_none());
@@ -332,7 +333,7 @@ pub(crate) fn redis_takeovers(cluster: &str, takeovers: &[u64]) {
     counter!("quorate_redis_lost_bytes_total", &cluster).increment(takeovers.iter().sum());
 }
 
-/// How a SeaweedFS cluster is. While no master answers the count of incomplete volumes is not known.
+/// Sets the gauges of a SeaweedFS cluster. While no master answers, the number of incomplete volumes is NaN.
 pub(crate) fn seaweedfs(status: &SeaweedfsStatus) {
     let cluster = [("cluster", status.name.clone())];
     let incomplete = status
@@ -364,7 +365,7 @@ pub(crate) fn links(open: usize) {
     gauge!("quorate_links").set(count(open));
 }
 
-/// How long a holder's certificate lasts. Of one that is not known any more nothing is said, rather than what it was.
+/// Sets the validity gauges of a holder's certificate, or NaN if the certificate is no longer known.
 pub(crate) fn certificate(holder: &str, life: Option<Life>) {
     #[expect(clippy::cast_precision_loss, reason = "seconds stay far below 2^52")]
     let (begins, ends) = life.map_or((f64::NAN, f64::NAN), |life| (life.begins as f64, life.ends as f64));
@@ -410,7 +411,7 @@ fn of_node(name: &'static str, cluster: &str, node: &NodeId) -> Gauge {
     gauge!(name, "cluster" => cluster.to_owned(), "node" => node.to_string())
 }
 
-/// `max` over the supervisors passes over what is not a number.
+/// NaN if the value is unknown here. PromQL's `max` over the supervisors ignores NaN.
 const fn unless(is_unknown: bool, value: f64) -> f64 {
     if is_unknown { f64::NAN } else { value }
 }

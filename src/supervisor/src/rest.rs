@@ -1,11 +1,11 @@
-//! The REST API: what operators read and ask for.
+//! The REST API for operators.
 //!
 //! ```text
-//!   request ─► time limit ─► token ─► role ─► handler ─► look at the machine | ask it | watch Raft's state
+//!   request ─► timeout ─► token ─► role ─► handler ─► read the machine | request a change | watch Raft's state
 //! ```
 //!
-//! Reads are answered by every supervisor, except those that only the leader can answer well; these, and all changes, are
-//! answered `not_leader` with the leader's address elsewhere. A change is committed in Raft with the name of the token and the reason given.
+//! Every supervisor serves reads, except those that need the leader's view. A follower answers these, and all changes,
+//! with `not_leader` and the leader's address. A change is committed in Raft with the token's name and the given reason.
 
 mod acceptor;
 mod act;

@@ -38,13 +38,13 @@ use crate::rest::{self, Api, Keys};
 use crate::runner::{Environment, Leadership, Settings};
 use crate::tier::TierMachine;
 
-/// How long everything may take to end.
+/// How long shutdown waits for tasks to end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a supervisor until `shutdown`.
 ///
 /// # Errors
-/// If something that it needs is wrong or taken; the error names it and says what to do.
+/// If its configuration, files or addresses are unusable, or Raft stops. The error names the cause and the remedy.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
     run_with_build(config, BuildInfo::new(None), shutdown).await
 }
@@ -133,7 +133,8 @@ pub fn run_with_build(
     })
 }
 
-/// A follower first dials some of these addresses at an election, when DNS may have been lost with the leader's machine.
+/// Resolves and caches addresses in advance. A follower first connects to some of them at an election, when DNS may
+/// have been lost with the leader's machine.
 fn start_resolver(config: &Config) {
     quorate_dns::persist(config.data_dir.join(quorate_dns::CACHE_FILE));
     quorate_dns::prefetch(config.peers.iter().flat_map(|peer| [&peer.raft, &peer.link]));
@@ -162,7 +163,8 @@ fn dial_peers(
     }
 }
 
-/// Begins to keep Kubernetes up to date, and returns who signs routers' certificates; neither without a `kubernetes` section.
+/// Starts mirroring state to Kubernetes, and returns the signer of routers' certificates. Both need a `kubernetes`
+/// section.
 fn serve_pods(
     config: &Config,
     lanes: &Lanes,
@@ -234,7 +236,7 @@ fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, E
         me: config.me(),
         supervisors: config.peers.len(),
         nonce: rand::random(),
-        // Twice the leader's own lease: a delayed heartbeat on a busy machine is forgiven, a lost quorum is not.
+        // Twice the leader's own lease, which tolerates a delayed heartbeat on a busy machine but not a lost quorum.
         authority: profile.election_max().saturating_mul(2),
     };
     let engines = Engines::start(config, &settings, environment).map_err(Error::Thread)?;
@@ -253,7 +255,7 @@ fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, E
     Ok(lanes)
 }
 
-/// Tells two declarations apart.
+/// A short hash for comparing declarations between supervisors.
 fn digest(spec: &ClusterSpec) -> String {
     let text = serde_json::to_vec(spec).unwrap_or_default();
     let hash = Sha256::digest(text);

@@ -1,12 +1,14 @@
-//! What all engines share: leadership, proposals, declarations, votes, pause, maintenance, jobs and agent links.
+//! The code that all engines share: leadership, proposals, declarations, votes, pause, maintenance, jobs and agent
+//! links.
 //!
 //! ```text
 //!   Raft, peers, agents, API ──Event──► Runner ──Input──► Controller (plan, audit)
 //!   Driver (servers) ◄─────────Output── Runner ◄─Effect──┘
 //! ```
 //!
-//! [`Runner`] has no IO, so the simulation drives it as `shell` does in production. MariaDB's [`Machine`](crate::mariadb::machine::Machine)
-//! has its own state and protocol, and uses the same authority, proposal and declaration components.
+//! [`Runner`] has no IO, so the simulation drives it as `shell` does in production. MariaDB's
+//! [`Machine`](crate::mariadb::machine::Machine) has its own state and protocol, and uses the same authority, proposal
+//! and declaration components.
 
 mod authority;
 mod cluster;

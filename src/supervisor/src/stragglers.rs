@@ -1,14 +1,14 @@
-//! Voters that the leader's log does not reach. Their links may work all the same: Raft has a port of its own.
+//! Detects voters that the leader's log does not reach. Their links may still work, because Raft has its own port.
 
 use std::collections::VecDeque;
 
 use quorate_raft::{NodeMetrics, RaftId};
 
-/// Checks, a second apart, that a voter has to answer and to store an entry.
+/// The number of checks, a second apart, within which a voter must respond and store an entry.
 const PATIENCE_CHECKS: usize = 3;
 const PATIENCE_MS: u64 = 3_000;
 
-/// Compares what each voter holds with what the leader held some seconds ago. For people; nothing is decided by it.
+/// Compares each voter's log position with the leader's of a few seconds ago. The result is only displayed.
 #[derive(Debug, Default)]
 pub(crate) struct Stragglers {
     /// The end of the leader's log at the last checks, oldest first.
@@ -17,7 +17,7 @@ pub(crate) struct Stragglers {
 }
 
 impl Stragglers {
-    /// Notes where the log ends. Call it once a second.
+    /// Records the end of the leader's log. Call it once a second.
     pub(crate) fn note(&mut self, raft: &NodeMetrics) {
         if !self.still_leads(raft) {
             self.term = raft.term;

@@ -1,4 +1,8 @@
-//! The decisions that belong to no cluster: the log format, the health of the supervisors, and the removal of records. No IO.
+//! The decisions that belong to no cluster: the log format, the supervisors' health and the removal of records. No IO.
+//!
+//! Inputs: Raft events, the peers' views and declarations, and operators' requests. Rule: the log format is raised once
+//! all supervisors have supported it for the rollback window, which a new tier skips. Invariant: a cluster's record is
+//! removed only if a majority has declared its configuration and no declaration contains the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +26,7 @@ const FOUNDING_TIMEOUT: Duration = Duration::from_secs(3);
 /// A silent router is forgotten after this time.
 const ROUTER_TTL: Duration = Duration::from_secs(60);
 
-/// What operators can request of the tier.
+/// An operator's request that concerns the tier.
 #[derive(Debug, Clone)]
 pub(crate) enum TierRequest {
     /// An audit event.

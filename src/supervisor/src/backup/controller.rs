@@ -1,4 +1,9 @@
-//! The backup controller: worker reports in, proposals and orders out.
+//! The backup controller.
+//!
+//! Inputs: the backup record, the clusters' replicated state and the workers' reports. Rule: the leader proposes the
+//! first of these that applies: activating a worker, ending or advancing a job, recording an incident, starting a
+//! scheduled job. It sends the workers an order with the runnable jobs. Invariant: each proposal is planned on a record
+//! that contains all earlier ones.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,12 +22,12 @@ use super::{Context, Effect, requests};
 use crate::config::Config;
 use crate::runner::{Controller, Denied, Input, Prepared};
 
-/// How soon a failover reaches the worker's order.
+/// The planning interval, which bounds how soon the worker's order reflects a failover.
 const PLAN_EVERY: Duration = Duration::from_millis(200);
 /// How long a due job waits for a cluster that is forming or failing over. After that, the other clusters are backed up anyway.
 const SERVING_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The decisions about a tier's backups.
+/// Decides when a tier's backup jobs run, and on which worker.
 #[derive(Debug)]
 pub(crate) struct BackupController {
     sources: Sources,

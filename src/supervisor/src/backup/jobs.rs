@@ -1,4 +1,4 @@
-//! Orders jobs, and commits their progress and results.
+//! Selects the jobs for the worker's order, and commits their progress and results.
 
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ pub(super) fn reported<'a>(cx: &Context<'a>, id: JobId) -> Option<&'a JobReport>
     active(cx)?.jobs.iter().find(|job| job.id == id)
 }
 
-/// Commits the result first, and then the end.
+/// The next change that ends a job. Its result is committed first, and `JobEnded` afterwards.
 fn end(cx: &Context<'_>, job: &Job<Task>, absence: Duration) -> Option<RecordChange<Backup>> {
     if let Some(result) = cx.record.state.result(job.id) {
         return Some(RecordChange::JobEnded {

@@ -28,7 +28,7 @@ pub(super) fn is_live(agent: &Agent<Report>, now: Moment) -> bool {
     agent.connected && now.since(agent.at) < REPORT_TTL
 }
 
-/// What this supervisor has seen of the active worker.
+/// This supervisor's observations of the active worker.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
     last: Option<Seen<Report>>,

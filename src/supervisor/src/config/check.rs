@@ -1,4 +1,4 @@
-//! Whether the settings make sense as a whole.
+//! Validates the configuration as a whole.
 
 use std::collections::BTreeSet;
 
@@ -6,76 +6,76 @@ use thiserror::Error;
 
 use super::{ClusterConfig, Config};
 
-/// The settings contradict each other.
+/// An invalid or inconsistent configuration.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum ConfigError {
-    /// The own id is missing among the peers.
+    /// This supervisor's id is not among the peers.
     #[error("id `{0}` is not among `peers`; list every supervisor there, this one included")]
     NotAPeer(String),
-    /// Two things share a name or an address.
+    /// A name or an address is used twice.
     #[error("{field}: `{value}` is used twice; each needs its own")]
     Duplicate {
-        /// Where.
+        /// The configuration key.
         field: &'static str,
-        /// What.
+        /// The duplicate value.
         value: String,
     },
-    /// Not `host:port`.
+    /// An address is not `host:port`.
     #[error("{field}: `{value}` is not `host:port`")]
     Address {
-        /// Where.
+        /// The configuration key.
         field: String,
-        /// What.
+        /// The invalid value.
         value: String,
     },
-    /// Not a base URL.
+    /// A peer's `api` is not a base URL.
     #[error("peers: api `{0}` is not a base URL such as `https://10.0.0.1:7003`")]
     Url(String),
-    /// A name that cannot stand in a certificate.
+    /// A name cannot be used in a certificate.
     #[error("{field}: `{value}` is not a name; use 1 to 63 of a-z, 0-9 and `-`, starting with a letter")]
     Name {
-        /// Where.
+        /// The configuration key.
         field: &'static str,
-        /// What.
+        /// The invalid value.
         value: String,
     },
-    /// Nothing to supervise.
+    /// No cluster is configured.
     #[error("clusters is empty; declare at least one cluster under `clusters`, `redis` or `seaweedfs`")]
     NoClusters,
-    /// No id for certificates and links.
+    /// There is no id for certificates and links.
     #[error(
         "tier: required because `clusters` is empty; set it to the id in the certificates (`quorate pki init --cluster ID`)"
     )]
     NoTier,
-    /// Both forms of the declaration are used.
+    /// Both `cluster` and `clusters` are set.
     #[error("cluster: cannot be combined with `clusters`; move it there")]
     BothForms,
-    /// Nothing to supervise there.
+    /// A cluster has no nodes.
     #[error("{0} is empty; name at least one node")]
     NoNodes(String),
-    /// Nobody may lead.
+    /// No node may become primary.
     #[error("{0}: every priority is 0, so no node can become primary; give one a higher priority")]
     NoCandidate(String),
     /// The `backup` section is wrong.
     #[error("{0}")]
     Backup(String),
-    /// A duration makes no sense.
+    /// A duration is out of range.
     #[error("clusters: policy.{field} is {value}; {rule}")]
     Policy {
-        /// Which.
+        /// The configuration key.
         field: &'static str,
         /// Its value in milliseconds.
         value: u64,
-        /// What it must be.
+        /// The allowed range.
         rule: &'static str,
     },
 }
 
 impl Config {
-    /// Checks the settings as a whole.
+    /// Validates the configuration as a whole.
     ///
     /// # Errors
-    /// Names the field that is wrong and what to write instead.
+    /// Names the invalid field and how to correct it.
     pub fn check(&self) -> Result<(), ConfigError> {
         if !self.peers.iter().any(|peer| peer.id == self.id) {
             return Err(ConfigError::NotAPeer(self.id.clone()));
@@ -161,7 +161,7 @@ impl Config {
                 return Err(ConfigError::NoNodes(field));
             }
             for master in &cluster.masters {
-                // The port for gRPC may follow.
+                // The address may end with a gRPC port.
                 check_address(&field, without_grpc(master))?;
             }
         }
@@ -201,7 +201,7 @@ fn without_grpc(master: &str) -> &str {
 }
 
 impl ClusterConfig {
-    /// `path`: its place in the file. `doors`: those of the clusters before it.
+    /// `path` is the cluster's key in the file. `doors` has the proxy addresses of the clusters checked so far.
     fn check<'a>(&'a self, path: &str, doors: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
         let field = |field: &str| format!("{path}.{field}");
         for (id, node) in &self.nodes {

@@ -1,4 +1,4 @@
-//! The Kubernetes section: what supervisors in pods do for other pods.
+//! The `kubernetes` section: services that supervisors in pods provide to other pods.
 
 use std::path::PathBuf;
 
@@ -28,16 +28,16 @@ pub struct KubernetesConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RouterCertificatesConfig {
-    /// PEM of the routers' authority (`routers-ca.crt`); everybody's `tls.ca` must contain it as well.
+    /// PEM file of the routers' CA (`routers-ca.crt`). Every component's `tls.ca` must contain it too.
     pub cert: PathBuf,
     /// PEM of its key.
     pub key: PathBuf,
     /// Service accounts whose pods may have one: `NAMESPACE/NAME`, or `NAMESPACE/*` for all of a namespace.
     pub service_accounts: Vec<String>,
-    /// The audience that a pod's token must be made for.
+    /// The audience that a pod's token must have.
     #[serde(default = "audience")]
     pub audience: String,
-    /// Days that a certificate lasts. Routers renew theirs after two thirds.
+    /// The lifetime of a certificate in days. Routers renew theirs after two thirds of it.
     #[serde(default = "days")]
     #[schemars(range(min = 1, max = 365))]
     pub days: u32,

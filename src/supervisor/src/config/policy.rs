@@ -1,4 +1,4 @@
-//! The policy section: how to decide.
+//! The `policy` section of a MariaDB cluster.
 
 use std::time::Duration;
 
@@ -20,11 +20,11 @@ pub struct PolicyConfig {
     pub silence_cap_ms: u64,
     /// How long the commit path may be stuck, with the replicas cut off, before a failover.
     pub stuck_commit_ms: u64,
-    /// How long the primary's disk may take no write before a failover.
+    /// How long writes to the primary's disk may stall before a failover.
     pub stalled_disk_ms: u64,
     /// How long a replica may be unavailable before it leaves the ack set.
     pub replica_patience_ms: u64,
-    /// Longest freeze of commits in a switchover; then it is aborted.
+    /// Longest freeze of commits in a switchover, after which the switchover is aborted.
     pub freeze_limit_ms: u64,
     /// How long a router may be disconnected before it is removed.
     pub router_patience_ms: u64,
@@ -35,30 +35,32 @@ pub struct PolicyConfig {
     pub flap_budget: u32,
     /// When no replica can acknowledge: `block` commits, or `degrade` to unprotected ones.
     pub empty_ack_set: EmptyAckSetConfig,
-    /// When a new primary may serve: `strict` waits for a proof that no one reads from the old one, `bounded` does not.
+    /// When a new primary may serve: `strict` waits for proof that no client can read from the old one; `bounded` does
+    /// not.
     pub read_fence: ReadFenceConfig,
-    /// When a node cannot come back by itself (diverged, replication stopped for good, a server that does not start): `auto` replaces its data
-    /// directory by a copy of another node's, `manual` only says that it is needed.
+    /// What happens to a node that cannot recover by itself (it has diverged, its replication has failed permanently,
+    /// or its server does not start): `auto` replaces its data directory with a copy of another node's; `manual` only
+    /// reports that a rebuild is needed.
     pub rebuild: RebuildConfig,
 }
 
-/// Who begins a rebuild.
+/// Whether rebuilds start automatically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RebuildConfig {
-    /// The supervisors.
+    /// The supervisors start them.
     Auto,
-    /// An operator, with `quorate rebuild`.
+    /// An operator starts them with `quorate rebuild`.
     Manual,
 }
 
-/// When no replica can acknowledge.
+/// The behaviour when no replica can acknowledge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EmptyAckSetConfig {
     /// Commits wait: nothing acknowledged can be lost.
     Block,
-    /// Commits go on unprotected.
+    /// Commits continue without protection.
     Degrade,
 }
 
@@ -66,7 +68,7 @@ pub enum EmptyAckSetConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadFenceConfig {
-    /// After a proof that no one reads from the old one.
+    /// After proof that no client can read from the old primary.
     Strict,
     /// At once: a reader of the old primary may see data up to one lease old.
     Bounded,

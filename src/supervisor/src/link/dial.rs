@@ -1,4 +1,4 @@
-//! Links to the other supervisors: this one's view of the agents, for whoever leads.
+//! Outgoing links to the other supervisors. They carry this supervisor's views, votes and declarations.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,25 +23,25 @@ use tracing::{debug, warn};
 use crate::engines::Engines;
 use crate::mariadb::core::Views;
 
-/// For the connection, TLS and the greeting.
+/// Timeout for the connection, the TLS handshake and the greeting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Declarations are repeated, because a busy receiver may drop them.
 const DECLARE_EVERY: Duration = Duration::from_secs(2);
-/// For one view.
+/// Timeout for sending one frame.
 const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A link whose data is not acknowledged for this long is dialled anew. After a cut TCP would wait for as long again before it sends, and
-/// then deliver old views.
+/// A link whose data is unacknowledged for this long is reconnected. After a partition, TCP's backoff would delay it by
+/// as long again, and then deliver stale views.
 const STALLED_MS: u32 = 2_000;
 
-/// What dialling another supervisor needs.
+/// The state needed to connect to another supervisor.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialler {
-    /// Who dials.
+    /// This supervisor.
     pub(crate) me: SupervisorId,
-    /// What it runs.
+    /// This supervisor's build.
     pub(crate) build: BuildInfo,
-    /// One of the clusters; they speak of all of them.
+    /// The cluster id for the greeting. The link carries all clusters.
     pub(crate) cluster: ClusterId,
     /// Certificates.
     pub(crate) tls: Arc<Tls>,
@@ -85,7 +85,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
             Err(DialError::Stopping) => return,
             Err(error) => error.to_string(),
         };
-        // Said once per cause: a supervisor may be away for days.
+        // Warn once for each cause, because a supervisor may be down for days.
         if error == said {
             debug!(supervisor = id, addr, error, "no link to a supervisor");
         } else {
@@ -120,7 +120,7 @@ async fn tell(
             changed = views.changed() => changed.map_err(|_| DialError::Stopping)?,
             changed = repairs.changed() => changed.map_err(|_| DialError::Stopping)?,
             changed = fences.changed() => changed.map_err(|_| DialError::Stopping)?,
-            // The other one shall see our new certificate; the old link stands until the new one does.
+            // Reconnect to present the renewed certificate. The old link stays open until the new one is established.
             Ok(()) = renewed.changed() => {
                 stream = connect_in_time(dialler, id, addr).await?;
                 continue;
@@ -153,7 +153,8 @@ fn view_frame(view: VoterView) -> ToSupervisor {
     }
 }
 
-/// What has a number that was not sent yet. If sending fails the link ends, and the next one begins with everything.
+/// Frames for the entries whose sequence number has not been sent yet. A failed send ends the link, and the next one
+/// sends everything.
 fn unsent<K: Clone + Ord, T: Clone>(
     all: &mut watch::Receiver<BTreeMap<K, (u64, T)>>,
     sent: &mut BTreeMap<K, u64>,

@@ -1,6 +1,6 @@
-//! Route tables on their way from the deciding thread to the routers' links.
+//! Broadcasts route tables from the core to the routers' links.
 //!
-//! One task for each cluster writes to all of them in a loop, the oldest link first. That saves waking ten thousand tasks.
+//! One task for each cluster writes to all links in a loop, oldest first. That avoids waking ten thousand tasks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,7 +29,7 @@ pub(crate) struct Fanout {
 #[derive(Debug)]
 pub(super) struct Subscribers {
     tables: watch::Receiver<Option<Issued>>,
-    /// By the number of the connection.
+    /// By connection ID.
     outlets: Mutex<BTreeMap<u64, Arc<Outlet>>>,
     /// The cluster was removed.
     closed: CancellationToken,
@@ -46,7 +46,7 @@ impl Fanout {
         }
     }
 
-    /// Those who get a cluster's `tables`. The first call starts its task, on the caller's thread.
+    /// The subscribers to a cluster's `tables`. The first call starts the broadcast task on the caller's thread.
     pub(super) fn of(&self, cluster: &ClusterId, tables: &watch::Receiver<Option<Issued>>) -> Arc<Subscribers> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
         let subscribers = clusters.entry(cluster.clone()).or_insert_with(|| {
@@ -63,7 +63,7 @@ impl Fanout {
 }
 
 impl Subscribers {
-    /// Sends a link the present table and every later one, until this is dropped or the cluster is removed.
+    /// Sends a link the current table and every later one, until the future is dropped or the cluster is removed.
     pub(super) async fn serve(self: Arc<Self>, id: u64, outlet: Arc<Outlet>) {
         self.outlets().insert(id, outlet.clone());
         let _subscription = Subscription(&self, id);
@@ -78,7 +78,8 @@ impl Subscribers {
             for batch in outlets.chunks(BATCH) {
                 for outlet in batch {
                     let mut sending = Box::pin(unconstrained(self.clone().send_newest(outlet.clone())));
-                    // A router whose socket is full holds up no other.
+                    // A router whose socket is full must not delay the others, so its write continues in a separate
+                    // task.
                     if sending.as_mut().now_or_never().is_none() {
                         tasks.spawn(sending);
                     }

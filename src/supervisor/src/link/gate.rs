@@ -1,4 +1,4 @@
-//! What every session needs.
+//! The state that all link sessions share.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -12,21 +12,21 @@ use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::mariadb::core::Input;
 
-/// What every session needs.
+/// The state that all link sessions share.
 #[derive(Debug)]
 pub(crate) struct Gate {
-    /// Certificates.
+    /// This supervisor's TLS configuration.
     pub(crate) tls: Arc<Tls>,
-    /// Those of the peers.
+    /// The peers' certificates.
     pub(crate) certificates: Arc<Certificates>,
-    /// What the peers run.
+    /// The peers' builds.
     pub(crate) builds: Arc<Builds>,
-    /// Who may come in.
+    /// The admission rules for peers.
     pub(crate) rules: Rules,
-    /// Where events go.
+    /// The core's input queue.
     pub(crate) core: mpsc::Sender<Input>,
-    /// Where routers get their tables.
+    /// The broadcast of route tables.
     pub(crate) routes: Fanout,
-    /// Numbers connections.
+    /// The next connection ID.
     pub(crate) ids: AtomicU64,
 }

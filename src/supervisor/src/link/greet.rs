@@ -1,4 +1,4 @@
-//! Who may have a link.
+//! Authorizes a link by checking the peer's hello against its certificate and the configuration.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,10 +23,10 @@ pub(super) struct Identity {
     pub(super) peer: PeerName,
 }
 
-/// What a peer is checked against.
+/// The configuration against which a peer is checked.
 #[derive(Debug, Clone)]
 pub(crate) struct Rules {
-    /// Who answers.
+    /// This supervisor.
     pub(crate) me: SupervisorId,
     /// The clusters, with their nodes and routers.
     pub(crate) clusters: Arc<ArcSwap<Directory>>,
@@ -59,7 +59,7 @@ impl Rules {
                 let why = "backups are not configured; add `backup: {}` to the supervisors' configuration";
                 return Err((RefusalCode::UnknownPeer, why.to_owned()));
             }
-            // It receives the addresses and jobs of all clusters.
+            // The worker receives the addresses and jobs of all clusters, so its certificate must cover them all.
             Peer::Backup { .. } => match self.clusters.load().keys().find(|id| !certificate.is_for(id.as_str())) {
                 None => self.tier.clone(),
                 Some(id) => {
@@ -92,7 +92,7 @@ impl Rules {
             return Err((RefusalCode::WrongName, why));
         }
         let known = if name.role == Role::Supervisor {
-            // It speaks for all clusters, and may know of one that is not agreed on here yet.
+            // A supervisor's link covers all clusters, and may name one that is not committed here yet.
             self.supervisors.contains(&name.name) && name.name != self.me.as_str()
         } else {
             self.is_of_cluster(hello, certificate)?
@@ -104,7 +104,7 @@ impl Rules {
         Err((RefusalCode::UnknownPeer, why))
     }
 
-    /// Whether an agent or router is declared in the cluster that it comes for.
+    /// Whether an agent or router is declared in the cluster that its hello names.
     fn is_of_cluster(&self, hello: &Hello, certificate: &Certificate) -> Result<bool, (RefusalCode, String)> {
         let clusters = self.clusters.load();
         let (cluster, name) = (&hello.cluster, &certificate.holder);

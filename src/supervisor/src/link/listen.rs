@@ -25,21 +25,22 @@ use super::outlet::End;
 use super::{Gate, LinkEvent, Live, session, thread};
 use crate::mariadb::core::Input;
 
-/// Open links of agents and supervisors: room for a thousand clusters of three.
+/// The limit on links other than routers': enough for a thousand clusters of three nodes.
 const SERVERS_MAX: usize = 4096;
-/// Open links of routers: there is one beside each application. They take no place from the others.
+/// The separate limit on routers' links. There is one router beside each application.
 const ROUTERS_MAX: usize = 16_384;
-/// Connections that have not said who they are. After a restart all peers come at once, many perhaps from behind one address.
+/// The limit on unauthenticated connections. After a restart all peers connect at once, and many may share one address.
 const STRANGERS: Places = Places {
     total: 512,
     per_address: 256,
 };
-/// For TLS and the greeting. Bounds what a peer that says nothing can hold.
+/// Timeout for the TLS handshake and the greeting. It bounds how long a silent peer holds a slot.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
-/// After a failed accept (out of file descriptors, mostly).
+/// Pause after a failed accept, which usually means that file descriptors have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts links until `stop`, on a thread of their own. Those of MariaDB agents and supervisors then run on the caller's.
+/// Accepts links on a dedicated thread until `stop`. Links of MariaDB agents and supervisors then move to the caller's
+/// thread.
 ///
 /// # Errors
 /// If the thread does not start.
@@ -104,7 +105,7 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                     tracker.spawn_on(link, &if is_urgent { decider } else { Handle::current() });
                 }
                 Ok(Err(error @ GreetError::Refused { .. })) => warn!(%from, %error, "link refused"),
-                // Port scanners and plain probes end here; a peer with a wrong certificate says so itself.
+                // Port scanners and plaintext probes end here. A peer with a wrong certificate logs the error itself.
                 Ok(Err(error)) => debug!(%from, error = %chain(&error), "link dropped"),
                 Err(_) => debug!(%from, "link dropped: no greeting in time"),
             }
@@ -125,7 +126,7 @@ enum GreetError {
     Refused { code: RefusalCode, why: String },
 }
 
-/// Refuses the peer, or leaves its welcome to [`run`].
+/// Authenticates the peer and sends a refusal if needed. [`run`] sends the welcome.
 async fn greet(
     gate: &Gate,
     acceptor: &TlsAcceptor,
@@ -178,7 +179,8 @@ async fn run(
     {
         return;
     }
-    // Only now: a welcomed peer closes its old link, and the core must not take that for the peer's end.
+    // Welcome the peer only after the core has the new link. The peer then closes its old one, which the core must not
+    // mistake for its failure.
     let welcome = Welcome::Accepted {
         supervisor: gate.rules.me.clone(),
     };
@@ -194,11 +196,11 @@ async fn run(
             }
         }
     };
-    // Supervisors renew their own, and read nothing on the links that they dial.
+    // Supervisors renew their own certificates, and read nothing from their outgoing links.
     let renewal = || (peer.role != Role::Supervisor).then(|| gate.certificates.renewal(&chain))?;
     let end = session::run((&cluster, &peer), stream, sources, renewal, gate, ended).await;
     debug!(%peer, why = end.why, "link ended");
-    // At the very end there is no core left to tell.
+    // At shutdown the core may already be gone.
     let _ = gate
         .core
         .send(Input::Link(LinkEvent::Down {

@@ -8,21 +8,21 @@ use tokio::io::AsyncWrite;
 use tokio::sync::{Mutex, SetOnce};
 use tokio::time::timeout;
 
-/// A peer that takes nothing for so long is gone.
+/// A peer that accepts no data for this long is considered lost.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How a session ended.
 #[derive(Debug, Clone)]
 pub(super) struct End {
-    /// By a reset or an end of file.
+    /// It ended with a reset or an end of file.
     pub(super) reset: bool,
-    /// For the log.
+    /// The reason, for the log.
     pub(super) why: String,
 }
 
-/// Sends whole frames, for any number of tasks. After a failure it sends nothing more.
+/// Writes whole frames on behalf of any number of tasks. After a failure it sends nothing more.
 pub(super) struct Outlet {
-    /// With the last frame.
+    /// The writer, and the last frame that was sent.
     to: Mutex<(Box<dyn AsyncWrite + Send + Unpin>, Bytes)>,
     ended: SetOnce<End>,
 }
@@ -37,7 +37,7 @@ impl From<LinkError> for End {
 }
 
 impl End {
-    /// The supervisor or the cluster ends, or the peer has a newer link.
+    /// The supervisor is stopping, the cluster was removed, or the peer has a newer link.
     pub(super) fn stopping() -> Self {
         Self {
             reset: false,
@@ -54,7 +54,7 @@ impl Outlet {
         }
     }
 
-    /// Sends what `newest` gives once it is this caller's turn, unless that very buffer was sent last.
+    /// Takes the writer's lock and then sends the frame that `newest` returns, unless the same buffer was sent last.
     pub(super) async fn send(&self, newest: impl FnOnce() -> Option<Bytes>) {
         let mut turn = self.to.lock().await;
         let (to, last) = &mut *turn;

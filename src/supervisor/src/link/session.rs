@@ -1,4 +1,4 @@
-//! One open link: frames in, newest of everything out.
+//! One open link. It passes received frames on, and sends the newest value of each outgoing message.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,26 +23,26 @@ use super::{Gate, LinkEvent, Outbox};
 use crate::mariadb::core::Input;
 use crate::mariadb::lanes::Directory;
 
-/// A peer that says nothing for so long is gone; agents, routers and supervisors all speak several times a second.
+/// A peer that is silent for this long is considered lost. Agents, routers and supervisors all report far more often.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// How often a link that stands is checked for a certificate that is due.
+/// How often an open link's certificate is checked for renewal.
 const RENEW_EVERY: Duration = Duration::from_hours(1);
-/// How often an agent is told where the other nodes are.
+/// How often an agent is sent the other nodes' proxy addresses.
 const DOORS_EVERY: Duration = Duration::from_secs(10);
 
-/// What is to be sent to a peer. The newest wins.
+/// The sources of a peer's outgoing messages. Only the newest value of each is sent.
 #[derive(Debug)]
 pub(super) enum Sources {
     /// To an agent.
     Orders {
-        /// What it shall do.
+        /// Its orders.
         orders: watch::Receiver<Option<Order>>,
-        /// How long its primary may write.
+        /// The primary's leases.
         leases: watch::Receiver<Option<LeaseGrant>>,
-        /// Where the other nodes are.
+        /// The source of the other nodes' addresses.
         directory: Arc<ArcSwap<Directory>>,
     },
-    /// To the router on the connection with this number.
+    /// To a router, with its connection ID.
     Routes(Arc<Subscribers>, u64, watch::Receiver<PublishedMaps>),
     /// To a router without a MariaDB cluster.
     Maps(watch::Receiver<PublishedMaps>),
@@ -52,7 +52,7 @@ pub(super) enum Sources {
     Seaweedfs(watch::Receiver<BTreeMap<String, seaweedfs::AgentOrder>>),
     /// The same to a backup worker.
     Backup(watch::Receiver<BTreeMap<String, backup::Order>>),
-    /// Other supervisors are told on the links that are dialled to them.
+    /// Nothing is sent. Other supervisors receive this one's messages on its outgoing links.
     Nothing,
 }
 
@@ -98,9 +98,9 @@ pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (
     }
 }
 
-/// Runs a session until one side or `ended` ends it.
+/// Runs a session until either side closes it or `ended` resolves.
 ///
-/// Each part is polled only when it is woken itself: there may be ten thousand sessions.
+/// Each part is polled only when its own waker fires, because there may be ten thousand sessions.
 pub(super) async fn run(
     (cluster, peer): (&ClusterId, &PeerName),
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
@@ -111,7 +111,7 @@ pub(super) async fn run(
 ) -> End {
     let (from, to) = split(stream);
     let to = Arc::new(Outlet::new(to));
-    // Neither direction survives the other, so a frame cut in half by the end of the race harms nothing.
+    // Both directions end together, so a frame that is cut off when the race ends does no harm.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, gate).boxed(),
         write(&to, cluster, &peer.name, sources).boxed(),
@@ -178,7 +178,7 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sourc
             mut leases,
             directory,
         } => {
-            // At once: the agent must resolve its peers before a failover needs them.
+            // The first tick is immediate: the agent must resolve its peers before a failover needs them.
             let mut due = interval_at(Instant::now(), DOORS_EVERY);
             loop {
                 let news = tokio::select! {
@@ -242,7 +242,7 @@ async fn publish(to: &Outlet, mut maps: watch::Receiver<PublishedMaps>) -> Resul
     Ok(())
 }
 
-/// Offers the peer the renewal of its certificate. A peer that takes it dials anew.
+/// Offers the peer a renewed certificate when one is due. A peer that accepts it reconnects.
 async fn renew(to: &Outlet, renewal: impl Fn() -> Option<String>) -> End {
     loop {
         let offer = renewal().map(FromSupervisor::Certificate);

@@ -1,7 +1,8 @@
 //! A thread for TLS handshakes and the routers' links.
 //!
-//! One route table for ten thousand routers is more than a hundred milliseconds of system calls. On the deciding thread the orders and
-//! reports of a failover would queue behind it, in every cluster. Agents and supervisors move to that thread once they have said who they are.
+//! Sending one route table to ten thousand routers takes more than 100 ms of system calls. On the core's thread, the
+//! orders and reports of every cluster's failover would queue behind it. Links of agents and supervisors move to the
+//! core's thread once they are authenticated.
 
 use std::future::Future;
 use std::os::fd::AsFd as _;

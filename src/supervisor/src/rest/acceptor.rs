@@ -1,4 +1,4 @@
-//! Connections to the API: anybody may open one, so those without a token are limited, and the newest wins.
+//! Accepts API connections. Those that have not presented a token are limited, and new ones evict old ones.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,24 +14,24 @@ use quorate_api::strangers::{Evictable, Places, Stranger, Strangers};
 use tokio::net::TcpStream;
 use tower::Layer as _;
 
-/// Connections that have shown no token. A browser opens six, a monitoring system one.
+/// The limit on connections that have not presented a token. A browser opens six, a monitoring system one.
 const STRANGERS: Places = Places {
     total: 256,
     per_address: 128,
 };
-/// For TLS.
+/// Timeout for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Tls = RustlsAcceptor<NoDelayAcceptor>;
 
-/// Who is connected; handlers find it among a request's extensions.
+/// A connection's peer address and pre-authentication slot. Handlers find it in the request's extensions.
 #[derive(Debug)]
 pub(super) struct Visit {
     pub(super) from: SocketAddr,
     pub(super) stranger: Stranger,
 }
 
-/// TLS within a limit.
+/// A TLS acceptor that limits unauthenticated connections.
 #[derive(Clone)]
 pub(super) struct LimitedAcceptor {
     tls: Tls,

@@ -1,4 +1,5 @@
-//! MariaDB switchover and rebuild, and the transfer of Raft leadership. Each is committed in Raft with who and why before it is answered.
+//! MariaDB switchover and rebuild, and the transfer of Raft leadership. Each is committed in Raft with its author and
+//! reason before the reply.
 
 use std::sync::Arc;
 
@@ -20,19 +21,19 @@ use super::operation::{reason, status};
 use crate::mariadb::machine::{Done, Request};
 use crate::tier::TierRequest;
 
-/// Bytes a second that a rebuild is estimated with before it begins: what agents take unless `bandwidth_mib` says otherwise.
+/// Bytes per second for estimating a rebuild before it begins: the agents' default for `bandwidth_mib`.
 const COPY_RATE: u64 = 64 * 1024 * 1024;
-/// What every rebuild takes, however small: the copy is prepared, and two servers start.
+/// The fixed cost of a rebuild: preparing the copy and starting two servers.
 const COPY_MIN_MS: u64 = 10_000;
 
-/// The longest step of a migration.
+/// The longest description of an adoption step.
 const STEP_CHARS_MAX: usize = 500;
 
 pub(super) type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
 
-/// Hand the primary role over.
+/// Switch over to another primary.
 ///
-/// The switchover is begun when this returns; it is done when the epoch in the answer is open.
+/// The switchover has begun when this returns. It is complete when the epoch in the reply is open.
 #[utoipa::path(post, path = "/v1/switchover", tag = "act", security(("bearer" = [])), request_body = SwitchoverRequest, responses(
     (status = 200, body = ActionReply, description = "Dry run"), (status = 202, body = ActionReply),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
@@ -44,7 +45,8 @@ pub(super) async fn switchover(
     Body(asked): Body<SwitchoverRequest>,
 ) -> Answer {
     let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
-    // A supervisor whose disk fills up halfway ends, and the primary is given up by then.
+    // Refuse if full disks threaten the quorum: a supervisor could stop halfway, after the old primary has been given
+    // up.
     let group = api.group();
     let at_risk = api.look(cluster.clone(), move |machine, now| {
         let (group, _) = group.seen_by(machine, now);
@@ -67,9 +69,10 @@ pub(super) async fn switchover(
     answer(api.ask(cluster, caller.name, request).await?)
 }
 
-/// Replace the data directory of a node by a copy of another one's, or call that off.
+/// Replace a node's data directory with a copy of another node's, or cancel such a rebuild.
 ///
-/// It is decided when this returns; the node's `rebuild` in the status shows how far it is. Asking again for the same changes nothing.
+/// The rebuild is committed when this returns; the node's `rebuild` in the status shows its progress. Repeating the
+/// request changes nothing.
 #[utoipa::path(post, path = "/v1/rebuild", tag = "act", security(("bearer" = [])), request_body = RebuildRequest, responses(
     (status = 200, body = ActionReply, description = "Dry run"), (status = 202, body = ActionReply),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),

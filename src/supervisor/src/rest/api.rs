@@ -1,4 +1,4 @@
-//! What handlers share.
+//! The state that all handlers share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,13 +28,13 @@ use crate::mariadb::machine::{Denied, Done, Machine, Request};
 use crate::metric;
 use crate::tier::TierRequest;
 
-/// For the machine's answer to a change.
+/// How long a request waits for its change to be committed.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Streams that may be open at once.
 pub(super) const STREAMS_MAX: usize = 128;
 
-/// What handlers share.
+/// The state that all handlers share.
 #[derive(Debug)]
 pub(crate) struct Api {
     pub(super) me: String,
@@ -85,7 +85,7 @@ impl Api {
         }
     }
 
-    /// Looks at a cluster's machine.
+    /// Runs a closure on a MariaDB cluster's machine, on the core's thread.
     pub(super) async fn look<T: Send + 'static>(
         &self,
         cluster: ClusterId,
@@ -99,13 +99,13 @@ impl Api {
         seen.await?.ok_or(gone)
     }
 
-    /// Looks at the machines of all clusters.
+    /// Runs a closure on the machines of all MariaDB clusters and the tier, on the core's thread.
     pub(super) async fn look_at_all<T: Send + 'static>(
         &self,
         look: impl FnOnce(&mut Lanes, Moment) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let (answer, answered) = oneshot::channel();
-        // A caller who went away needs no answer.
+        // The send fails only if the caller has gone, and then no reply is needed.
         let look = Box::new(move |lanes: &mut Lanes, now| drop(answer.send(look(lanes, now))));
         self.core
             .send(Input::Look(look))
@@ -114,7 +114,7 @@ impl Api {
         answered.await.map_err(|_| ApiError::stopping())
     }
 
-    /// Asks the machine for a change.
+    /// Requests a change from a MariaDB cluster's machine.
     pub(super) async fn ask(&self, cluster: ClusterId, by: String, request: Request) -> Result<Done, ApiError> {
         self.ask_core(|answer| Input::Ask {
             cluster,
@@ -152,7 +152,7 @@ impl Api {
         result.map_err(|denied| ApiError::denied(denied, self.leader()))
     }
 
-    /// Who leads: name and base URL.
+    /// The name and base URL of the leader, if it is another supervisor.
     pub(super) fn leader(&self) -> Option<(String, String)> {
         self.node
             .leader()
@@ -168,7 +168,7 @@ impl Api {
         Err(ApiError::not_leader(self.leader()))
     }
 
-    /// Refuses only when another supervisor is known to lead: without a leader, one's own view is what there is.
+    /// Fails only if another supervisor is known to lead. Without a leader, the local view is the best available.
     pub(super) fn must_not_follow(&self) -> Result<(), ApiError> {
         match self.leader() {
             Some(leader) => Err(ApiError::not_leader(Some(leader))),
@@ -176,7 +176,7 @@ impl Api {
         }
     }
 
-    /// What the cluster's routers follow.
+    /// The cluster's route table, as sent to its routers.
     pub(super) fn routes(&self, cluster: &ClusterId) -> Result<watch::Receiver<Option<Issued>>, ApiError> {
         let clusters = self.clusters.load();
         let listed = clusters.get(cluster);
@@ -184,7 +184,7 @@ impl Api {
         Ok(listed.routes.clone())
     }
 
-    /// The cluster's agreed state; that of before its first declaration, if it has none.
+    /// The cluster's replicated state; the default state if the cluster is not declared yet.
     pub(super) fn state(&self, cluster: &ClusterId) -> Arc<State> {
         self.node.state().mariadb(cluster).cloned().unwrap_or_default()
     }
@@ -195,5 +195,5 @@ impl Api {
     }
 }
 
-/// Requests to the Kubernetes API at a time: a thousand pods that start together must not flood it.
+/// The limit on concurrent requests to the Kubernetes API, so that a thousand pods that start together do not flood it.
 pub(super) const REVIEWS_MAX: usize = 16;

@@ -1,4 +1,4 @@
-//! Who asks, and what they may.
+//! Authentication and authorization of API requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use super::error::ApiError;
 use super::idempotency::operation_key;
 use super::keys::Access;
 
-/// An authenticated caller who may do at least what the type says.
+/// An authenticated caller with at least the role `ROLE`.
 #[derive(Debug, Clone)]
 pub(super) struct Caller<const ROLE: u8> {
     /// The token's name.
     pub(super) name: String,
-    /// What the token allows: `ROLE` or more.
+    /// The token's role, which is `ROLE` or higher.
     pub(super) role: AccessRole,
-    /// In which clusters; none means all.
+    /// The clusters that the token is limited to; none means all.
     pub(super) clusters: Option<BTreeSet<String>>,
-    /// From the request's idempotency key.
+    /// The operation ID derived from the request's idempotency key.
     pub(super) key: Option<OperationId>,
 }
 

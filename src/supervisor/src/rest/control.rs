@@ -24,7 +24,7 @@ use crate::mariadb::machine::{Asked, Denied, Done, Request};
 use crate::runner::{Accepted, Operation};
 use crate::tier::TierRequest;
 
-/// Longest pause that expires.
+/// The longest duration of a timed pause.
 const PAUSE_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Pause automatic actions in a cluster of any engine, including those of its agents. Leases and fences stay in force.

@@ -1,4 +1,4 @@
-//! Refusals on the wire.
+//! API errors and their HTTP responses.
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -8,7 +8,7 @@ use quorate_model::mariadb::Phase;
 
 use crate::mariadb::machine::Denied;
 
-/// A refusal.
+/// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ApiError(ErrorBody);
 
@@ -48,7 +48,7 @@ impl ApiError {
         error
     }
 
-    /// The machine's refusal; `leader` names who leads now.
+    /// Converts a denied request. `leader` is the current leader's name and base URL.
     pub(super) fn denied(denied: Denied, leader: Option<(String, String)>) -> Self {
         match denied {
             Denied::NotLeader => Self::not_leader(leader),

@@ -1,4 +1,4 @@
-//! Bodies, paths and queries, with refusals in our words.
+//! Extractors for bodies, paths and queries that reject with the API's error format.
 
 use axum::extract::rejection::{JsonRejection, PathRejection, QueryRejection};
 use axum::extract::{FromRequest, FromRequestParts, Request};
@@ -16,7 +16,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, ApiError> {
-        // An ignored `?cluster=` or `?dry_run=` would change something else than the caller means.
+        // Ignoring `?cluster=` or `?dry_run=` would make a change that the caller did not intend.
         if request.uri().query().is_some_and(|query| !query.is_empty()) {
             return Err(ApiError::new(
                 ErrorCode::Malformed,

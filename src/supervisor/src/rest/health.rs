@@ -1,4 +1,4 @@
-//! Probes, metrics and the document. None of them needs a token: they hold no secret.
+//! Probes and metrics. They need no token, because they expose no secret.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use super::api::Api;
 use super::error::ApiError;
 use crate::runner::Voter as _;
 
-/// The process is alive. Says nothing about peers, so that their loss restarts nobody.
+/// Liveness probe. It ignores peers, so that their loss causes no restart.
 #[utoipa::path(get, path = "/healthz", tag = "health", responses((status = 200, body = str)))]
 pub(super) async fn healthz() -> &'static str {
     "ok\n"
 }
 
-/// A leader is known; the leader itself also needs a quorum's word.
+/// Readiness probe: a leader is known. The leader itself also needs a recent acknowledgement by a quorum.
 #[utoipa::path(get, path = "/readyz", tag = "health", responses(
     (status = 200, body = str), (status = 503, body = quorate_api::rest::ErrorBody)))]
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, ApiError> {
@@ -34,7 +34,7 @@ pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, 
     ))
 }
 
-/// For Prometheus.
+/// Metrics in the Prometheus text format.
 #[utoipa::path(get, path = "/metrics", tag = "health", responses((status = 200, body = str)))]
 pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
     let text = api.metrics.as_ref().map_or_else(String::new, |metrics| {

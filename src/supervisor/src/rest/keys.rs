@@ -1,4 +1,4 @@
-//! The known tokens.
+//! The API tokens.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use quorate_api::rest::{TokenError, Tokens};
 
 use super::acceptor::Visit;
 
-/// Refused tokens are logged once for each source in this time.
+/// Refused tokens are logged at most once for each source address in this interval.
 const REFUSALS_EVERY: Duration = Duration::from_secs(60);
 
 /// The known tokens, replaceable while the API runs.
@@ -30,7 +30,7 @@ impl Keys {
         Ok(Self { path, tokens, refusals })
     }
 
-    /// Somebody tried a token that is not known, or one for more than it may: an operator's mistake, or a search for a way in.
+    /// Logs the use of an unknown token, or of one with too low a role. It may be a mistake or an attack.
     pub(super) fn note_refusal(&self, visit: Option<&Visit>, path: &str, why: &str) {
         let Some(Visit { from, .. }) = visit else { return };
         if let Some(left_out) = self.refusals.due(from.ip(), Clock.now()) {
@@ -45,11 +45,11 @@ impl Keys {
     }
 }
 
-/// Which clusters somebody may see.
+/// The clusters that a caller may access.
 pub(super) trait Access {
-    /// Whether the one of this name is among them.
+    /// Whether the caller may access the cluster with this name.
     fn may_see(&self, cluster: &str) -> bool;
 
-    /// Whether the token names its clusters.
+    /// Whether the token is limited to some clusters.
     fn is_restricted(&self) -> bool;
 }

@@ -1,7 +1,7 @@
-//! The page for people. It needs no token itself: it asks for one, and holds no secret.
+//! The web UI. Its files hold no secret and need no token; the page prompts for one.
 //!
-//! A page whose supervisor is lost goes on with another one. So each supervisor lets the pages of its peers read its answers, and
-//! tells the browser that its own page may ask them. What they may see is the token's business, as for any other client.
+//! A page fails over to another supervisor when its own is lost. So each supervisor allows its peers' origins through
+//! CORS, and lists its peers in its content security policy. The token determines access, as for any other client.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The page.
+/// Serves the page's HTML.
 pub(super) async fn index(State(api): State<Arc<Api>>) -> Response {
     let peers: Vec<&str> = api.peers.iter().map(base).collect();
     let policy = format!(
@@ -37,7 +37,7 @@ pub(super) async fn index(State(api): State<Arc<Api>>) -> Response {
         .into_response()
 }
 
-/// What the page consists of.
+/// Serves one of the page's scripts or style sheets.
 pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
     match name.as_str() {
         "style.css" => file(CSS, quorate_api::page::STYLE),
@@ -61,12 +61,12 @@ pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
     }
 }
 
-/// Its parts must fit together after an upgrade, so none is kept without asking.
+/// Browsers must revalidate each file, so that all files are of the same version after an upgrade.
 fn file(kind: &'static str, text: &'static str) -> Response {
     ([(CONTENT_TYPE, kind), (CACHE_CONTROL, "no-cache")], text).into_response()
 }
 
-/// Lets the pages of `peers`, and nobody else's, read the answers.
+/// A CORS layer that allows only the origins of `peers`.
 pub(super) fn for_pages_of(peers: &[PeerConfig]) -> CorsLayer {
     let origins = peers.iter().filter_map(|peer| HeaderValue::from_str(base(peer)).ok());
     CorsLayer::new()

@@ -1,4 +1,4 @@
-//! `GET`: what is.
+//! The read-only endpoints.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::watch;
 
 type Answer<T> = Result<Json<T>, ApiError>;
 
-/// Whose token this is, and what it allows.
+/// The name, role and clusters of the caller's token.
 #[utoipa::path(get, path = "/v1/whoami", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = CallerView), (status = 401, body = ErrorBody)))]
 pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
@@ -34,9 +34,9 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
     })
 }
 
-/// Every cluster at a glance.
+/// The status of every cluster.
 ///
-/// A follower answers from its own observations; `from_leader` says so.
+/// A follower answers from its own observations, with `from_leader` set to false.
 #[utoipa::path(get, path = "/v1/status", tag = "read", security(("bearer" = [])), responses(
     (status = 200, body = StatusView), (status = 401, body = ErrorBody)))]
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
@@ -57,7 +57,7 @@ pub(super) async fn history(caller: Viewer, State(api): State<Arc<Api>>) -> Json
     Json(HistoryView { clusters })
 }
 
-/// The last epochs, each with everything that it rests on.
+/// The most recent epochs, each with its evidence.
 #[utoipa::path(get, path = "/v1/epochs", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
     (status = 200, body = EpochList),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -75,7 +75,8 @@ pub(super) async fn epochs(
 
 /// One epoch.
 ///
-/// The leader answers, since a follower may not know yet how it ended; while there is none, every supervisor does.
+/// The leader answers, because a follower may not know the epoch's outcome yet. Without a leader, every supervisor
+/// answers.
 #[utoipa::path(get, path = "/v1/epochs/{epoch}", tag = "read", security(("bearer" = [])),
     params(("epoch" = u64, Path, description = "Its number"), ClusterQuery), responses(
     (status = 200, body = EpochView), (status = 421, body = ErrorBody),
@@ -95,9 +96,9 @@ pub(super) async fn epoch(
         .ok_or_else(|| ApiError::unknown("epoch", &number.to_string()))
 }
 
-/// The leader's plan: what it does, why, and what it holds back until when.
+/// The leader's plan: its actions, their reasons, and the actions that are deferred.
 ///
-/// While there is no leader, every supervisor answers from its own observations.
+/// Without a leader, every supervisor answers from its own observations.
 #[utoipa::path(get, path = "/v1/explain", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
     (status = 200, body = ExplainView),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -205,7 +206,7 @@ pub(super) async fn raft(_: Viewer, State(api): State<Arc<Api>>) -> Answer<RaftV
     seen.await.map(Json)
 }
 
-/// What routers follow.
+/// The route table that routers receive.
 #[utoipa::path(get, path = "/v1/routes", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
     (status = 200, body = RouteView),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),

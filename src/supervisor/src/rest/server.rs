@@ -1,4 +1,4 @@
-//! The listener, its limits, and what handlers share.
+//! The API's listener, middleware and limits.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -24,17 +24,17 @@ use crate::error::Error;
 use crate::group::SILENT_AFTER;
 use crate::metric;
 
-/// Largest body. The largest honest one holds a reason of 500 bytes.
+/// The limit on a request body. The largest legitimate one holds a reason of 500 bytes.
 pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
-/// From the end of the handshake to the first whole request.
+/// Timeout from the end of the TLS handshake to the first complete request.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// For one answer; streams are answered at once and then go on.
+/// Timeout for a response. A stream responds at once and may then continue.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Redis operations poll every node and check capacity before they commit.
 const REDIS_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long open requests may take when the supervisor stops.
 const GRACE: Duration = Duration::from_secs(1);
-/// Everything that the API answers.
+/// All routes of the API, with their middleware.
 fn router(api: Arc<Api>) -> Router {
     let pages = page::for_pages_of(&api.peers);
     let (documented, _) = document::routes().split_for_parts();

@@ -16,12 +16,13 @@ use super::error::ApiError;
 use super::extract::Body;
 use crate::kubernetes::SignError;
 
-/// How long a request waits for its turn.
+/// How long a request waits for a permit to call the Kubernetes API.
 const TURN_MAX: Duration = Duration::from_secs(2);
 
 /// Sign the certificate of a router in a pod.
 ///
-/// The bearer token is the pod's own: a projected service account token for the audience of the supervisors' configuration.
+/// The bearer token is the pod's projected service account token, with the audience that is set in the supervisors'
+/// configuration.
 #[utoipa::path(post, path = "/v1/router-certificates", tag = "pods", security(("bearer" = [])), request_body = RouterCertificateRequest, responses(
     (status = 200, body = RouterCertificate), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
     (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 422, body = ErrorBody), (status = 503, body = ErrorBody)))]

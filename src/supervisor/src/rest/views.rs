@@ -1,4 +1,4 @@
-//! From the model to the wire.
+//! Converts model types to the API's response types.
 
 use std::time::Duration;
 
@@ -199,7 +199,7 @@ fn task(task: &Task) -> String {
 }
 
 fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
-    // The planner counts on its orders being sent.
+    // The planner assumes that its orders are sent, which needs a quorum.
     let first = if group.view.quorum || group.hindrance.is_some() {
         ""
     } else {
@@ -212,7 +212,7 @@ fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     }
 }
 
-/// The planner's forecast, unless nobody could carry it out.
+/// The planner's failover forecast, corrected for a missing quorum.
 fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
     let silence_threshold_ms = forecast.silence_threshold.map(millis);
     if group.is_left_out() {

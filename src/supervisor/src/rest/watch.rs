@@ -18,12 +18,13 @@ use super::error::ApiError;
 use super::extract::Query;
 use super::views::{self, EventSources};
 
-/// A silent stream says so this often, so that proxies keep it.
+/// The interval of keep-alive comments, so that proxies do not close an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 /// Events read from the state at once.
 const PAGE: usize = 256;
 
-/// The events of all engines in log order, from `after` or from now on. `event: gap` says that some are no longer kept.
+/// Stream the events of all engines in log order, from `after` or from now on. `event: gap` means that some are no
+/// longer stored.
 #[utoipa::path(get, path = "/v1/events/stream", tag = "read", security(("bearer" = [])), params(EventQuery), responses(
     (status = 200, body = EventView, content_type = "text/event-stream"),
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
@@ -114,7 +115,7 @@ fn permit(api: &Api) -> Result<OwnedSemaphorePermit, ApiError> {
     api.streams.clone().try_acquire_owned().map_err(|_| busy())
 }
 
-/// The stream ends with the supervisor, so that it does not hold up its stop.
+/// Ends the stream when the supervisor stops, so that it does not delay the shutdown.
 fn respond(api: &Api, events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static) -> Response {
     let stop = api.stop.clone();
     let events = events.take_until(async move { stop.cancelled().await });

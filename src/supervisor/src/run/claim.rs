@@ -1,4 +1,4 @@
-//! Whose data folder this is.
+//! Locks the data directory and checks that it belongs to this supervisor.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -12,20 +12,20 @@ use crate::error::Error;
 
 const FILE: &str = "owner.json";
 
-/// Whose folder it is.
+/// The contents of the owner file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Owner {
     supervisor: String,
 }
 
-/// The folder, claimed until this is dropped.
+/// The lock on the data directory, held until this is dropped.
 #[derive(Debug)]
 pub(super) struct Claim {
     _lock: File,
 }
 
 impl Claim {
-    /// Claims the folder for this supervisor; an unclaimed one is its own from now on.
+    /// Locks the directory. If it has no owner yet, records this supervisor as its owner.
     pub(super) fn take(config: &Config) -> Result<Self, Error> {
         let folder = |source| Error::DataFolder {
             data_dir: config.data_dir.clone(),

@@ -1,4 +1,4 @@
-//! Measures the disk that holds the log: a supervisor that cannot write there has no vote.
+//! Probes the disk that holds the Raft log. A supervisor that cannot write there cannot vote.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -12,19 +12,19 @@ use tokio_util::sync::CancellationToken;
 
 use crate::mariadb::core::Input;
 
-/// Between two measurements. The forecast depends on it.
+/// Interval between probes. The failover forecast depends on their results.
 const EVERY: Duration = Duration::from_secs(2);
-/// A write that takes longer would hold up a failover as well.
+/// A write that takes longer counts as a hang; it would also delay a failover.
 const HANGS_AFTER: Duration = Duration::from_secs(3);
 
-/// Tells the room again and again, until `stop`.
+/// Reports the disk's free space, or that it hangs, until `stop`.
 pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: CancellationToken) {
     let work = async {
         loop {
             let folder = folder.clone();
-            // Beside the runtime: a disk that hangs answers nobody.
+            // Probe on a blocking thread, because a hung disk would stall the runtime.
             let mut probing = tokio::task::spawn_blocking(move || {
-                // Only whether it returns matters: a full disk shows in its room.
+                // Only a hang matters here. A full disk shows in the free space.
                 let _outcome = probe(&folder);
                 disk_space(&folder)
             });
@@ -49,7 +49,8 @@ pub(super) async fn measure(folder: PathBuf, core: mpsc::Sender<Input>, stop: Ca
     }
 }
 
-/// A quiet tier writes nothing to its log for months, so only a write of our own shows a disk that hangs.
+/// Writes and syncs one byte. An idle tier may not write to its log for months, so nothing else would reveal a hung
+/// disk.
 fn probe(folder: &Path) -> io::Result<()> {
     let mut file = File::options()
         .write(true)

@@ -1,4 +1,4 @@
-//! Raft on a thread and runtime of its own: a busy one delays heartbeats, and that looks like a lost leader.
+//! Runs Raft on its own thread and runtime. A busy runtime would delay heartbeats, which looks like a lost leader.
 
 use std::sync::Arc;
 use std::thread;
@@ -17,12 +17,12 @@ use crate::error::Error;
 
 /// A handover takes milliseconds; without a successor there is nothing to wait for.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// For closing the log.
+/// Timeout for closing the log.
 const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 /// Entries between snapshots. Commands are few: this is months of quiet operation, or an hour of the worst.
 const SNAPSHOT_EVERY: u64 = 2048;
 
-/// Connections to Raft's listener whose certificate was not seen yet. Two supervisors open a handful.
+/// The limit on unauthenticated connections to Raft's listener. The two peers open only a few.
 const STRANGERS: Places = Places {
     total: 128,
     per_address: 64,
@@ -52,7 +52,7 @@ impl Raft {
             runtime.block_on(async move {
                 match Node::start(raft, certificates).await {
                     Ok(node) => {
-                        // The starter waits for it.
+                        // Cannot fail while `start` is waiting for the result.
                         let _ = started.send(Ok(node.clone()));
                         stopping.cancelled().await;
                         stop_node(&node).await;
@@ -74,10 +74,10 @@ impl Raft {
         &self.node
     }
 
-    /// Hands leadership on, stops the node and waits for its files to be closed.
+    /// Transfers leadership, stops the node and waits for its files to be closed.
     pub(super) async fn stop(self) {
         self.stop.cancel();
-        // The sender is dropped when the thread ends; either way it is over.
+        // The sender is dropped when the thread ends. After the timeout, shutdown continues anyway.
         let _ = timeout(STOP_TIMEOUT, self.ended).await;
     }
 }
@@ -91,7 +91,7 @@ async fn stop_node(node: &Node) {
     node.shutdown().await;
 }
 
-/// Certificates as Raft takes them.
+/// Converts the TLS configuration for Raft.
 pub(super) fn certificates(tls: &Arc<Tls>) -> quorate_raft::Tls {
     let judge = tls.clone();
     let strangers = Strangers::new(STRANGERS);

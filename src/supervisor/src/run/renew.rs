@@ -1,4 +1,4 @@
-//! New tokens without a restart, the renewal of our own certificate, and what new certificates mean for Raft and the metrics.
+//! Reloads the API tokens, renews this supervisor's certificate, and passes new certificates to Raft and the metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use super::raft::certificates;
 use crate::certificates::Certificates;
 use crate::rest::Keys;
 
-/// How often the file of the tokens is read again.
+/// How often the tokens file is reloaded.
 const EVERY: Duration = Duration::from_secs(10);
 
-/// Until `stop`; the old tokens stay while the file is unusable.
+/// Runs until `stop`. The old tokens stay in use while the file is unusable.
 pub(super) async fn renew(
     tls: Arc<Tls>,
     shown: Arc<Certificates>,

@@ -1,4 +1,8 @@
-//! Whether a supervisor may act. Being the Raft leader is not enough: a quorum must have acknowledged it recently.
+//! Decides whether a supervisor may act.
+//!
+//! Inputs: the Raft term and the quorum's acknowledgements of heartbeats. Rule: a leader may act for
+//! `Settings::authority` from the time it sent the last acknowledged heartbeat of its term. Invariant: a leader that is
+//! cut off from the quorum stops acting, even if it never learns that its term has ended.
 
 use std::time::Duration;
 
@@ -6,7 +10,7 @@ use quorate_model::{Moment, SupervisorId};
 
 use super::Denied;
 
-/// A supervisor's place in its group.
+/// A supervisor's identity and the parameters of its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// This supervisor.

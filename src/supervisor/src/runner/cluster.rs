@@ -1,4 +1,9 @@
-//! Runs one cluster's controller: events and time in, outputs out.
+//! Runs one cluster's controller, without IO.
+//!
+//! Inputs: events from Raft, peers, agents, the driver and the API, each with the current time. Rule: the controller's
+//! effects become outputs, and changes are committed one at a time, in this order: the majority's spec, expired pauses,
+//! then the queue. Invariants: proposals and leader actions start only while a quorum has recently acknowledged this
+//! leader, and the end of a term drops its queue and cancels those actions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -90,7 +95,7 @@ impl<C: Controller> Runner<C> {
         }
     }
 
-    /// Takes an event, and returns what to do, in order.
+    /// Processes an event and returns the outputs to perform, in order.
     pub fn handle(&mut self, now: Moment, event: Event<C>) -> Vec<Output<C>> {
         let mut outputs = Vec::new();
         self.state.peers.expire_votes(now);
@@ -127,7 +132,7 @@ impl<C: Controller> Runner<C> {
         }
     }
 
-    /// The record by which the controller decides.
+    /// The record on which the controller bases its decisions.
     pub const fn record(&self) -> &Shared<Record<C::Engine>> {
         &self.state.commits.record
     }

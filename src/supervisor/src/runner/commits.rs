@@ -9,12 +9,12 @@ use quorate_model::{Change, ClusterId, Moment, OperationId, Reply, Tier};
 
 use super::{Accepted, Controller, Denied, Draft, Output, Proposals, RequestId, Settings, Submission};
 
-/// Controllers' changes that can wait. Further ones are dropped, and proposed again later.
+/// The limit on queued changes. Further ones are dropped, and the controller proposes them again.
 const QUEUE_MAX: usize = 256;
 /// Requests are refused from this queue length on, which leaves room for the controller.
 const REQUESTS_MAX: usize = 128;
 
-/// Something that waits for the proposal slot.
+/// An entry that waits for the proposal slot.
 #[derive(Debug)]
 pub(super) enum Queued<C: Controller> {
     Record(RecordChange<C::Engine>),
@@ -41,7 +41,7 @@ impl<E: Engine> Flight<E> {
     }
 }
 
-/// Who proposes a change, and why.
+/// The author of a change and the reason for it.
 #[derive(Debug)]
 pub(super) struct Author {
     pub(super) by: String,

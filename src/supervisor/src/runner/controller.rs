@@ -15,7 +15,7 @@ pub type ActionId = u64;
 pub trait Controller: Debug + Sized + Send + 'static {
     /// The engine.
     type Engine: Engine;
-    /// What the driver has seen, including the progress of actions.
+    /// An observation by the driver, including the progress of actions.
     type Observation: Debug + Send;
     /// What the driver should observe next.
     type Poll: Debug + Clone + Default + Send + Sync;
@@ -53,7 +53,7 @@ pub trait Controller: Debug + Sized + Send + 'static {
     fn status(&self, cx: &Context<'_, Self>) -> Option<Self::Status>;
 }
 
-/// What the runner knows when it calls a controller.
+/// The runner's state, as passed to a controller.
 #[derive(Debug)]
 pub struct Context<'a, C: Controller> {
     /// The cluster's name.
@@ -101,7 +101,7 @@ pub struct Agent<R> {
     pub connected: bool,
 }
 
-/// Why a controller is called.
+/// The reason for a call to a controller.
 #[derive(Debug)]
 pub enum Input<C: Controller> {
     /// About 50 ms have passed.
@@ -138,7 +138,7 @@ pub enum Input<C: Controller> {
     },
 }
 
-/// What a controller asks for.
+/// An effect that a controller requests.
 #[derive(Debug)]
 pub enum Effect<C: Controller> {
     /// Queues a change, unless an equal one is pending. It can be dropped or refused: propose it until the record shows it.
@@ -184,7 +184,7 @@ pub enum Effect<C: Controller> {
 /// A planned operation.
 #[derive(Debug)]
 pub struct Prepared<E: Engine> {
-    /// The steps, for people.
+    /// The steps, as text for the operator.
     pub plan: Vec<String>,
     /// Engine-specific data for the reply; may be null.
     pub details: serde_json::Value,

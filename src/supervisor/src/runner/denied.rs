@@ -3,33 +3,33 @@
 use quorate_model::mariadb::Phase;
 use quorate_model::{Epoch, NodeId};
 
-/// Number of a request, chosen by the shell.
+/// The ID of a request, chosen by the shell.
 pub type RequestId = u64;
 
-/// A request was not carried out, and nothing was changed (except for [`Denied::LeadershipLost`], where it is not known).
+/// Why a request failed. Nothing was changed, except after [`Denied::LeadershipLost`], whose outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Denied {
-    /// Ask the leader.
+    /// This supervisor is not the leader.
     NotLeader,
-    /// This leader has no quorum's word.
+    /// No quorum has acknowledged this leader recently.
     NoQuorum,
-    /// Leadership ended while it was under way: look at the events whether it was committed.
+    /// Leadership ended while the change was in flight. The events show whether it was committed.
     LeadershipLost,
     /// Automatic action is paused.
     Paused {
-        /// By whom.
+        /// The operator who paused it.
         by: String,
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
     /// The epoch is not open.
     NotOpen {
-        /// What it is.
+        /// Its current phase.
         phase: Phase,
     },
-    /// The epoch moved on.
+    /// The request names an epoch that is not the current one.
     StaleEpoch {
-        /// The present one.
+        /// The current epoch.
         current: Epoch,
     },
     /// No such node is declared.
@@ -37,28 +37,28 @@ pub enum Denied {
         /// The node.
         node: NodeId,
     },
-    /// Nobody, or not the one asked for, can take over now.
+    /// The cluster's state does not allow it, for example because no suitable node can take over.
     Unfit {
-        /// Why.
+        /// The reason.
         why: String,
-        /// What to do.
+        /// The remedy.
         hint: String,
     },
     /// A server that the plan depends on did not answer, or returned an error.
     ServerFailed {
         /// The error.
         why: String,
-        /// What to do.
+        /// The remedy.
         hint: String,
     },
     /// The state machine refused it.
     Refused {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Raft did not take it.
+    /// The proposal did not enter the Raft log.
     NotCommitted {
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// The operation needs log format 3, which is not in use yet.
@@ -67,7 +67,7 @@ pub enum Denied {
     Invalid {
         /// The problem.
         why: String,
-        /// What to do.
+        /// The remedy.
         hint: String,
     },
     /// The request names something that does not exist.
@@ -77,8 +77,8 @@ pub enum Denied {
         /// Its name.
         name: String,
     },
-    /// Too many requests wait.
+    /// Too many requests are queued.
     Busy,
-    /// The audit found a defect in the plan; nothing is done until it is gone.
+    /// The audit found a defect in the plan. No action is taken while it persists.
     Defect,
 }

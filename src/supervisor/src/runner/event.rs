@@ -125,7 +125,7 @@ pub struct Submission<R> {
     pub operation: Operation<R>,
 }
 
-/// What operators can request of a cluster.
+/// An operation that an operator can request for a cluster.
 #[derive(Debug, Clone)]
 pub enum Operation<R> {
     /// Stop automatic actions.
@@ -153,7 +153,7 @@ pub enum Operation<R> {
 /// The result of a successful request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Accepted {
-    /// The steps, for people.
+    /// The steps, as text for the operator.
     pub plan: Vec<String>,
     /// Engine-specific data; may be null.
     pub details: serde_json::Value,

@@ -1,7 +1,8 @@
-//! One proposal at a time.
+//! Serializes a proposer's Raft proposals.
 //!
-//! A proposal is never abandoned while the term lasts: it may be in the log, and a later one planned without it could contradict it.
-//! It ends when Raft refuses it, when the applied state contains it, or with the term.
+//! Rule: one proposal is in flight at a time. It ends when Raft refuses it, when the applied state contains it, or with
+//! the term. Invariant: a proposal is never abandoned during its term, because it may be in the log, and a later one
+//! that was planned without it could contradict it.
 
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ pub(crate) struct InFlight<T> {
     pub(crate) data: T,
 }
 
-/// What an outcome means for the proposer.
+/// The meaning of an outcome for the proposer.
 #[derive(Debug)]
 pub(crate) enum Completion<T> {
     /// Nothing has changed.

@@ -13,7 +13,8 @@ use crate::metric;
 /// Pause before a proposal whose outcome is unknown is repeated under its key.
 const REPEAT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Proposes until the outcome is known or the term is over. Repeating is harmless: the state machine knows the key.
+/// Proposes until the outcome is known or the term ends. Retries are safe, because the state machine deduplicates by
+/// key.
 pub(crate) async fn commit(node: &Node, term: u64, command: &Command) -> ProposalOutcome {
     #[cfg(feature = "next")]
     let command = &Command {
@@ -44,7 +45,7 @@ pub(crate) async fn commit(node: &Node, term: u64, command: &Command) -> Proposa
     outcome
 }
 
-/// Whether Raft has this node lead in `term`.
+/// Whether this node is the Raft leader in `term`.
 pub(crate) fn leads(node: &Node, term: u64) -> bool {
     let now = *node.leadership().borrow();
     now.role == Role::Leader && now.term == term

@@ -63,7 +63,7 @@ struct Inbox<C: Controller> {
     observations: mpsc::Receiver<C::Observation>,
 }
 
-/// Where outputs go.
+/// The channels for the runner's outputs.
 struct Outbox<C: Controller> {
     snapshots: watch::Sender<Arc<Snapshot<C>>>,
     orders: watch::Sender<BTreeMap<String, C::Order>>,

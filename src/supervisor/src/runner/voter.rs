@@ -13,7 +13,7 @@ pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// A commit takes two disk writes and one round trip.
 const COMMITTED_WITHIN: Duration = Duration::from_secs(3);
 
-/// A supervisor's place in the Raft group. It is only displayed.
+/// A supervisor's status in the Raft group. It is only displayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Standing {
     /// It is in touch with a leader that can fail over.
@@ -24,7 +24,7 @@ pub struct Standing {
     pub stragglers: Vec<SupervisorId>,
 }
 
-/// What a supervisor reports about itself.
+/// The health that a supervisor reports about itself.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     pub(crate) started: Moment,
@@ -75,7 +75,7 @@ pub(crate) trait Voter {
             .is_some_and(|silence| silence < SILENT_AFTER / 2)
     }
 
-    /// What keeps this supervisor from failing over, although it is acknowledged as the leader.
+    /// The condition that prevents a failover although this supervisor is acknowledged as the leader.
     fn hindrance(&self, now: Moment) -> Option<Hindrance> {
         if !self.is_acknowledged(now) {
             return None;

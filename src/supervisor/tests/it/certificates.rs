@@ -15,7 +15,7 @@ fn router(id: &str) -> Peer {
     Peer::Router { router: id.into() }
 }
 
-/// Whose certificates have ended, as the doctor says.
+/// The holders of expired certificates, according to the doctor.
 fn ended(doctor: &DoctorView) -> Vec<&str> {
     let found = doctor.cluster.iter().filter(|it| it.code == "certificate.ended");
     found.filter_map(|it| it.problem.split(' ').nth(3)).collect()

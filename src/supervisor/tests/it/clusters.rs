@@ -75,7 +75,7 @@ async fn a_cluster_is_added_has_tokens_of_its_own_and_outlives_its_entry() {
     group.stop().await;
 }
 
-/// Nothing happened, and nothing said why.
+/// A configuration that has no effect must come with an explanation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_configuration_that_is_not_applied_is_reported() {
     let mut group = Group::new(3);

@@ -151,7 +151,7 @@ async fn the_next_leader_goes_on_where_the_last_one_stopped() {
     group.stop().await;
 }
 
-/// A named pipe that nobody reads stands in for the disk: opening it never returns.
+/// A named pipe without a reader stands in for the disk: opening it never returns.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_supervisor_whose_disk_hangs_is_reported() {
     /// Lets the write return, also after a panic: the runtime would wait for it.
@@ -191,7 +191,7 @@ async fn a_supervisor_whose_disk_hangs_is_reported() {
     group.stop().await;
 }
 
-/// It kept leading, and no failover was possible although the two others heard everybody.
+/// If it kept leading, no failover would be possible, although the other two supervisors reach all agents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_hears_no_agent_gives_way() {
     let mut group = Group::new(3);
@@ -206,7 +206,8 @@ async fn a_leader_that_hears_no_agent_gives_way() {
     group.stop().await;
 }
 
-/// Raft reached it and nothing else did, so it could not learn that another one hears the agents. A crashed primary stayed down.
+/// With only Raft reachable, the leader cannot learn that a peer reaches the agents, so a crashed primary would stay
+/// down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_no_link_reaches_gives_way() {
     let mut group = Group::new(3);
@@ -275,7 +276,7 @@ async fn a_supervisor_that_is_cut_off_does_not_answer_for_the_others() {
     });
     let before = whole.await.clusters.swap_remove(0);
     group.stop_one("s1").await;
-    // The one that clients ask first, where no leader finds it.
+    // The supervisor that clients contact first, placed where no leader can reach it.
     group
         .configs
         .get_mut("s1")

@@ -83,7 +83,7 @@ async fn a_new_link_of_a_peer_replaces_its_old_one() {
     assert!(matches!(receive(&mut new).await, Ok(FromSupervisor::Doors(_))));
     let ended = old.read_u8().await.unwrap_err();
     assert_eq!(ended.kind(), std::io::ErrorKind::UnexpectedEof);
-    // The new one stays: nothing ends it, and what it says wrongly does.
+    // The new link stays open until it sends an invalid frame.
     quorate_api::link::send(&mut new, &"not a report").await.unwrap();
     assert!(receive::<FromSupervisor>(&mut new).await.unwrap_err().is_closed());
     group.stop().await;

@@ -312,7 +312,7 @@ fn promote(report: &mut AgentReport, epoch: Epoch, ack_set: std::collections::BT
     report.progress = Progress::Ready { epoch, barrier };
 }
 
-/// Dials a supervisor and says who it is.
+/// Connects to a supervisor and sends a hello.
 pub(crate) async fn greet(
     tls: &Tls,
     link: &str,

@@ -426,7 +426,7 @@ async fn a_restarted_supervisor_does_not_hide_newer_events() {
                 status.supervisors().iter().all(|it| it.role.votes())
             })
             .await;
-        // The client asks s1 first.
+        // The client contacts s1 first.
         group.stop_one("s1").await;
         let why = format!("round {round}");
         let pause = PauseRequest {

@@ -1,4 +1,4 @@
-//! Connections without credentials must not keep anybody out.
+//! Unauthenticated connections must not lock out legitimate peers.
 
 use std::net::SocketAddr;
 
@@ -33,7 +33,7 @@ async fn a_thousand_silent_connections_silence_no_supervisor() {
     let listen = group.configs["s1"].listen;
     let m1 = group.issue(Role::Agent, "m1");
 
-    // One that has gone as far as anybody can without a token, and then says nothing.
+    // A connection that goes as far as possible without a token, and then stays silent.
     let stream = TcpStream::connect(listen.api).await.unwrap();
     let name = server_name(Role::Supervisor, Some("s1")).unwrap();
     let mut idle = TlsConnector::from(m1.client()).connect(name, stream).await.unwrap();

@@ -1,4 +1,4 @@
-//! The doctor's findings: those of the agents, of the supervisors' own, and whatever the status knows.
+//! Assembles the doctor's findings from the agents' reports, the supervisors' health and the status.
 
 use std::cmp::Reverse;
 
@@ -88,7 +88,7 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
     }
 }
 
-/// What is wrong with routers, and between the parts.
+/// Findings about routers and about connectivity between components.
 fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     let mut findings = Vec::new();
     findings.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
@@ -182,7 +182,7 @@ pub(in crate::rest) fn extend(doctor: &mut DoctorView, found: impl Iterator<Item
     doctor.worst = doctor.worst.max(doctor.cluster.first().map(|finding| finding.severity));
 }
 
-/// What the agent finds, and the node's condition where that is not one of the findings.
+/// The findings of a node's agent, and the node's state unless one of them already explains it.
 fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &NodeStatus) -> Vec<FindingView> {
     let heard = machine.observations().agents.get(node);
     let present = heard.filter(|heard| now.since(heard.at) < SILENT_AFTER);
@@ -207,7 +207,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &N
     findings
 }
 
-/// Whether they can still decide, and their disks.
+/// Findings about the supervisors' quorum, disks and versions.
 fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     let powerless = group.powerless().into_iter().map(|why| {
         found(

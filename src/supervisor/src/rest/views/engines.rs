@@ -13,13 +13,13 @@ use crate::engines::Engines;
 use crate::rest::clusters::ClusterRef;
 use crate::runner::{Controller, Snapshot};
 
-/// What the API reports about some Redis and SeaweedFS clusters.
+/// The API's view of the selected Redis and SeaweedFS clusters and of backups.
 #[derive(Debug, Default)]
 pub(in crate::rest) struct EngineClusters {
     pub(in crate::rest) redis: Vec<RedisStatus>,
     pub(in crate::rest) seaweedfs: Vec<SeaweedfsStatus>,
     pub(in crate::rest) backup: Option<BackupStatus>,
-    /// Also of clusters that have no status yet.
+    /// Includes clusters that have no status yet.
     pub(in crate::rest) summaries: Vec<ClusterSummary>,
     pub(in crate::rest) findings: Vec<FindingView>,
 }

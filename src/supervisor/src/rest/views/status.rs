@@ -59,7 +59,8 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
     }
 }
 
-/// The primary shuts a replica out before its removal is committed. Without a quorum it stays that way.
+/// The effective ack set. The primary cuts a replica off before its removal is committed, and without a quorum that
+/// commit never follows.
 fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
     if group.is_behind {
         return Vec::new();
@@ -77,7 +78,8 @@ fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
     members.map(ToString::to_string).collect()
 }
 
-/// Since the phase was committed. A supervisor that was restarted, or leads only now, has itself not seen it for as long.
+/// The time since the phase was committed. A supervisor that has just restarted or become leader has observed it for
+/// less.
 fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
     let state = machine.state();
     let record = state.history.iter().rfind(|record| record.epoch == state.epoch);
@@ -171,10 +173,10 @@ const fn condition(verdict: &NodeVerdict) -> NodeStateView {
     }
 }
 
-/// Most routers in one answer.
+/// The maximum number of routers in one response.
 const ROUTERS_SHOWN: usize = 100;
 
-/// All that may be admitted, and were heard of or are agreed on by name.
+/// The routers that are admitted by name or, if any router is admitted, those that have reported.
 fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
     let seen = &machine.observations().routers;
     let routers: Vec<&RouterId> = match &machine.state().routers {
@@ -197,7 +199,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
         .collect()
 }
 
-/// All routers, or of many those that a person would look for.
+/// Limits the list to `ROUTERS_SHOWN`, preferring routers that are behind, hold clients or are silent.
 pub(super) fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
     if routers.len() > ROUTERS_SHOWN {
         routers.sort_by_key(|it| (it.confirmed, Reverse(it.held), Reverse(it.silent_ms)));
@@ -207,10 +209,10 @@ pub(super) fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> 
     routers
 }
 
-/// A router that was not heard of for longer than this is not there: one of very many speaks every three seconds.
+/// A router that has not reported for this long is absent. In a large fleet, each reports every three seconds.
 pub(super) const ROUTER_SILENT_AFTER_MS: u64 = 5_000;
 
-/// A router that does not know the present primary and cannot learn of it, in words.
+/// Describes a router that is silent and has not confirmed the current epoch.
 pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, ms) = (&router.id, router.silent_ms?);
     (ms > ROUTER_SILENT_AFTER_MS && router.confirmed? < epoch).then(|| {
@@ -221,7 +223,7 @@ pub(super) fn stale(router: &RouterStatus, epoch: u64) -> Option<String> {
     })
 }
 
-/// A router that is heard and has not confirmed the present epoch, in words.
+/// Describes a router whose last report does not confirm the current epoch.
 pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
     let (id, confirmed) = (&router.id, router.confirmed.filter(|confirmed| *confirmed < epoch)?);
     Some(format!(
@@ -229,7 +231,7 @@ pub(super) fn unconfirmed(router: &RouterStatus, epoch: u64) -> Option<String> {
     ))
 }
 
-/// What to do while writes are blocked. The planner's advice counts on a quorum.
+/// The remedy for blocked writes. The planner's advice assumes a quorum, so regaining it comes first.
 pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
     if group.has_majority() || group.is_left_out() {
         return blocked.remedy.clone();
@@ -243,7 +245,7 @@ pub(super) fn remedy(blocked: &Blocked, group: &Group) -> Option<String> {
     )
 }
 
-/// Single routers come and go with their applications. That none is left, in words.
+/// The alarm for when all routers are silent. Single routers come and go with their applications.
 pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
     let ms = millis(machine.routers_silence(now)?);
     (ms > ROUTER_SILENT_AFTER_MS).then(|| {
@@ -254,12 +256,12 @@ pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
     })
 }
 
-/// Two processes under one id, in words.
+/// The alarm for two processes with the same id.
 pub(super) fn twice(peer: &str) -> String {
     format!("two processes run as {peer}: they keep replacing each other's connection")
 }
 
-/// Whether writes and failovers are possible, where they are not.
+/// The alarms for blocked writes, a missing quorum and unwritable log disks.
 fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iterator<Item = String> {
     let paused = state.paused.is_some();
     let powerless = group.powerless().map(|why| {
@@ -287,17 +289,18 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
         None if group.view.quorum => format!("{why}; `quorate explain` shows what the supervisors wait for"),
         None => why.clone(),
     });
-    // Without a quorum they are named as its cause.
+    // Without a quorum, the disks are already named as its cause.
     let disks = group.bad_disks.iter().filter(|_| group.view.quorum).cloned();
     powerless.into_iter().chain(blocked).chain(disks)
 }
 
-/// A supervisor that stands still, in words.
+/// The alarm for a supervisor that is too old to apply the log.
 pub(super) fn outdated(supervisor: &SupervisorId, why: &str) -> String {
     format!("supervisor {supervisor} is of an older version than its peers, and applies nothing any more ({why})")
 }
 
-/// What the audit, the links and the agents find. An agent that fell silent may have found something that is over.
+/// The alarms from the audit, the links and the agents. A silent agent's findings are omitted, because they may be
+/// stale.
 fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
     let violations = machine.violations().iter();
     let violations = violations.map(|it| format!("the audit stops the plan: {}: {}", it.invariant, it.what));
@@ -330,7 +333,7 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
         .collect()
 }
 
-/// Supervisors that miss agents which run, in words.
+/// Describes each supervisor that gets no reports from agents that another supervisor reaches.
 pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
     let cuts = machine.cuts(now);
     let by_supervisor = cuts.chunk_by(|one, other| one.0 == other.0).map(|cuts| {
@@ -344,7 +347,7 @@ pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
     by_supervisor.collect()
 }
 
-/// Writes are confirmed that exist on one machine only, or an operator allows it for now: in words.
+/// The alarm for when acknowledged writes exist on one machine only, or an operator has temporarily allowed that.
 pub(super) fn alone(state: &State, group: &Group) -> Option<String> {
     let primary = state.primary.as_ref().filter(|_| !group.is_behind)?;
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();

@@ -1,6 +1,6 @@
-//! What the status knows, as findings: nobody should have to ask two commands.
+//! Derives findings from the status, so that the doctor reports every problem that the status shows.
 //!
-//! Every field of the status is named here, without `..`: a new one does not compile until it is clear what the doctor says of it.
+//! The status is destructured without `..`, so a new field does not compile until it is handled here.
 
 use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
@@ -14,7 +14,7 @@ use crate::group::{RAFT_PORT, SILENT_AFTER};
 use crate::rest::views::millis;
 use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale, unconfirmed};
 
-/// About the cluster as a whole; its nodes have findings of their own.
+/// Findings about the cluster as a whole. Its nodes have their own.
 pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     let ClusterStatus {
         name: _,
@@ -23,7 +23,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         phase,
         phase_ms,
         primary,
-        // `of_node` and `untold`.
+        // Handled by `of_node` and `untold`.
         nodes: _,
         ack_set: _,
         alarms: _,
@@ -71,7 +71,8 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     findings
 }
 
-/// The sequence numbers say to which epoch a transaction belongs, unless somebody has changed them.
+/// Detects sequence numbers of a later epoch. They normally identify a transaction's epoch, but an imported binlog can
+/// raise them.
 fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
     let leads = |node: &&NodeStatus| Some(&node.id) == status.primary.as_ref();
     let position: GtidSet = status.nodes.iter().find(leads)?.gtid.parse().ok()?;
@@ -91,7 +92,7 @@ fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
     })
 }
 
-/// The node's condition, unless it is what it should be.
+/// A finding for the node's state, unless it is healthy.
 pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<FindingView> {
     let NodeStatus {
         id,
@@ -176,7 +177,7 @@ fn condition(
     })
 }
 
-/// What a node's condition costs.
+/// The guarantee that is lost while a node is in this state.
 const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
     match (role, state) {
         (NodeRoleView::Primary, NodeStateView::Silent) => {
@@ -187,7 +188,7 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
         (_, NodeStateView::Lagging) => {
             "speed: reads go to other nodes, and if it took over it would first have to apply what it lacks"
         }
-        // What it has received counts, applied or not.
+        // Transactions that it has received count, even if they are not applied.
         (_, NodeStateView::Stuck) => {
             "availability: it serves no clients; a replica can take over only after applying its relay log"
         }
@@ -275,7 +276,7 @@ fn of_pause(pause: &PauseView) -> FindingView {
     )
 }
 
-/// A router that went away is no trouble of the tier's, so this is worth knowing and not more.
+/// A router that has disappeared does not affect the tier, so that alone is only a notice.
 fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool) -> Option<FindingView> {
     let RouterStatus {
         id,
@@ -310,7 +311,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
                 "see its log, and the disk with its state file",
             ));
         }
-        // For a moment that is their normal life.
+        // Routers hold clients briefly in normal operation, so report it only while the epoch is not open.
         (_, _, Some(held)) if *held > 0 && phase != PhaseView::Open => {
             return Some(found(
                 "router.holds",

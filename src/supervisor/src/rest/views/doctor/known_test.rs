@@ -1,4 +1,4 @@
-//! Whatever makes a status look bad is told by the doctor.
+//! Tests that the doctor reports every problem that the status shows.
 
 use serde_json::{Value, json};
 
@@ -80,7 +80,7 @@ fn whatever_the_status_shows_is_found() {
     }
 }
 
-/// A client waits for a connection now and then, for a moment. The doctor called that a trouble of a healthy tier.
+/// Clients briefly wait for a connection in a healthy tier too, which must not be a finding.
 #[test]
 fn clients_that_wait_are_told_while_the_epoch_is_not_open() {
     let mut status = well();
@@ -107,7 +107,7 @@ fn an_alarm_is_told_once() {
     assert_eq!(untold(&alarms, &[&told]), []);
 }
 
-/// A silent primary was described as a replica, and what an election waited for was said to cost nothing.
+/// A silent primary must not be described as a replica, nor a deferred election as harmless.
 #[test]
 fn what_is_lost_depends_on_the_role_and_the_phase() {
     let mut status = well();
