@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::record::Freshness;
 use crate::resolver::Resolver;
 
-/// An address that is silent for this long no longer holds up the next one. A lost machine sends no reset.
+/// The next address is tried after this long without a reply. An unreachable host sends no reset.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(100);
 
 /// Splits `host:port`. Redis writes IPv6 addresses without brackets.

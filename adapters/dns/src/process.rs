@@ -1,4 +1,5 @@
-//! The entry points. Like the system resolver behind it, the cache belongs to the process: all engines and runtimes share what one learns.
+//! The public entry points. The cache is process-wide, like the system resolver behind it, so all engines and runtimes
+//! share it.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -56,7 +57,7 @@ pub async fn resolve(address: &str, freshness: Freshness) -> io::Result<Vec<Sock
     resolve_host(host, port, freshness).await
 }
 
-/// As [`resolve`], with host and port apart.
+/// Like [`resolve`], with a separate host and port.
 ///
 /// # Errors
 /// If the host has no usable address.

@@ -1,4 +1,4 @@
-//! What is known about one name, and when to look it up again.
+//! The cached state of one name, and the schedule for refreshing it.
 
 use std::io;
 use std::net::IpAddr;
@@ -38,7 +38,7 @@ pub(crate) enum Failure {
     Unavailable(String),
 }
 
-/// One name.
+/// The cache entry of one name.
 #[derive(Debug)]
 pub(crate) struct Record {
     /// The last good answer, in the system's order of preference.

@@ -132,7 +132,7 @@ impl Resolver {
             Some(Instant::now() + LOOKUP_MAX)
         };
         if let Some(deadline) = deadline {
-            // However the wait ends, the record has the best answer there is.
+            // The result of the wait is irrelevant: after a timeout too, the record holds the best available answer.
             drop(timeout_at(deadline, record.wait_for(|record| record.pending.is_none())).await);
         }
         record.borrow().answer(host, freshness)
