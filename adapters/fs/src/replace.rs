@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, absolute};
 
-/// The end of a temporary file's name.
+/// The suffix of the temporary file.
 const SUFFIX: &str = ".new";
 
 /// How a file is replaced.

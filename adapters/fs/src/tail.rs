@@ -1,4 +1,5 @@
-//! The end of a file after a power cut. An append that was not synced comes back truncated or, on ext4, padded with zeros.
+//! Repairs the end of a file after a power failure, which leaves an unsynced append truncated or, on ext4, padded with
+//! zeros.
 
 use std::fs::{self, File};
 use std::io::{self, Seek as _, SeekFrom};
@@ -7,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The subdirectory that keeps removed tails.
 const KEPT_IN: &str = "torn";
-/// Older tails are deleted.
+/// The number of saved tails. Older ones are deleted.
 const KEPT_MAX: usize = 256;
 const BLOCK_BYTES: u64 = 64 << 10;
 
