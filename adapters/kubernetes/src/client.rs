@@ -9,10 +9,10 @@ use tokio::time::timeout;
 
 use crate::error::KubernetesError;
 
-/// Limit of one request. The API server is optional, so nobody waits long for it.
+/// The timeout of one request. It is short because Quorate works without the API server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The API server, as the service account of this pod.
+/// A client of the API server, for one namespace.
 #[derive(Clone)]
 pub struct Kubernetes {
     pub(crate) client: Client,
@@ -39,7 +39,7 @@ impl Kubernetes {
         Ok(Self { client, namespace })
     }
 
-    /// With the rights that `kubectl` has here. Connects with the first request.
+    /// Uses the same configuration and credentials as `kubectl`. Connects with the first request.
     ///
     /// # Errors
     /// [`KubernetesError::NotConfigured`] if `kubectl` would not work either.
@@ -53,13 +53,14 @@ impl Kubernetes {
         })
     }
 
-    /// The namespace that it works in.
+    /// The namespace of this client.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
 }
 
+/// Runs a request with `REQUEST_TIMEOUT`.
 pub(crate) async fn within<T>(
     operation: &'static str,
     request: impl Future<Output = Result<T, kube::Error>>,
@@ -73,6 +74,7 @@ pub(crate) async fn within<T>(
     }
 }
 
+/// Distinguishes an outage (a transport error or status 5xx) from a refusal.
 fn refused(operation: &'static str, source: kube::Error) -> KubernetesError {
     let is_away = match &source {
         kube::Error::Api(answer) => answer.code >= 500,
@@ -87,7 +89,7 @@ fn refused(operation: &'static str, source: kube::Error) -> KubernetesError {
     }
 }
 
-/// Takes one HTTP status for success: what shall go is gone already, or what shall be made is there.
+/// Treats one HTTP status as success: 404 for an object that is already deleted, or 409 for one that already exists.
 pub(crate) fn done_if<T>(status: StatusCode, answer: Result<T, KubernetesError>) -> Result<(), KubernetesError> {
     let is_it = |error: &kube::Error| matches!(error, kube::Error::Api(answer) if status == answer.code);
     match answer {

@@ -13,39 +13,39 @@ pub enum KubernetesError {
     /// Neither `kubectl`'s configuration nor a pod's service account was found.
     #[error("there is no usable configuration of `kubectl`")]
     NotConfigured(#[source] Box<kube::config::InferConfigError>),
-    /// The API server refused the request, or its answer makes no sense.
+    /// The API server refused the request, or its response is invalid.
     #[error("the Kubernetes API refused to {operation}")]
     Refused {
-        /// What was asked.
+        /// The failed operation.
         operation: &'static str,
-        /// The answer.
+        /// The response.
         #[source]
         source: Box<kube::Error>,
     },
-    /// The API server is down, or its store is.
+    /// The API server or its store is down.
     #[error("the Kubernetes API cannot be reached to {operation}")]
     Unreachable {
-        /// What was asked.
+        /// The failed operation.
         operation: &'static str,
-        /// What happened instead.
+        /// The transport or server error.
         #[source]
         source: Box<kube::Error>,
     },
     /// The API server did not answer.
     #[error("the Kubernetes API did not {operation} within {} s", after.as_secs())]
     Timeout {
-        /// What was asked.
+        /// The failed operation.
         operation: &'static str,
         /// The time limit.
         after: Duration,
     },
-    /// The token is not one of a pod that runs here.
+    /// The token does not belong to a pod of this Kubernetes cluster.
     #[error("the service account token was rejected: {0}")]
     Token(String),
 }
 
 impl KubernetesError {
-    /// Whether the API server gave no verdict. One that says no is not away.
+    /// Whether the API server was unavailable. A refusal is not an outage.
     #[must_use]
     pub const fn is_outage(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::Timeout { .. })

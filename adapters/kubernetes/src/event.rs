@@ -10,28 +10,28 @@ use crate::client::{Kubernetes, done_if, within};
 use crate::error::KubernetesError;
 use crate::pod::Object;
 
-/// Something that happened to an object.
+/// A Kubernetes event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// To which.
+    /// The object that the event concerns.
     pub about: Object,
-    /// Tells it from others of the same millisecond.
+    /// Distinguishes events of the same millisecond.
     pub index: u64,
-    /// When, in milliseconds since 1970.
+    /// The time of the event, in Unix milliseconds.
     pub at_unix_ms: u64,
     /// One word in `CamelCase`.
     pub reason: String,
-    /// A sentence.
+    /// The description, as one sentence.
     pub message: String,
-    /// Whether something went wrong.
+    /// Whether the type is `Warning` instead of `Normal`.
     pub warning: bool,
 }
 
 impl Kubernetes {
-    /// Publishes an event. The same one again, from whichever supervisor, changes nothing.
+    /// Publishes an event. Its name is deterministic, so publishing it again from any supervisor has no effect.
     ///
     /// # Errors
-    /// If the right to create events is missing, or the API server does not answer.
+    /// If the permission to create events is missing, or the API server does not respond.
     pub async fn publish(&self, event: Event) -> Result<(), KubernetesError> {
         let at = Timestamp::from_millisecond(event.at_unix_ms.cast_signed())
             .ok()

@@ -1,4 +1,4 @@
-//! Tokens, checked without the API server.
+//! Verifies service account tokens without contacting the API server.
 
 use http::{Request, Uri};
 use jsonwebtoken::jwk::JwkSet;
@@ -32,10 +32,11 @@ struct Named {
 }
 
 impl Kubernetes {
-    /// Fetches the keys. Every service account may, by Kubernetes' own role `system:service-account-issuer-discovery`.
+    /// Fetches the signing keys. The built-in role `system:service-account-issuer-discovery` permits this to every
+    /// service account.
     ///
     /// # Errors
-    /// If that right was taken away, or the API server does not answer.
+    /// If that permission was removed, or the API server does not respond.
     pub async fn token_keys(&self) -> Result<TokenKeys, KubernetesError> {
         let mut request = Request::new(Vec::new());
         *request.uri_mut() = Uri::from_static("/openid/v1/jwks");
@@ -46,7 +47,8 @@ impl Kubernetes {
 }
 
 impl TokenKeys {
-    /// Whose token this is, by signature, audience and time. Unlike [`Kubernetes::review`] it cannot tell whether the pod still exists.
+    /// Verifies a token's signature, audience and validity period, and returns its pod. Unlike [`Kubernetes::review`],
+    /// it cannot check that the pod still exists.
     ///
     /// # Errors
     /// [`KubernetesError::Token`] if it is not the token of a pod.
@@ -57,7 +59,7 @@ impl TokenKeys {
         let key = named.and_then(|name| self.0.find(&name));
         let key = key.ok_or_else(|| rejected("no key of this cluster has signed it"))?;
         let key = DecodingKey::from_jwk(key).map_err(invalid)?;
-        // The key says which algorithms count, never the token.
+        // The key determines the allowed algorithms; the token's header is not trusted.
         let mut validation = Validation::new_for_family(key.family());
         validation.set_audience(&[audience]);
         validation.set_required_spec_claims(&["exp", "aud"]);

@@ -1,10 +1,11 @@
-//! Kubernetes, seen from inside a pod, and by an operator with `kubectl`'s rights.
+//! A Kubernetes API client, used inside a pod or by an operator with `kubectl`'s credentials.
 //!
-//! Supervisors ask whether a pod's token is genuine ([`Kubernetes::review`], [`TokenKeys`]) and tell Kubernetes what they know: roles
-//! ([`Kubernetes::label`]), decisions ([`Kubernetes::publish`]), lost routers ([`Kubernetes::mark_unready`]). Operators keep secrets
-//! ([`Kubernetes::secret`]) and free what is bound to a machine that never returns ([`Kubernetes::machine`]).
+//! Supervisors verify pod tokens ([`Kubernetes::review`], [`TokenKeys`]) and publish roles ([`Kubernetes::label`]),
+//! decisions ([`Kubernetes::publish`]) and lost routers ([`Kubernetes::mark_unready`]). Operators store secrets
+//! ([`Kubernetes::secret`]) and release the pods of a permanently lost node ([`Kubernetes::machine`]).
 //!
-//! No promise of Quorate depends on any of it: with the API server away, databases, supervisors and routers serve on and fail over.
+//! No guarantee of Quorate depends on the API server. While it is down, databases, supervisors and routers keep serving
+//! and can fail over.
 
 mod client;
 mod error;

@@ -1,4 +1,4 @@
-//! A machine that never returns: what has its disk there, and how that is freed.
+//! Finds and releases the pods whose local volumes are on a permanently lost Kubernetes node.
 
 use std::collections::BTreeMap;
 
@@ -11,51 +11,51 @@ use crate::client::{done_if, within};
 use crate::error::KubernetesError;
 use crate::pod::is_ready;
 
-/// The label by which the nodes of local volumes are named.
+/// The node label that the affinity of a local volume refers to.
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-/// What is known of a machine and of the pods that have their disk there.
+/// A Kubernetes node and the pods that have a local volume on it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Machine {
-    /// Whether its kubelet says that it is well; none if Kubernetes does not know the machine.
+    /// The node's `Ready` condition. `None` if the node does not exist.
     pub ready: Option<bool>,
-    /// Pods with a disk there.
+    /// The pods with a volume on the node.
     pub bound: Vec<Bound>,
-    /// Of each set that has such a pod, how many of the others are ready, and how many there are.
+    /// For each `StatefulSet` of those pods, the number of its other pods: `(ready, total)`.
     pub others: BTreeMap<String, (usize, usize)>,
 }
 
-/// A pod that can run nowhere else, since a disk of it is there.
+/// A pod that a local volume ties to the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bound {
-    /// Its name.
+    /// The pod's name.
     pub pod: String,
-    /// The `StatefulSet` that makes it anew.
+    /// The `StatefulSet` that recreates the pod.
     pub set: String,
-    /// Its claims that are bound to volumes there.
+    /// The pod's claims that are bound to volumes on the node.
     pub claims: Vec<String>,
-    /// These volumes.
+    /// The volumes of those claims.
     pub volumes: Vec<String>,
 }
 
-/// Where a pod is by now.
+/// The scheduling state of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Whereabouts {
-    /// It does not exist at the moment.
+    /// The pod does not exist or is being deleted.
     Gone,
-    /// It has no machine yet; why not, as the scheduler says.
+    /// The pod is not scheduled yet, for this reason from the scheduler.
     Waits(String),
-    /// It starts on this machine.
+    /// The pod is starting on this node.
     Starts(String),
-    /// It is ready on this machine.
+    /// The pod is ready on this node.
     Ready(String),
 }
 
 impl Kubernetes {
-    /// What has its disk on a machine, among the pods that carry this label (`name=value`).
+    /// Finds the pods with this label (`name=value`) that have a local volume on a node.
     ///
     /// # Errors
-    /// If the right to list nodes, volumes, claims or pods is missing, or the API server does not answer.
+    /// If the permission to list nodes, volumes, claims or pods is missing, or the API server does not respond.
     pub async fn machine(&self, name: &str, label: &str) -> Result<Machine, KubernetesError> {
         let nodes: Api<Node> = Api::all(self.client.clone());
         let node = within("find the machine", nodes.get_opt(name)).await?;
@@ -94,11 +94,11 @@ impl Kubernetes {
         })
     }
 
-    /// Deletes the claims of a pod, and the pod: its set makes both anew where there is room. What is on the volumes stays, unless their class
-    /// says otherwise.
+    /// Deletes a pod and its claims, so that its `StatefulSet` recreates both on another node. The volumes keep their
+    /// data, unless the reclaim policy of their storage class deletes it.
     ///
     /// # Errors
-    /// If the right to delete claims or pods is missing, or the API server does not answer.
+    /// If the permission to delete claims or pods is missing, or the API server does not respond.
     pub async fn free(&self, bound: &Bound) -> Result<(), KubernetesError> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
         for claim in &bound.claims {
@@ -107,7 +107,7 @@ impl Kubernetes {
                 within("delete a claim", claims.delete(claim, &DeleteParams::default())).await,
             )?;
         }
-        // Its kubelet will never confirm the end of it.
+        // The kubelet is gone and would never confirm a graceful termination.
         let now = DeleteParams::default().grace_period(0);
         done_if(
             StatusCode::NOT_FOUND,
@@ -115,10 +115,10 @@ impl Kubernetes {
         )
     }
 
-    /// Where a pod is by now.
+    /// The current scheduling state of a pod.
     ///
     /// # Errors
-    /// If the right to read pods is missing, or the API server does not answer.
+    /// If the permission to read pods is missing, or the API server does not respond.
     pub async fn whereabouts(&self, pod: &str) -> Result<Whereabouts, KubernetesError> {
         let Some(pod) = within("find a pod", self.pods().get_opt(pod)).await? else {
             return Ok(Whereabouts::Gone);
@@ -133,7 +133,7 @@ impl Kubernetes {
     }
 }
 
-/// Whether a volume can be used on this machine alone.
+/// Whether a volume's node affinity names only this node.
 fn is_on(volume: &PersistentVolume, host: &str) -> bool {
     let terms = || {
         let required = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;

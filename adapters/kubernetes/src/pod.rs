@@ -1,4 +1,4 @@
-//! Pods of the own namespace.
+//! Lists and patches the pods of the client's namespace.
 
 use std::collections::BTreeMap;
 
@@ -17,44 +17,44 @@ pub struct Object {
     pub api_version: String,
     /// For example `StatefulSet`.
     pub kind: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// Tells it from an earlier one of that name.
+    /// Distinguishes the object from an earlier one of the same name.
     pub uid: String,
 }
 
-/// What is known of a pod.
+/// The fields of a pod that Quorate uses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PodView {
     /// The pod itself.
     pub object: Object,
-    /// What makes it anew.
+    /// The pod's first owner, normally the controller that recreates it.
     pub owner: Option<Object>,
-    /// Where it runs, once it has a place.
+    /// The node that the pod is scheduled on.
     pub machine: Option<String>,
-    /// Its labels.
+    /// The pod's labels.
     pub labels: BTreeMap<String, String>,
-    /// Whether Services lead to it.
+    /// Whether the pod is ready and not being deleted, so that Services route to it.
     pub ready: bool,
     /// Whether it is being deleted.
     pub deleted: bool,
 }
 
 impl Kubernetes {
-    /// The pods that carry this label (`name=value`), from the API server's cache.
+    /// The pods with this label (`name=value`), from the API server's cache.
     ///
     /// # Errors
-    /// If the right to list pods is missing, or the API server does not answer.
+    /// If the permission to list pods is missing, or the API server does not respond.
     pub async fn discover(&self, label: &str) -> Result<Vec<PodView>, KubernetesError> {
         let wanted = ListParams::default().labels(label).match_any();
         let pods = within("list pods", self.pods().list(&wanted)).await?;
         Ok(pods.into_iter().map(view).collect())
     }
 
-    /// Sets a label of a pod, unless that is gone.
+    /// Sets a label of a pod. Does nothing if the pod does not exist.
     ///
     /// # Errors
-    /// If the right to patch pods is missing, or the API server does not answer.
+    /// If the permission to patch pods is missing, or the API server does not respond.
     pub async fn label(&self, pod: &str, label: &str, value: &str) -> Result<(), KubernetesError> {
         let patch = Patch::Merge(json!({"metadata": {"labels": {label: value}}}));
         let (pods, params) = (self.pods(), PatchParams::default());
@@ -62,10 +62,11 @@ impl Kubernetes {
         done_if(StatusCode::NOT_FOUND, answer)
     }
 
-    /// Takes a pod out of its Services, as Kubernetes does itself once it misses the machine. A kubelet that lives undoes it.
+    /// Removes a pod from its Services, as Kubernetes itself does once it detects the loss of the node. A live kubelet
+    /// reverts this.
     ///
     /// # Errors
-    /// If the right to patch the status of pods is missing, or the API server does not answer.
+    /// If the permission to patch the status of pods is missing, or the API server does not respond.
     pub async fn mark_unready(&self, pod: &str, why: &str) -> Result<(), KubernetesError> {
         let condition = json!({"type": "Ready", "status": "False", "reason": "Silent", "message": why});
         let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));

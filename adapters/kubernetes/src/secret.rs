@@ -1,4 +1,4 @@
-//! Secrets of the own namespace.
+//! Reads and writes the Secrets of the client's namespace.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +13,7 @@ use crate::error::KubernetesError;
 /// A Secret as it was read.
 #[derive(Clone)]
 pub struct Secret {
-    /// Its files by name; none if it does not exist.
+    /// The Secret's data by key. Empty if the Secret does not exist.
     pub files: BTreeMap<String, Vec<u8>>,
     metadata: ObjectMeta,
     type_: Option<String>,
@@ -28,10 +28,10 @@ impl fmt::Debug for Secret {
 }
 
 impl Kubernetes {
-    /// Reads a Secret. One that does not exist is empty.
+    /// Reads a Secret. A missing one is returned as empty.
     ///
     /// # Errors
-    /// If the right to read it is missing, or the API server does not answer.
+    /// If the permission to read it is missing, or the API server does not respond.
     pub async fn secret(&self, name: &str) -> Result<Secret, KubernetesError> {
         let found = within("read a secret", self.secrets().get_opt(name)).await?;
         let mut secret = found.unwrap_or_default();
@@ -44,10 +44,10 @@ impl Kubernetes {
         })
     }
 
-    /// Gives a Secret other files.
+    /// Replaces the data of a Secret, or creates it.
     ///
     /// # Errors
-    /// If somebody else has made or changed it since it was read, a right is missing, or the API server does not answer.
+    /// If it was created or changed since it was read, a permission is missing, or the API server does not respond.
     pub async fn store(&self, read: Secret, files: BTreeMap<String, Vec<u8>>) -> Result<(), KubernetesError> {
         let secret = v1::Secret {
             metadata: read.metadata,

@@ -1,4 +1,4 @@
-//! Which pod a service account token belongs to.
+//! Authenticates a pod's service account token with a `TokenReview`.
 
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
 use kube::api::{Api, PostParams};
@@ -9,7 +9,7 @@ use crate::error::KubernetesError;
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 const POD_NAME: &str = "authentication.kubernetes.io/pod-name";
 
-/// A pod that proved who it is.
+/// An authenticated pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodIdentity {
     /// Its namespace.
@@ -21,11 +21,10 @@ pub struct PodIdentity {
 }
 
 impl Kubernetes {
-    /// Asks the API server whose token this is. It accepts a token only for the audience that it was made for, and only while its pod
-    /// exists.
+    /// Has the API server authenticate a token. A token is valid only for its audience, and only while its pod exists.
     ///
     /// # Errors
-    /// [`KubernetesError::Token`] if it is not the token of a pod, others if the API server cannot be asked.
+    /// [`KubernetesError::Token`] if it is not the token of a pod; another variant if the request fails.
     pub async fn review(&self, token: &str, audience: &str) -> Result<PodIdentity, KubernetesError> {
         let review = TokenReview {
             spec: TokenReviewSpec {
@@ -41,7 +40,7 @@ impl Kubernetes {
         if status.authenticated != Some(true) {
             return Err(rejected(status.error.as_deref().unwrap_or("it is not valid")));
         }
-        // A server that does not know audiences leaves them out: then a token for anything would do.
+        // A server without audience support omits the field, and would accept a token issued for any purpose.
         if !status.audiences.unwrap_or_default().iter().any(|it| it == audience) {
             return Err(rejected("it was issued for another audience"));
         }
