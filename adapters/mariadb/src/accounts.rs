@@ -1,4 +1,4 @@
-//! The server's accounts, as it keeps them in `mysql.global_priv`.
+//! Reads the server's accounts from `mysql.global_priv`.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,24 +10,24 @@ use crate::session::{Session, cell};
 
 /// The field with a password hash or a public key.
 const HASH: &str = "authentication_string";
-/// The field with further ways to log in.
+/// The field with alternative authentication methods.
 const ALTERNATIVES: &str = "auth_or";
-/// Fields that are no secret. Others are left out: a later server may keep more hashes.
+/// The fields that are not secret. All others are omitted, because a later server version may store more hashes.
 const PUBLIC: [&str; 4] = ["plugin", "is_role", "ssl_type", "access"];
 
 /// One account with its hashes, which `Debug` does not show.
 pub struct StoredAccount {
     /// Empty for the anonymous user.
     pub user: String,
-    /// As the server writes it.
+    /// The host pattern, as stored.
     pub host: String,
     privileges: Value,
 }
 
-/// Reads the accounts of one `user`, or all. Entries that are no JSON are left out, as the server does.
+/// Reads the accounts of one `user`, or all. Like the server, it ignores entries with invalid JSON.
 ///
 /// # Errors
-/// If the server refuses, or does not answer within `limit`.
+/// If the query fails or exceeds `limit`.
 pub async fn read(session: &mut Session, user: Option<&str>, limit: Duration) -> Result<Vec<StoredAccount>, SqlError> {
     let mut sql = "SELECT User, Host, CAST(Priv AS CHAR) FROM mysql.global_priv".to_owned();
     if let Some(user) = user {
@@ -47,7 +47,7 @@ pub async fn read(session: &mut Session, user: Option<&str>, limit: Duration) ->
 }
 
 impl StoredAccount {
-    /// Each way to log in: the plugin, and the hash or key that the server keeps for it.
+    /// The plugin and the stored hash or public key of each authentication method.
     pub fn hashes(&self) -> impl Iterator<Item = (&str, &str)> {
         let alternatives = self.privileges[ALTERNATIVES].as_array().into_iter().flatten();
         let methods = std::iter::once(&self.privileges).chain(alternatives);

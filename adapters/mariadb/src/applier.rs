@@ -1,6 +1,6 @@
-//! What keeps a replica's applier busy, for people: a lock, a table without a key, or one long statement.
+//! Diagnoses a slow applier for the operator: a lock, a table without a key, or one long statement.
 //!
-//! Only the lists of connections and of locks are read, and of one table whether it has a key.
+//! It reads only the process list, the lock lists and the keys of one table.
 
 use std::time::Duration;
 
@@ -13,39 +13,40 @@ use crate::sql::{literal, masked};
 
 const OPERATION: &str = "read the applier's state";
 
-/// Of a statement's text.
+/// The longest statement text that is reported.
 const STATEMENT_MAX: usize = 120;
 
 /// The oldest transaction that the applier has not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Work {
-    /// The server's number for the applying thread.
+    /// The applier's thread ID.
     pub thread: u64,
-    /// What it carries out; none if the source did not write it down.
+    /// The statement being applied. `None` if the source did not log its text.
     pub statement: Option<String>,
-    /// For how long.
+    /// How long it has been running.
     pub busy: Duration,
-    /// Why it takes so long, if that can be told.
+    /// The cause of the delay, if known.
     pub obstacle: Option<Obstacle>,
 }
 
-/// What an applier suffers from.
+/// The cause of an applier's delay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
-    /// Somebody's lock.
+    /// A lock held by another session.
     Lock(Culprit),
-    /// A row lock of at least one of these sessions, oldest first. The server does not tell which.
+    /// A row lock held by at least one of these sessions, oldest first. The server does not report which.
     Suspects(Vec<Culprit>),
-    /// Each changed row is looked for among many of this table, `schema.table`: no key tells it from others.
+    /// This `schema.table` has no unique key, so each changed row requires a scan.
     NoKey(String),
-    /// Somebody told it to wait with everything (`MASTER_DELAY`).
+    /// `MASTER_DELAY` is set.
     Delay,
 }
 
-/// What the applier is busy with; none if it has nothing under way. `own` is the agent's user, whose probes hold locks for a moment.
+/// The applier's current work, or `None` if it is idle. `own` is the agent's user, whose short-lived probe locks are
+/// ignored.
 ///
 /// # Errors
-/// No answer within the limit, or the server has no list of locks.
+/// If a query exceeds `limit`, or the server cannot list metadata locks.
 pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Work>, SqlError> {
     let locks = metadata_locks::list(session, limit).await?;
     if let Some(waits) = locks
@@ -60,7 +61,7 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
         }));
     }
     let Some(first) = oldest(&locks) else {
-        // One that waits for a lock of everything has none itself.
+        // An applier that waits for a global lock holds no lock itself.
         let found = culprit(session, own, limit).await?;
         return Ok(found.map(|culprit| Work {
             thread: 0,
@@ -94,7 +95,7 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
     }))
 }
 
-/// The lock of an applying thread that waits for none of the other threads.
+/// The oldest lock of an applier thread that is not waiting for a prior transaction.
 fn oldest(locks: &[Lock]) -> Option<&Lock> {
     let applying = locks
         .iter()
@@ -128,7 +129,7 @@ async fn has_unique_key(session: &mut Session, schema: &str, table: &str, limit:
     Ok(cell::<u64>(&row, 0) != Some(0))
 }
 
-/// In one line, without the mark that routers put in front.
+/// The statement on one line, masked, and without the router's marker.
 fn shown(statement: &str) -> String {
     let plain = match statement.strip_prefix("/*q:").and_then(|rest| rest.split_once("*/")) {
         Some((_, plain)) => plain,

@@ -1,4 +1,4 @@
-//! Finds the server's programs and refuses a version the protocol was not verified on.
+//! Finds the server's programs and rejects versions on which the failover protocol is unsafe.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::parse::version::{Support, from_banner, support, supported};
 
-/// Places that Debian uses and that are missing from the `PATH` of unprivileged users.
+/// Directories that Debian uses and that are missing from the `PATH` of unprivileged users.
 const SYSTEM_DIRS: [&str; 4] = ["/usr/sbin", "/usr/bin", "/usr/local/sbin", "/usr/local/bin"];
 
 /// The programs this crate runs.
@@ -20,15 +20,15 @@ pub struct Binaries {
     pub server: PathBuf,
     /// `mariadb-install-db`.
     pub install_db: PathBuf,
-    /// `setpriv`, which ties the server's life to the agent's. Without it a killed agent outside a container leaves
-    /// its server running behind a closed door.
+    /// `setpriv`, which kills the server when the agent exits. Without it, a killed agent outside a container leaves
+    /// its server running, unreachable because the proxy is gone.
     pub setpriv: Option<PathBuf>,
 }
 
 /// A program is missing or too old.
 #[derive(Debug, thiserror::Error)]
 pub enum BinaryError {
-    /// Not found.
+    /// The program was not found.
     #[error("{program} was not found; install Debian's package `{package}` or name its path in the configuration")]
     Missing {
         /// The program.
@@ -36,32 +36,32 @@ pub enum BinaryError {
         /// The Debian package that holds it.
         package: &'static str,
     },
-    /// It could not be run.
+    /// The program could not be run.
     #[error("cannot run {}", program.display())]
     Run {
         /// The program.
         program: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// It did not say what it is in time.
+    /// The program did not print its version in time.
     #[error("{} printed no version within {after:?}", program.display())]
     Silent {
         /// The program.
         program: PathBuf,
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// It is some other server.
+    /// The program is not a MariaDB server.
     #[error("{} is not a MariaDB server: its version is `{banner}`", program.display())]
     NotMariaDb {
         /// The program.
         program: PathBuf,
-        /// Its own words.
+        /// The output of `--version`.
         banner: String,
     },
-    /// It is MariaDB, but not one whose crash recovery we can rely on.
+    /// The crash recovery of this MariaDB version is unsafe for failover.
     #[error(
         "{} is MariaDB {found}, but {} is needed: older servers keep unacknowledged writes after a crash (MDEV-33465); \
          upgrade Debian's package `mariadb-server`",
@@ -76,7 +76,7 @@ pub enum BinaryError {
 }
 
 impl Binaries {
-    /// Looks along `PATH` and in the system's own directories.
+    /// Searches `PATH` and the system directories.
     ///
     /// # Errors
     /// [`BinaryError::Missing`] names the Debian package to install.
@@ -88,11 +88,11 @@ impl Binaries {
         })
     }
 
-    /// Asks the server program for its version. One that cannot hold the promise is refused; one that is newer than all that were
-    /// tried is only warned of.
+    /// Runs `mariadbd --version`. A version that breaks the durability guarantee is rejected; one newer than all tested
+    /// versions only logs a warning.
     ///
     /// # Errors
-    /// It cannot be run, is no MariaDB, or is outside the supported range.
+    /// If the program cannot be run, is not MariaDB, or has an unsupported version.
     pub async fn check_version(&self, limit: Duration) -> Result<ServerVersion, BinaryError> {
         let program = || self.server.clone();
         let run = Command::new(&self.server)
@@ -136,7 +136,7 @@ fn missing_or_broken(program: PathBuf, source: std::io::Error) -> BinaryError {
     }
 }
 
-/// Along `PATH` and in the system's own directories.
+/// Searches `PATH` and the system directories for a program.
 pub(crate) fn find(program: &'static str, package: &'static str) -> Result<PathBuf, BinaryError> {
     let path = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&path)

@@ -1,7 +1,7 @@
 //! Renders the server's configuration file: the contract, the boot gate and the tuning.
 //!
-//! The file is the whole configuration (`--defaults-file`). A file of the operator's is included *before* ours, so that
-//! it can tune the server but not weaken the contract.
+//! The file is the whole configuration (`--defaults-file`). The operator's file is included *before* the generated
+//! options, so that it can tune the server but not weaken the contract.
 
 mod include;
 
@@ -15,7 +15,7 @@ use crate::layout::{Layout, RELAY_LOG};
 
 pub use include::{Include, IncludeError};
 
-/// Sizes and limits that no promise rests on.
+/// Sizes and limits on which no guarantee depends.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tuning {
     /// `innodb_buffer_pool_size`, in MiB.
@@ -26,7 +26,7 @@ pub struct Tuning {
     pub connections_max: u32,
     /// `max_binlog_size` in MiB: also bounds what a boot and a salvage have to read.
     pub binlog_mib: u32,
-    /// How long binlogs are kept for replicas that are away.
+    /// How long binlogs are retained for disconnected replicas.
     pub binlog_kept: Duration,
     /// Those of [`ServerConfig::defaults`] that the included file replaces.
     pub overridden: Vec<&'static str>,
@@ -54,13 +54,13 @@ pub struct ServerConfig {
     pub layout: Layout,
     /// From the data directory's identity.
     pub server_id: u32,
-    /// How the node calls itself in `SHOW SLAVE HOSTS`.
+    /// The node's name in `SHOW SLAVE HOSTS`.
     pub report_host: String,
     /// Sizes and limits.
     pub tuning: Tuning,
-    /// A file of the operator's, read before ours.
+    /// The operator's option file, which is read before the generated options.
     pub include: Option<PathBuf>,
-    /// SQL that the server carries out at its start: [`crate::install::restore`].
+    /// The SQL for `init_file`, from [`crate::install::restore`].
     pub at_start: String,
 }
 
@@ -98,19 +98,19 @@ impl ServerConfig {
         text
     }
 
-    /// Writes the file, and the one for the start, where the layout says.
+    /// Writes the configuration file and the `init_file` to their paths in the layout.
     ///
     /// # Errors
-    /// The file system refuses.
+    /// If a file cannot be written.
     pub fn write(&self) -> io::Result<()> {
         self.write_files(&self.render())
     }
 
-    /// As [`ServerConfig::write`], for a server whose whole binlog others are known to hold: it truncates nothing at this start
-    /// ([`crate::tail`]).
+    /// Like [`ServerConfig::write`], but crash recovery truncates nothing at this start. Use it only if other nodes are
+    /// known to have the whole binlog ([`crate::tail`]).
     ///
     /// # Errors
-    /// The file system refuses.
+    /// If a file cannot be written.
     pub fn write_keeping_binlog(&self) -> io::Result<()> {
         let text = self.render() + "# Others hold everything that is in the binlog.\ninit_rpl_role = MASTER\n";
         self.write_files(&text)
@@ -172,16 +172,16 @@ impl ServerConfig {
             ("log_bin_index", text("binlog.index")),
             ("relay_log", text(RELAY_LOG)),
             ("relay_log_index", text("relay.index")),
-            // The agent flushes the relay logs once for many events, before it lets an acknowledgement out.
+            // The agent syncs the relay logs itself, once for many events, before it forwards an acknowledgement.
             ("sync_relay_log", text("0")),
-            // One applier, as a salvage needs; attaching raises it.
+            // A salvage needs a single applier. Attaching raises the number.
             ("slave_parallel_threads", text("0")),
-            // Only what the primary committed together is applied together, so nothing collides and is taken back.
+            // Only transactions of one group commit run in parallel, so none conflicts and has to be rolled back.
             ("slave_parallel_mode", text("conservative")),
             ("skip_name_resolve", text("1")),
-            // Lets a router tell whose connection it carries. Through the socket only; nobody else comes this way.
+            // Lets a router pass on the client's address. It applies only to the socket, which only the agent uses.
             ("proxy_protocol_networks", text("localhost")),
-            // Names who holds up the commits. A server without it starts all the same.
+            // Identifies the sessions that block commits. The server also starts without the plugin.
             ("plugin_load_add", text("metadata_lock_info")),
         ]
     }

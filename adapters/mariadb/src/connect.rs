@@ -15,10 +15,10 @@ use crate::relay_logs::RelayLogs;
 use crate::secrets::Account;
 use crate::session::Session;
 
-/// How long an idle agent session is kept by the server: longer than any pause of ours.
+/// The `wait_timeout` of agent sessions, longer than the agent ever leaves one idle.
 const IDLE_SECONDS: usize = 7 * 24 * 3600;
 
-/// Knows the socket, the account, and the files behind the server.
+/// Opens sessions to one server, and holds the state of its log files that they share.
 #[derive(Clone)]
 pub struct Connector {
     socket: PathBuf,
@@ -36,7 +36,7 @@ impl Connector {
             .socket(Some(socket.display().to_string()))
             .user(Some(account.user.clone()))
             .pass(Some(account.password.reveal().to_owned()))
-            // Given here, so that the driver does not spend a round trip on asking.
+            // Set explicitly to save the driver a query.
             .max_allowed_packet(Some(16 * 1024 * 1024))
             .wait_timeout(Some(IDLE_SECONDS))
             .prefer_socket(false)
@@ -57,22 +57,22 @@ impl Connector {
         &self.relay_logs
     }
 
-    /// The data directory was replaced: nothing that is remembered of the old one's logs holds for the new one.
+    /// Clears the cached log state. Call it after the data directory was replaced.
     pub async fn forget_data(&self) {
         self.relay_logs.forget().await;
         self.local_log.forget().await;
     }
 
-    /// What this data directory's server logged for itself.
+    /// The tracker of this server's transactions in the local GTID domain.
     #[must_use]
     pub const fn local_log(&self) -> &Arc<LocalLog> {
         &self.local_log
     }
 
-    /// Opens a session. It logs nothing until a verb that writes says so.
+    /// Opens a session with `sql_log_bin=0`. An action that writes to the binlog must enable it.
     ///
     /// # Errors
-    /// Nobody listens, the account is refused, or the limit passes.
+    /// If the server is not listening, the login is refused, or `limit` expires.
     pub async fn connect(&self, limit: Duration) -> Result<Session, SqlError> {
         match timeout(limit, Conn::new(self.opts.clone())).await {
             Ok(Ok(conn)) => Ok(Session::new(conn, self.relay_logs.clone(), self.local_log.clone())),

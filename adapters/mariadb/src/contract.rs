@@ -1,12 +1,12 @@
-//! The configuration contract: every variable that the promise "no acknowledged write is lost" rests on, and which part
-//! of the promise is gone when it has another value. Rendered into the configuration file, checked by the doctor.
+//! The configuration contract: every variable on which the guarantee "no acknowledged write is lost" depends, with the
+//! consequence of a different value. It is rendered into the configuration file and checked by the doctor.
 
 /// When a rule applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// At boot and at any later time, whatever the role.
     Always,
-    /// At boot and while the server is not the open primary.
+    /// At boot and until the server is armed or open as primary.
     UntilArmed,
     /// At boot and until writes are opened.
     UntilOpen,
@@ -21,14 +21,14 @@ pub struct Rule {
     pub variable: &'static str,
     /// The value as `CAST(@@variable AS CHAR)` shows it, which a configuration file accepts as well.
     pub value: &'static str,
-    /// When it must have it.
+    /// When the value is required.
     pub scope: Scope,
-    /// What is no longer true when it has another one.
+    /// The consequence of a different value.
     pub lost: &'static str,
 }
 
-/// The semi-sync timeout in milliseconds: a hundred years. Not the type's maximum, which the server adds to the
-/// present time and would overflow.
+/// The semi-sync timeout in milliseconds: a hundred years. The type's maximum would overflow when the server adds it to
+/// the current time.
 pub const ACK_TIMEOUT_MS: &str = "3153600000000";
 
 /// [`quorate_model::mariadb::LOCAL_DOMAIN`] as a variable's value.

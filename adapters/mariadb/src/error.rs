@@ -1,7 +1,7 @@
-//! What can fail when talking SQL to the server, shared by every verb.
+//! The errors of SQL statements and connections, shared by all actions.
 //!
-//! Other operation families keep their errors beside them: [`crate::install::InstallError`],
-//! [`crate::process::ProcessError`], [`crate::act::ActError`], [`crate::parse::LogError`].
+//! Other operations define their own errors: [`crate::install::InstallError`], [`crate::process::ProcessError`],
+//! [`crate::act::ActError`], [`crate::parse::LogError`].
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,56 +11,57 @@ use crate::parse::LogError;
 /// A connection or a statement failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SqlError {
-    /// The socket refused us, or the server refused the account.
+    /// The connection or the login was refused.
     #[error("cannot open an agent session on {}; check that mariadbd runs and that the agent's password file matches the one used at init", socket.display())]
     Connect {
         /// The server's unix socket.
         socket: PathBuf,
-        /// What the driver saw.
+        /// The driver's error.
         #[source]
         source: mysql_async::Error,
     },
-    /// Nobody answered in time.
+    /// The connection attempt timed out.
     #[error("no agent session on {} within {after:?}; the server is starting, frozen or overloaded", socket.display())]
     ConnectTimeout {
         /// The server's unix socket.
         socket: PathBuf,
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// The server answered with an error, or the connection broke.
+    /// The server returned an error, or the connection broke.
     #[error("the server refused to {operation}")]
     Query {
-        /// What we wanted, in words.
+        /// A description of the operation.
         operation: &'static str,
-        /// What the driver saw.
+        /// The driver's error.
         #[source]
         source: mysql_async::Error,
     },
-    /// The statement was still running when its limit passed. It was not killed: a waiting commit must never be.
+    /// The statement was still running at its timeout. It was not killed, because killing a waiting commit would
+    /// complete it.
     #[error("no answer within {after:.1?} to: {operation}; the statement was left alone, its session is given up")]
     Timeout {
-        /// What we wanted, in words.
+        /// A description of the operation.
         operation: &'static str,
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// The session gave up an earlier statement and cannot be used again.
+    /// The session abandoned an earlier statement and cannot be reused.
     #[error("this session gave up an earlier statement; open a new one to {operation}")]
     Broken {
-        /// What we wanted, in words.
+        /// A description of the operation.
         operation: &'static str,
     },
-    /// What was received may not survive a power cut, so no position is reported.
+    /// The relay logs could not be synced. No position is reported, because it might not survive a power failure.
     #[error("the relay logs cannot be made durable; check the disk of the data directory")]
     NotDurable(#[source] std::io::Error),
-    /// What the server logged for itself could not be looked at, so no position is reported.
+    /// The server's transactions in the local GTID domain could not be checked, so no position is reported.
     #[error("the server's own binlog cannot be read; check the disk of the data directory")]
     LocalLog(#[source] LogError),
-    /// The answer did not have the form that MariaDB documents.
+    /// The reply did not have the form that MariaDB documents.
     #[error("unexpected answer when asked to {operation}: {detail}; is this a supported MariaDB server?")]
     Unexpected {
-        /// What we wanted, in words.
+        /// A description of the operation.
         operation: &'static str,
         /// What was missing or malformed.
         detail: String,
@@ -68,7 +69,7 @@ pub enum SqlError {
 }
 
 impl SqlError {
-    /// The server's own error number, when it was the server that refused.
+    /// The MariaDB error number, if the server returned an error.
     #[must_use]
     pub fn server_code(&self) -> Option<u16> {
         match self {
@@ -85,7 +86,7 @@ impl SqlError {
         }
     }
 
-    /// Whether the limit passed before the server answered.
+    /// Whether the operation timed out.
     #[must_use]
     pub const fn is_timeout(&self) -> bool {
         matches!(self, Self::Timeout { .. } | Self::ConnectTimeout { .. })

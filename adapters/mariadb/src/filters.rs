@@ -1,7 +1,7 @@
-//! Filters, which make a replica leave out what the primary did while its positions go on as if nothing were missing.
+//! Detects and removes replication filters, which make a replica skip writes while its position advances as usual.
 //!
-//! A filter that a configuration file sets is taken away before the server applies anything. What somebody sets later has made its data
-//! different by the time that it is seen.
+//! A filter from a configuration file is removed before the server applies anything. A filter that is set at run time
+//! may already have made the data diverge when it is detected.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell, column};
 use crate::sql::literal;
 
-/// Variable, column of `SHOW ALL SLAVES STATUS`, and the value that is right.
+/// Each filter's variable, its column in `SHOW ALL SLAVES STATUS`, and its required value.
 const FILTERS: [(&str, &str, &str); 7] = [
     ("replicate_do_db", "Replicate_Do_DB", ""),
     ("replicate_ignore_db", "Replicate_Ignore_DB", ""),
     ("replicate_do_table", "Replicate_Do_Table", ""),
-    // Where this server notes its own position; see the contract.
+    // The table that stores this server's own position; see the contract.
     (
         "replicate_ignore_table",
         "Replicate_Ignore_Table",
@@ -27,15 +27,15 @@ const FILTERS: [(&str, &str, &str); 7] = [
     ("replicate_rewrite_db", "Replicate_Rewrite_DB", ""),
 ];
 
-/// Column of `SHOW ALL SLAVES STATUS`, its part of `CHANGE MASTER`, and the value that is right.
+/// Each filter's column in `SHOW ALL SLAVES STATUS`, its `CHANGE MASTER` option, and its required value.
 const SOURCES: [(&str, &str, &str); 3] = [
     ("Replicate_Ignore_Server_Ids", "IGNORE_SERVER_IDS", ""),
     ("Replicate_Do_Domain_Ids", "DO_DOMAIN_IDS", ""),
-    // Of what servers log for themselves; none before it replicates for the first time.
+    // The local GTID domain. The value is empty until the server first replicates.
     ("Replicate_Ignore_Domain_Ids", "IGNORE_DOMAIN_IDS", "1000000000"),
 ];
 
-/// The first setting in force that leaves something out, as `replicate_ignore_db=app`.
+/// The first active filter, formatted like `replicate_ignore_db=app`.
 pub(crate) fn in_force(status: &Row) -> Option<String> {
     filter(status).or_else(|| {
         SOURCES.iter().find_map(|(name, option, right)| {
@@ -52,10 +52,10 @@ fn filter(status: &Row) -> Option<String> {
     })
 }
 
-/// Takes away all filters of a server that applies nothing yet.
+/// Removes the `replicate_*` filters of a server whose applier has not started.
 ///
 /// # Errors
-/// The server refuses, or does not answer within the limit.
+/// If a statement fails or `limit` expires.
 pub async fn forestall(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
     clear(session, Deadline::after(limit)).await
 }
@@ -80,10 +80,11 @@ async fn clear(session: &mut Session, deadline: Deadline) -> Result<(), SqlError
     Ok(())
 }
 
-/// Lets a server that replicates apply everything from now on. What they have left out until now stays missing.
+/// Removes the `replicate_*` filters of a replicating server, restarting its applier. Writes that were already skipped
+/// stay missing.
 ///
 /// # Errors
-/// The server refuses, or does not answer within the limit.
+/// If a statement fails or `limit` expires.
 pub async fn lift(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
     let deadline = Deadline::after(limit);
     let stop = "STOP SLAVE SQL_THREAD";

@@ -1,6 +1,6 @@
-//! Whose data directory this is: a marker file inside it, written last when it is created.
+//! The identity file, which records the owner of a data directory and is written last when the directory is created.
 //!
-//! A directory without the marker is never used, and one with another node's marker never opened.
+//! A directory without this file, or with another node's, is never used.
 
 use std::fs;
 use std::io;
@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use quorate_model::{ClusterId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// The marker's name inside the data directory.
+/// The file's name inside the data directory.
 pub const IDENTITY_FILE: &str = "quorate-identity.json";
 
-/// Who a data directory belongs to.
+/// The owner of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
@@ -20,35 +20,35 @@ pub struct Identity {
     pub cluster: ClusterId,
     /// The node's id within the cluster.
     pub node: NodeId,
-    /// Drawn anew whenever the directory is created or rebuilt.
+    /// Generated whenever the directory is created or rebuilt.
     pub incarnation: Incarnation,
     /// The server id that belongs to this incarnation. It is never reused: a restored server that kept its old id
     /// would silently skip its own earlier transactions.
     pub server_id: u32,
 }
 
-/// The marker is unreadable or names somebody else.
+/// The identity file is unreadable or names another node.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// It cannot be read or written.
+    /// The file cannot be read or written.
     #[error("cannot access {}", path.display())]
     Access {
-        /// The marker file.
+        /// The identity file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// It is not what we wrote.
+    /// The file cannot be parsed.
     #[error("{} is damaged; restore it, or move the data directory away and let the node be rebuilt", path.display())]
     Damaged {
-        /// The marker file.
+        /// The identity file.
         path: PathBuf,
-        /// Where the content stops making sense.
+        /// The parse error.
         #[source]
         source: serde_json::Error,
     },
-    /// It belongs to another node or cluster.
+    /// The directory belongs to another node or cluster.
     #[error(
         "{} belongs to node `{}` of cluster `{}`, not to node `{node}` of cluster `{cluster}`; \
          point this agent at its own directory",
@@ -57,20 +57,20 @@ pub enum IdentityError {
     Foreign {
         /// The data directory.
         path: PathBuf,
-        /// Whom it belongs to.
+        /// The recorded owner.
         found: Box<Identity>,
-        /// Our cluster.
+        /// The expected cluster.
         cluster: ClusterId,
-        /// Our node.
+        /// The expected node.
         node: NodeId,
     },
 }
 
 impl Identity {
-    /// Reads the marker of a data directory; `None` if there is no marker.
+    /// Reads the identity file of a data directory. `None` if there is none.
     ///
     /// # Errors
-    /// The marker exists but cannot be read or understood.
+    /// If the file exists but cannot be read or parsed.
     pub fn read(datadir: &Path) -> Result<Option<Self>, IdentityError> {
         let path = datadir.join(IDENTITY_FILE);
         let text = match fs::read(&path) {
@@ -83,10 +83,10 @@ impl Identity {
             .map_err(|source| IdentityError::Damaged { path, source })
     }
 
-    /// Writes the marker, durably.
+    /// Writes and syncs the identity file.
     ///
     /// # Errors
-    /// The file system refuses.
+    /// If the file cannot be written.
     pub fn write(&self, datadir: &Path) -> Result<(), IdentityError> {
         let path = datadir.join(IDENTITY_FILE);
         let failed = |source| IdentityError::Access {

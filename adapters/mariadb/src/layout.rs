@@ -1,14 +1,14 @@
-//! Where one server keeps its files: everything below one home directory.
+//! The paths of one server's files, all below one home directory.
 
 use std::path::{Path, PathBuf};
 
 /// The longest socket path that Linux accepts (`sun_path`, with its terminator).
 const SOCKET_PATH_MAX: usize = 107;
 
-/// Base name of the binlogs, which lie in the data directory.
+/// The base name of the binlogs in the data directory.
 pub(crate) const BINLOG: &str = "binlog";
 
-/// Base name of the relay logs, which lie in the data directory.
+/// The base name of the relay logs in the data directory.
 pub(crate) const RELAY_LOG: &str = "relay";
 
 /// The paths of one node's server.
@@ -27,14 +27,14 @@ impl Layout {
         Self { home, socket }
     }
 
-    /// The same, with the socket elsewhere: socket paths are limited to 107 bytes.
+    /// Moves the socket elsewhere, because socket paths are limited to 107 bytes.
     #[must_use]
     pub fn with_socket(mut self, socket: impl Into<PathBuf>) -> Self {
         self.socket = socket.into();
         self
     }
 
-    /// Holds all the others.
+    /// The home directory, which contains the other paths.
     #[must_use]
     pub fn home(&self) -> &Path {
         &self.home
@@ -64,7 +64,7 @@ impl Layout {
         self.home.join("mariadbd.cnf")
     }
 
-    /// What the server carries out at its start, before it lets anybody in.
+    /// The `init_file`: SQL that the server runs at startup, before it accepts connections.
     #[must_use]
     pub fn init_file(&self) -> PathBuf {
         self.home.join("accounts.sql")

@@ -1,7 +1,7 @@
-//! MariaDB: observe and act, without policy.
+//! The MariaDB adapter: observations and actions, without policy.
 //!
-//! Everything that touches a `mariadbd` is here: creating its data directory, its configuration, its process, and the SQL of
-//! each verb of the failover protocol. *When* a verb is used is decided by the supervisors; the agent calls it.
+//! Everything that touches a `mariadbd` is here: its data directory, configuration and process, and the SQL of each
+//! action of the failover protocol. The supervisors decide *when* an action runs, and the agent calls it.
 //!
 //! ```text
 //!  binaries ─► install ─► config ─► process ──► connect ─► observe ─► Facts
@@ -10,17 +10,17 @@
 //!                                                  │         write_epoch_row, open_writes, freeze}
 //!                                                  ├─► probe  (write probes)
 //!                                                  └─► doctor (findings)
-//!  backup: a running server's data, copied into another node's directory
-//!  parse: binlog and relay-log files, read without a server
-//!  local: what the server logged for itself, and whether that left its data as they were
-//!  raw: a command whose answer is a stream
-//!  tail: the end of a dead server's binlog, cut where the others' ends
-//!  schedule: which scheduled events are enabled, from one primary to the next
+//!  backup: copies a running server's data into another node's directory
+//!  parse: reads binlog and relay log files without a server
+//!  local: checks whether transactions in the local GTID domain changed data
+//!  raw: sends a command whose reply is a stream
+//!  tail: truncates a stopped server's binlog to the position that the other nodes have
+//!  schedule: carries the enabled scheduled events from one primary to the next
 //! ```
 //!
-//! Three rules hold everywhere. Every call takes a limit and keeps to it. A statement that passes its limit is abandoned and
-//! never killed, since killing a commit that waits for an acknowledgement confirms it. And a server that may have
-//! waiting commits is stopped by SIGKILL only.
+//! Three rules apply throughout. Every call has a timeout. A statement that times out is abandoned but never killed, because
+//! killing a commit that is waiting for an acknowledgement completes it. A server that may have waiting commits is stopped only
+//! by SIGKILL (I13 in docs/protocol.md).
 
 pub mod accounts;
 pub mod act;

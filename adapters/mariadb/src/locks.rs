@@ -1,6 +1,7 @@
-//! Who holds up the commits: a lock that somebody took, not a disk that stalls; or a thread that sleeps since the disk was full.
+//! Finds out why commits are blocked, other than by a stalled disk: a session's lock, or a thread that is sleeping
+//! after the disk was full.
 //!
-//! Only the list of connections and that of metadata locks are read; neither opens a table.
+//! It reads only the process list and the metadata locks, neither of which opens a table.
 
 use std::time::Duration;
 
@@ -11,36 +12,36 @@ use crate::session::{Session, cell};
 
 const OPERATION: &str = "find the lock that blocks commits";
 
-/// Every lock that can hold up a commit, by connection. Needs the plugin that [`crate::config`] loads.
+/// Lists every lock that can block a commit. Needs the plugin that [`crate::config`] loads.
 const LOCKS: &str = "SELECT l.THREAD_ID, l.LOCK_MODE, l.LOCK_TIME_MS, l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST \
     FROM information_schema.METADATA_LOCK_INFO l JOIN information_schema.PROCESSLIST p ON p.ID = l.THREAD_ID \
     WHERE l.LOCK_TYPE = 'Backup lock' OR l.TABLE_SCHEMA = 'quorate'";
 
-/// Who waits to take such a lock. Whoever comes after it waits as well.
+/// Finds the session that has waited longest for such a lock. All later requests queue behind it.
 const WAITERS: &str = "SELECT ID, TIME_MS, USER, HOST FROM information_schema.PROCESSLIST \
     WHERE STATE LIKE 'Waiting for % lock' AND (INFO LIKE 'FLUSH%' OR INFO LIKE 'BACKUP%' OR INFO LIKE 'LOCK%' OR INFO LIKE 'SET%') \
     ORDER BY TIME_MS DESC LIMIT 1";
 
-/// Who found no room on the disk. The server tries again only after a minute, and nothing wakes it before.
+/// Finds a thread that is waiting for disk space. The server retries only after a minute, and cannot be woken earlier.
 const SLEEPERS: &str =
     "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for someone to free space%' LIMIT 1";
 
-/// Modes of the backup lock with which nobody else commits.
+/// The modes of the backup lock that block all other commits.
 const BLOCKING: [&str; 3] = ["MDL_BACKUP_WAIT_COMMIT", "MDL_BACKUP_FTWRL1", "MDL_BACKUP_FTWRL2"];
 
-/// Routers read these tables all the time. Who has had one for less than this is not why commits hang.
+/// Routers read Quorate's tables constantly, so a table lock younger than this is not treated as the cause.
 const HELD_MIN: Duration = Duration::from_millis(200);
 
-/// A connection that holds up the commits.
+/// A connection that blocks other sessions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Culprit {
-    /// The server's number for it.
+    /// Its connection ID.
     pub connection: u64,
     /// `user@host`.
     pub who: String,
-    /// What it holds or waits for, for people.
+    /// A description of the lock that it holds or waits for.
     pub what: String,
-    /// For how long.
+    /// How long it has held or waited for the lock.
     pub held: Duration,
 }
 
@@ -75,11 +76,10 @@ fn who(row: &Row, at: usize) -> String {
     format!("{}@{}", text(at), text(at + 1))
 }
 
-/// The connection that holds up the commits, if it is a lock that does. `own` is the agent's user, which holds locks while it
-/// probes.
+/// The connection whose lock blocks commits, if any. `own` is the agent's user, whose probe locks are ignored.
 ///
 /// # Errors
-/// No answer within the limit, or the server has no list of locks.
+/// If a query exceeds `limit`, or the server cannot list metadata locks.
 pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Culprit>, SqlError> {
     let rows = session.rows(OPERATION, LOCKS, limit).await?;
     let own = format!("{own}@");
@@ -103,10 +103,10 @@ pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Resul
     }))
 }
 
-/// Ends a connection, and with it the locks that it holds.
+/// Kills a connection, which releases its locks.
 ///
 /// # Errors
-/// No answer within the limit, or it is gone already.
+/// If `limit` expires, or the connection no longer exists.
 pub async fn end(session: &mut Session, culprit: &Culprit, limit: Duration) -> Result<(), SqlError> {
     let kill = format!("KILL CONNECTION {}", culprit.connection);
     session
@@ -114,10 +114,10 @@ pub async fn end(session: &mut Session, culprit: &Culprit, limit: Duration) -> R
         .await
 }
 
-/// Whether a thread of the server waits for room on the disk.
+/// Whether a server thread is waiting for disk space.
 ///
 /// # Errors
-/// No answer within the limit.
+/// If the query fails or exceeds `limit`.
 pub async fn waits_for_room(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let rows = session
         .rows("find threads that wait for disk space", SLEEPERS, limit)
@@ -125,7 +125,7 @@ pub async fn waits_for_room(session: &mut Session, limit: Duration) -> Result<bo
     Ok(!rows.is_empty())
 }
 
-/// The one that has held its lock for the longest time.
+/// The connection that has held a blocking lock longest.
 fn holder(locks: &[Lock]) -> Option<Culprit> {
     let blocking = locks
         .iter()

@@ -1,15 +1,15 @@
-//! Tables with `ENGINE=MEMORY`, which a restart empties on one server alone.
+//! Refills `ENGINE=MEMORY` tables, which a restart empties on only the restarted server.
 //!
-//! Reads there would find nothing, and the next change of a row that it lacks would stop its applier. So a server that has started passes over
-//! such errors ([`tolerate`]), and takes the rows from the primary as they were at one position:
+//! Reads there would find nothing, and the next change of a missing row would stop the applier. A restarted server
+//! therefore ignores such errors ([`tolerate`]) until it has copied the rows from the primary at one position:
 //!
 //! ```text
 //! primary   LOCK TABLES … READ ─ position ─ rows ──────────────► still locked? ─ unlock
 //! replica         applied up to the position ─ DELETE ─ INSERT ─┘      └─ strict again
 //! ```
 //!
-//! Nobody writes to them between the position and the end of the lock, so what is applied meanwhile is of other tables. See
-//! docs/decisions/mariadb-local-state.md.
+//! No client can write to these tables between the position and the unlock, so transactions applied meanwhile affect only other
+//! tables. See docs/decisions/mariadb-local-state.md.
 
 use std::io;
 use std::path::PathBuf;
@@ -25,18 +25,18 @@ use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
 const OPERATION: &str = "copy the MEMORY tables";
-/// All of them together; what is larger takes too long while it is locked.
+/// The limit for all tables together. Copying more would hold the lock too long.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// Of the rows in one statement, and far below what a message between agents can hold.
+/// The size at which an INSERT is split, far below the message limit between agents.
 const STATEMENT_MAX: usize = 256 * 1024;
-/// What the rows are read and written under: a time is the same everywhere, and what is there is not judged again.
+/// The session settings for reading and writing rows: timestamps use UTC, and existing values are not validated again.
 const MODES: &str = "SET SESSION time_zone='+00:00', sql_mode='NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', \
                      check_constraint_checks=0, lock_wait_timeout=1";
 
-/// The first of them in a data directory, for people; none if there is none. Asks no server.
+/// Names the first few MEMORY tables of a data directory for a message. `None` if there are none. Reads only files.
 ///
 /// # Errors
-/// The directory cannot be read.
+/// If the directory cannot be read.
 pub async fn listed(layout: &Layout) -> io::Result<Option<String>> {
     let found = found(layout.datadir()).await?;
     let names: Vec<String> = found.iter().map(ToString::to_string).collect();
@@ -49,35 +49,35 @@ async fn found(datadir: PathBuf) -> io::Result<Vec<InMemory>> {
         .map_err(io::Error::other)?
 }
 
-/// Whether the applier passes over rows that are missing, or there already.
+/// Sets whether the applier ignores missing and duplicate rows (`slave_exec_mode=IDEMPOTENT`).
 ///
 /// # Errors
-/// No answer within the limit, or the server refuses.
+/// If the statement fails or exceeds `limit`.
 pub async fn tolerate(session: &mut Session, on: bool, limit: Duration) -> Result<(), SqlError> {
     let mode = if on { "IDEMPOTENT" } else { "STRICT" };
     let sql = format!("SET GLOBAL slave_exec_mode={mode}");
     session.execute("set slave_exec_mode", &sql, limit).await
 }
 
-/// Whether it does.
+/// Whether the applier ignores missing and duplicate rows.
 ///
 /// # Errors
-/// No answer within the limit.
+/// If the query fails or exceeds `limit`.
 pub async fn tolerates(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let sql = "SELECT @@GLOBAL.slave_exec_mode <> 'STRICT'";
     let row = session.row("read slave_exec_mode", sql, limit).await?;
     Ok(cell::<u8>(&row, 0) == Some(1))
 }
 
-/// Empties them on all servers, as MariaDB does itself when a primary has started: for a new primary that never got the rows. Waits for an
-/// acknowledgement.
+/// Empties the MEMORY tables on all servers, as MariaDB itself does after a primary restarts. Used by a new primary
+/// that never received the rows. Waits for an acknowledgement.
 ///
 /// # Errors
-/// No answer within the limit, or the server refuses.
+/// If a statement fails or `limit` expires.
 pub async fn empty_everywhere(session: &mut Session, layout: &Layout, limit: Duration) -> Result<(), SqlError> {
     let deadline = Deadline::after(limit);
     session.write_history(OPERATION, deadline.left()).await?;
-    // As rows, nothing would be logged: there are none here.
+    // In row format nothing would be logged, because the tables are empty here.
     session
         .execute(OPERATION, "SET SESSION binlog_format=STATEMENT", deadline.left())
         .await?;
@@ -98,10 +98,10 @@ fn unreadable(error: &io::Error) -> SqlError {
     }
 }
 
-/// Gives a replica the rows that the primary has.
+/// Runs one of the primary's copy statements on a replica.
 ///
 /// # Errors
-/// The server refuses a statement, or does not answer within the limit.
+/// If the statement fails or exceeds `limit`.
 pub async fn fill(session: &mut Session, statement: &str, limit: Duration) -> Result<(), SqlError> {
     session.execute(OPERATION, statement, limit).await
 }
@@ -109,7 +109,7 @@ pub async fn fill(session: &mut Session, statement: &str, limit: Duration) -> Re
 /// Prepares a session for [`fill`].
 ///
 /// # Errors
-/// No answer within the limit.
+/// If the statement fails or exceeds `limit`.
 pub async fn begin_to_fill(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
     session.execute(OPERATION, MODES, limit).await
 }
@@ -117,29 +117,29 @@ pub async fn begin_to_fill(session: &mut Session, limit: Duration) -> Result<(),
 /// A table that is locked on the primary.
 #[derive(Debug)]
 struct Table {
-    /// With its schema, quoted.
+    /// The quoted, schema-qualified name.
     name: String,
     columns: String,
-    /// Gives each row as it stands behind `VALUES`.
+    /// The query that returns each row as the text of a `VALUES` tuple.
     query: String,
 }
 
-/// All of them, locked on the primary until this is dropped.
+/// The MEMORY tables, locked on the primary until this is dropped.
 #[derive(Debug)]
 pub struct Locked {
     session: Session,
     tables: Vec<Table>,
-    /// Everything that was ever written to them is in the binlog up to here.
+    /// The binlog position, which covers every write to these tables.
     pub position: GtidSet,
-    /// Those that cannot be copied, with the reason.
+    /// The tables that cannot be copied, with the reason.
     pub left_out: Vec<String>,
 }
 
 impl Locked {
-    /// Locks them against writes.
+    /// Locks the MEMORY tables against writes.
     ///
     /// # Errors
-    /// No answer within the limit, or somebody writes to one of them for longer than a second.
+    /// If `limit` expires, or a writer holds one of the tables for more than a second.
     pub async fn on(connector: &Connector, layout: &Layout, limit: Duration) -> Result<Self, SqlError> {
         let deadline = Deadline::after(limit);
         let mut session = connector.connect(deadline.left()).await?;
@@ -178,10 +178,10 @@ impl Locked {
         })
     }
 
-    /// Statements that give the next table the same rows elsewhere; none after the last.
+    /// The statements that reproduce the next table's rows on another server. `None` after the last table.
     ///
     /// # Errors
-    /// No answer within the limit.
+    /// If the query fails or exceeds `limit`.
     pub async fn next(&mut self, limit: Duration) -> Result<Option<Vec<String>>, SqlError> {
         let Some(Table { name, columns, query }) = self.tables.pop() else {
             return Ok(None);
@@ -202,16 +202,16 @@ impl Locked {
         Ok(Some(statements))
     }
 
-    /// Lets writes go on. An error says that they may have gone on before.
+    /// Unlocks the tables. After an error, the lock may have been lost earlier and the copy may be inconsistent.
     ///
     /// # Errors
-    /// The server is gone, or ended the session.
+    /// If the server is gone or has ended the session.
     pub async fn release(mut self, limit: Duration) -> Result<(), SqlError> {
         self.session.execute(OPERATION, "UNLOCK TABLES", limit).await
     }
 }
 
-/// Its name with its schema, quoted.
+/// Decodes the table's schema and name from file name encoding.
 async fn name(session: &mut Session, file: &InMemory, deadline: Deadline) -> Result<[String; 2], SqlError> {
     let decoded = |file: &str| format!("CONVERT(_filename{} USING utf8mb4)", literal(file));
     let sql = format!("SELECT {}, {}", decoded(&file.schema), decoded(&file.name));
@@ -223,7 +223,7 @@ fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// What must be asked for its rows, and how many bytes it has.
+/// Builds the query for a table's rows, and returns the table's size in bytes.
 async fn describe(session: &mut Session, names: &[String; 2], deadline: Deadline) -> Result<(Table, u64), SqlError> {
     let [schema, table] = names;
     let of = format!("TABLE_SCHEMA={} AND TABLE_NAME={}", literal(schema), literal(table));
@@ -249,9 +249,9 @@ async fn describe(session: &mut Session, names: &[String; 2], deadline: Deadline
 fn value(column: &str, kind: &str) -> String {
     let literal = match kind {
         "char" | "varchar" | "binary" | "varbinary" => format!("CONCAT('x''', HEX({column}), '''')"),
-        // By number: an invalid one has no name.
+        // Copied as a number, because an invalid value has no name.
         "bit" | "enum" | "set" => format!("{column}+0"),
-        // It is shown with fewer digits than it has.
+        // A FLOAT is displayed with less precision than it has.
         "float" => format!("CAST({column} AS DOUBLE)"),
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "double" | "year" => column.to_owned(),
         _ => format!("QUOTE({column})"),

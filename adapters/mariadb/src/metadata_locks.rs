@@ -1,7 +1,8 @@
-//! Who keeps a thread from a table. The server lists the metadata locks that were granted, but not the one that a thread waits for: that
-//! is concluded from what the thread has already, and from its statement.
+//! Finds the session whose metadata lock blocks a thread. The server lists only granted locks, so the awaited one is
+//! inferred from the locks that the thread already holds and from its statement.
 //!
-//! Whoever is named here may be ended for a failover, so only a lock counts whose mode conflicts. The modes are those seen on 10.11.
+//! The session found may be killed for a failover, so only a lock with a conflicting mode counts. The modes are those
+//! seen on 10.11.
 
 use std::time::Duration;
 
@@ -11,20 +12,21 @@ use crate::error::SqlError;
 use crate::locks::{Culprit, millis};
 use crate::session::{Session, cell};
 
-/// Every lock with the connection that has it, and what that does; and every thread that waits for its first one. Needs the plugin that
+/// Lists every granted lock with its connection, and every waiting thread that holds no lock. Needs the plugin that
 /// [`crate::config`] loads.
 const LOCKS: &str = "SELECT p.ID, COALESCE(l.LOCK_TIME_MS, p.TIME_MS), l.TABLE_SCHEMA, l.TABLE_NAME, p.USER, p.HOST, p.COMMAND, p.STATE, p.INFO, \
     l.LOCK_MODE FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.METADATA_LOCK_INFO l ON l.THREAD_ID = p.ID \
     WHERE l.THREAD_ID IS NOT NULL OR p.STATE LIKE 'Waiting for % lock' OR p.STATE LIKE 'Waiting until MASTER_DELAY%'";
 
-/// Modes that keep writers out: of `LOCK TABLES … READ`, `FLUSH TABLES … FOR EXPORT`, `LOCK TABLES … WRITE`, and DDL.
+/// The modes that block writers: those of `LOCK TABLES … READ`, `FLUSH TABLES … FOR EXPORT`, `LOCK TABLES … WRITE`, and
+/// DDL.
 const BAR_WRITERS: [&str; 4] = [
     "MDL_SHARED_READ_ONLY",
     "MDL_SHARED_NO_WRITE",
     "MDL_SHARED_NO_READ_WRITE",
     "MDL_EXCLUSIVE",
 ];
-/// Modes of those who write, or are about to.
+/// The modes held by writers.
 const WRITE: [&str; 3] = ["MDL_SHARED_WRITE", "MDL_SHARED_NO_READ_WRITE", "MDL_EXCLUSIVE"];
 
 /// A row of [`LOCKS`].
@@ -35,9 +37,9 @@ pub(crate) struct Lock {
     pub(crate) applies: bool,
     pub(crate) state: String,
     pub(crate) statement: Option<String>,
-    /// Schema and name; none for locks of other things.
+    /// The schema and name. `None` if the lock is not on a table.
     table: Option<(String, String)>,
-    /// Of a lock of a whole schema.
+    /// Set for a lock on a whole schema.
     schema: Option<String>,
     /// Empty for a thread that has no lock.
     mode: String,
@@ -60,7 +62,7 @@ impl Lock {
         })
     }
 
-    /// Its table, unless it is one of the server's own.
+    /// The locked table, unless it is in `mysql`.
     pub(crate) fn users_table(&self) -> Option<&(String, String)> {
         self.table.as_ref().filter(|(schema, _)| schema != "mysql")
     }
@@ -69,7 +71,7 @@ impl Lock {
         self.state.starts_with("Waiting for table")
     }
 
-    /// Whether its statement has the name of that lock's table as a word of its own.
+    /// Whether this thread's statement contains the name of `other`'s table as a whole word.
     fn names(&self, other: &Self) -> bool {
         let (Some(text), Some((_, name))) = (&self.statement, other.users_table()) else {
             return false;
@@ -81,16 +83,17 @@ impl Lock {
     }
 }
 
-/// Every lock, and every thread that waits for its first.
+/// Every granted lock, and every waiting thread that holds none.
 pub(crate) async fn list(session: &mut Session, limit: Duration) -> Result<Vec<Lock>, SqlError> {
     let rows = session.rows("list the metadata locks", LOCKS, limit).await?;
     Ok(rows.iter().filter_map(Lock::from).collect())
 }
 
-/// Who has locked a table that clients have waited for at least as long as `patience`, if that can be told. `own` is the agent's user.
+/// The session that has blocked a client on a table for at least `patience`, if it can be determined. `own` is the
+/// agent's user.
 ///
 /// # Errors
-/// No answer within the limit, or the server has no list of locks.
+/// If the query exceeds `limit`, or the server cannot list metadata locks.
 pub async fn blocker(
     session: &mut Session,
     own: &str,
@@ -107,14 +110,14 @@ fn blocks(locks: &[Lock], own: &str, patience: Duration) -> Option<Culprit> {
     holder(locks, waiters.max_by_key(|lock| lock.held)?, own)
 }
 
-/// Who keeps that thread from a table; none if it waits for something else. `own` is the agent's user.
+/// The session that blocks `waiter` on a table. `None` if it waits for something else. `own` is the agent's user.
 pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit> {
     if !waiter.waits_for_table() {
         return None;
     }
     let agent = format!("{own}@");
     let is_somebodys = |lock: &&Lock| !lock.applies && !lock.who.starts_with(&agent) && lock.thread != waiter.thread;
-    // Whoever waits to have a table alone keeps out all who come later, for as long as he is kept out himself.
+    // A pending request for an exclusive lock blocks all later requests, so its blockers count too.
     let queued: Vec<&Lock> = locks
         .iter()
         .filter(|lock| lock.thread != waiter.thread && lock.waits_for_table() && lock.schema.is_some())
@@ -122,7 +125,7 @@ pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit
     let in_the_way =
         |lock: &&Lock| conflicts(locks, waiter, lock) || queued.iter().any(|ahead| conflicts(locks, ahead, lock));
     let others = locks.iter().filter(is_somebodys).filter(in_the_way);
-    // A table that the statement does not name may be a trigger's, or a view's.
+    // Prefer a table that the statement names. Any other may belong to a trigger or a view.
     let first = others.max_by_key(|lock| (waiter.names(lock), !lock.waits_for_table(), lock.held))?;
     let (schema, name) = first.users_table()?;
     Some(Culprit {
@@ -133,7 +136,7 @@ pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit
     })
 }
 
-/// Whether that lock can be the one that the thread waits for.
+/// Whether `lock` can be the one that `waiter` is waiting for.
 fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
     let Some((schema, _)) = lock.users_table().filter(|_| lock.thread != waiter.thread) else {
         return false;
@@ -145,7 +148,8 @@ fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
     if waiter.state != "Waiting for table metadata lock" {
         return has_table && is_meant;
     }
-    // DDL and `LOCK TABLES … WRITE` lock the schema first, and then want their tables alone; `DROP DATABASE` wants all of them.
+    // DDL and `LOCK TABLES … WRITE` lock the schema first, then need their tables exclusively. `DROP DATABASE` needs
+    // all tables.
     if has().any(|own| own.schema.is_some()) {
         let mut there = has().filter(|own| own.schema.as_ref() == Some(schema));
         return there.any(|own| is_meant || has_table || own.mode == "MDL_EXCLUSIVE");

@@ -1,7 +1,10 @@
-//! Everything the agent wants to know about its server, in one round trip.
+//! Reads the server's state in one round trip.
 //!
-//! Only variables, status counters and replication state are read: a DDL that waits for an acknowledgement holds
-//! metadata locks, and whatever touches tables or `information_schema` then hangs.
+//! Only variables, status counters and the replication status are read. A DDL statement that is waiting for an
+//! acknowledgement holds metadata locks, which would block any query on tables or `information_schema`.
+//!
+//! Invariant: a position is returned only after the relay logs that hold it are synced and the local GTID domain is
+//! checked.
 
 use std::io;
 use std::time::Duration;
@@ -18,7 +21,7 @@ use crate::session::{Session, cell, column};
 use crate::sql::masked;
 
 const OBSERVE: &str = "observe the server";
-/// Of the text of a replication error, which quotes the statement.
+/// The longest kept text of a replication error, which quotes the statement.
 const ERROR_TEXT_MAX: usize = 1000;
 
 const QUERY: &str = "SELECT @@server_id AS server_id, @@gtid_binlog_pos AS binlog_pos, @@gtid_binlog_state AS binlog_state, \
@@ -30,38 +33,38 @@ const QUERY: &str = "SELECT @@server_id AS server_id, @@gtid_binlog_pos AS binlo
     'Rpl_semi_sync_master_wait_sessions', 'Rpl_semi_sync_slave_status'); \
     SHOW ALL SLAVES STATUS";
 
-/// What the server said. Positions are those of the history that nodes share; what a server logged for itself stands apart.
+/// The state of a server. Positions exclude the local GTID domain, which has its own fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Facts {
     /// `server_id`.
     pub server_id: u32,
-    /// Since its start.
+    /// The time since the server started.
     pub uptime: Duration,
-    /// Connections, ours included.
+    /// `Threads_connected`, including the agent's sessions.
     pub threads_connected: u64,
     /// `gtid_binlog_pos`.
     pub binlog_pos: GtidSet,
-    /// `gtid_binlog_state`: the fingerprint of everything it ever logged.
+    /// `gtid_binlog_state`: the last GTID of each domain and server.
     pub binlog_state: GtidSet,
     /// `gtid_slave_pos`.
     pub slave_pos: GtidSet,
-    /// `gtid_domain_id` of sessions that begin now.
+    /// The global `gtid_domain_id`, which new sessions inherit.
     pub domain: u32,
     /// The local part of `gtid_binlog_pos`.
     pub local: GtidSet,
-    /// The local part of `gtid_slave_pos`: where the server begins to read what its source logged for itself.
+    /// The local part of `gtid_slave_pos`: where the server starts reading its source's local domain.
     pub source_local: GtidSet,
-    /// What this server alone did that left a difference in its data, beginning with the verb.
+    /// Why this server's data has diverged, as a phrase that begins with a verb.
     pub strayed: Option<String>,
     /// `read_only`.
     pub read_only: bool,
-    /// Its applier passes over changes that do not fit its data: `slave_exec_mode` is not `STRICT`.
+    /// Whether the applier ignores conflicting row changes: `slave_exec_mode` is not `STRICT`.
     pub forgives: bool,
-    /// Whether events fire.
+    /// Whether the event scheduler is on.
     pub event_scheduler: bool,
-    /// The acknowledging and the acknowledged side.
+    /// The semi-sync state, as a primary and as a replica.
     pub semi_sync: SemiSync,
-    /// How it replicates; none if it was never told to.
+    /// The replication status. `None` if no source is configured.
     pub replication: Option<Replication>,
 }
 
@@ -76,20 +79,20 @@ pub struct SemiSync {
     pub slave_enabled: bool,
     /// `Rpl_semi_sync_slave_status`.
     pub slave_on: bool,
-    /// Replicas that acknowledge.
+    /// The number of connected semi-sync replicas.
     pub clients: u64,
     /// Commits acknowledged by a replica.
     pub yes_tx: u64,
-    /// Commits acknowledged by nobody. Any rise is an incident.
+    /// Commits that succeeded without an acknowledgement. Any increase is an incident.
     pub no_tx: u64,
-    /// Commits that wait now.
+    /// Commits that are waiting for an acknowledgement.
     pub wait_sessions: u64,
 }
 
 /// `SHOW ALL SLAVES STATUS`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Replication {
-    /// The receiving thread.
+    /// The state of the IO thread.
     pub io: IoThread,
     /// Whether the applier runs.
     pub applier: bool,
@@ -99,17 +102,17 @@ pub struct Replication {
     pub io_local: GtidSet,
     /// Whether it replicates by GTID (it does not during a salvage).
     pub by_gtid: bool,
-    /// The port it dials.
+    /// `Master_Port`.
     pub source_port: u16,
-    /// The server it reads from.
+    /// `Master_Server_Id`.
     pub source_server_id: u32,
-    /// Last receiving error.
+    /// The IO thread's last error.
     pub io_error: Option<ReplicationError>,
-    /// Last applying error.
+    /// The applier's last error.
     pub applier_error: Option<ReplicationError>,
-    /// What makes it leave out what the source did, as `replicate_ignore_db=app`.
+    /// The first active replication filter, formatted like `replicate_ignore_db=app`.
     pub filter: Option<String>,
-    /// `MASTER_DELAY`: how long it waits before it applies anything.
+    /// `MASTER_DELAY`.
     pub delay: Duration,
     /// `Seconds_Behind_Master`; none while unknown.
     pub seconds_behind: Option<u64>,
@@ -118,41 +121,42 @@ pub struct Replication {
 /// An error of a replication thread.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicationError {
-    /// The server's number.
+    /// The MariaDB error number.
     pub code: u32,
-    /// The server's words.
+    /// The server's message, with passwords masked.
     pub text: String,
 }
 
 impl ReplicationError {
-    /// Whether the source no longer has, or never had, what this node needs next: only a rebuild helps.
+    /// Whether the source lacks the transactions that this node needs next (error 1236), so that it must be rebuilt.
     #[must_use]
     pub const fn needs_rebuild(&self) -> bool {
         self.code == 1236
     }
 
-    /// Whether the applier fails on this transaction whenever it is tried: the server's data do not fit it. Locks, kills, and a lack
-    /// of memory, disk or threads pass.
+    /// Whether a retry would fail again, because the transaction conflicts with the server's data. Lock conflicts,
+    /// kills, and shortages of memory, disk or threads are transient.
     #[must_use]
     pub fn is_lasting(&self) -> bool {
         !PASSING_ERRORS.contains(&self.code)
     }
 }
 
-/// Disk, memory, threads, files; locks; interruptions; an engine's error, which is mostly one of the first.
+/// Transient errors: shortages of disk, memory, threads or files; locks; interruptions; and storage engine errors,
+/// which are mostly shortages too.
 const PASSING_ERRORS: [u32; 26] = [
     3, 5, 9, 14, 23, 28, 1021, 1030, 1037, 1038, 1040, 1041, 1053, 1114, 1135, 1158, 1159, 1160, 1161, 1180, 1205,
     1213, 1317, 1927, 1964, 1969,
 ];
 
 impl Facts {
-    /// What this node holds applied: the replicated position, or its own binlog where that is further.
+    /// The applied position: `gtid_slave_pos`, or the binlog position where that is ahead.
     #[must_use]
     pub fn applied(&self) -> GtidSet {
         further(&self.slave_pos, &self.binlog_pos)
     }
 
-    /// What this node holds at all, applied or only received.
+    /// The position of everything that this node has, whether applied or only received.
     #[must_use]
     pub fn received(&self) -> GtidSet {
         let applied = self.applied();
@@ -161,8 +165,8 @@ impl Facts {
             .map_or_else(|| applied.clone(), |replication| further(&applied, &replication.io_pos))
     }
 
-    /// The same in the words that agents report to the supervisors. The lag comes from the heartbeat row, which is read
-    /// by [`crate::probe::newest_heartbeat`] because it is a table.
+    /// Converts the facts to the form that agents report to the supervisors. The lag is passed in because it comes from
+    /// a table, which [`crate::probe::newest_heartbeat`] reads.
     #[must_use]
     pub fn report(&self, lag: Option<Duration>) -> quorate_model::mariadb::ServerFacts {
         let replication = self.replication.as_ref();
@@ -194,7 +198,7 @@ impl Facts {
         }
     }
 
-    /// The error that keeps the applier from ever going on.
+    /// The permanent error that stopped the applier, if any.
     #[must_use]
     pub fn unappliable(&self) -> Option<&ReplicationError> {
         let replication = self.replication.as_ref().filter(|replication| !replication.applier)?;
@@ -202,7 +206,7 @@ impl Facts {
     }
 }
 
-/// Per domain the GTID with the higher sequence. Sound where one history is a prefix of the other, as within one node.
+/// The higher GTID of each domain. Valid only if one history is a prefix of the other, as is the case within one node.
 pub(crate) fn further(one: &GtidSet, other: &GtidSet) -> GtidSet {
     let mut gtids: Vec<_> = one
         .iter()
@@ -216,10 +220,10 @@ pub(crate) fn further(one: &GtidSet, other: &GtidSet) -> GtidSet {
     gtids.into_iter().collect()
 }
 
-/// Asks the server. What it received is durable when this returns, and what it logged for itself was looked at.
+/// Reads the server's state. On return, everything received is durable and the local GTID domain has been checked.
 ///
 /// # Errors
-/// No answer within the limit, or one that is not a MariaDB server's; or its logs cannot be made durable or read.
+/// If the query fails or exceeds `limit`, the reply is malformed, or the logs cannot be synced or read.
 pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, SqlError> {
     let sets = session.row_sets(OBSERVE, QUERY, limit).await?;
     let [variables, status, replication] = sets.as_slice() else {
@@ -229,7 +233,8 @@ pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, Sq
     let mut facts = from_variables(variables)?;
     apply_status(&mut facts, status);
     facts.replication = replication.first().map(from_replication).transpose()?;
-    // Whoever hears a position relies on it, for instance by deleting relay logs that hold the same. What is applied is durable.
+    // Other nodes rely on a reported position, for example to delete their own copy of these relay logs. Applied
+    // transactions are already durable.
     if !facts.applied().covers(&facts.received()) {
         let durable = timeout(limit, session.relay_logs().make_durable()).await;
         durable
@@ -243,7 +248,7 @@ pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, Sq
     Ok(facts)
 }
 
-/// An applier with a filter leaves out what it names, and no position shows that.
+/// Marks the data as diverged if the applier runs with a filter, because positions do not reveal skipped transactions.
 async fn judge_filter(session: &Session, facts: &Facts) -> Result<Option<String>, SqlError> {
     let replication = facts.replication.as_ref().filter(|replication| replication.applier);
     let Some(filter) = replication.and_then(|replication| replication.filter.as_ref()) else {
@@ -328,7 +333,7 @@ fn from_replication(row: &Row) -> Result<Replication, SqlError> {
         io: match text("Slave_IO_Running").as_str() {
             "Yes" => IoThread::Yes,
             "No" => IoThread::No,
-            // "Connecting" and "Preparing": not stopped, it may still attach.
+            // `Connecting` and `Preparing` do not count as stopped, because the thread may still connect.
             _ => IoThread::Connecting,
         },
         applier: text("Slave_SQL_Running") == "Yes",
@@ -345,7 +350,7 @@ fn from_replication(row: &Row) -> Result<Replication, SqlError> {
     })
 }
 
-/// The shared part and the local part. Parted here, so that nothing that compares positions need think of it.
+/// Splits a GTID column into its replicated and local parts, so that position comparisons never see the local domain.
 fn gtids(row: &Row, name: &str) -> Result<(GtidSet, GtidSet), SqlError> {
     let text: String = column(row, name).unwrap_or_default();
     let whole: GtidSet = text.parse().map_err(|error| unexpected(&format!("{name}: {error}")))?;

@@ -1,4 +1,5 @@
-//! The tables that agents and routers work with. Whoever may drop everything may drop them too, and without them no epoch can begin.
+//! The tables in schema `quorate`, which agents and routers use. No epoch can open without them, and an administrator
+//! can drop them.
 
 use std::path::Path;
 
@@ -9,7 +10,7 @@ const OPERATION: &str = "make Quorate's own tables";
 const ER_BAD_DB: u16 = 1049;
 const ER_NO_SUCH_TABLE: u16 = 1146;
 
-/// The schema's name, which is that of its folder.
+/// The name of the schema and of its directory.
 const SCHEMA: &str = "quorate";
 const TABLES: [(&str, &str); 4] = [
     (
@@ -31,10 +32,11 @@ const TABLES: [(&str, &str); 4] = [
     ),
 ];
 
-/// Stands before each write to them. A migration may have given every table a column without a default, these too.
+/// The prefix of every write to these tables. A schema migration may have added a column without a default to all
+/// tables, including these.
 pub(crate) const LENIENTLY: &str = "SET STATEMENT sql_mode='' FOR";
 
-/// The statements that make what is missing.
+/// The statements that create the missing schema and tables.
 pub(crate) fn statements() -> impl Iterator<Item = String> {
     let schema = format!("CREATE DATABASE IF NOT EXISTS {SCHEMA} CHARACTER SET utf8mb4");
     let tables = TABLES
@@ -43,12 +45,12 @@ pub(crate) fn statements() -> impl Iterator<Item = String> {
     std::iter::once(schema).chain(tables)
 }
 
-/// Whether a statement failed because one of them is gone.
+/// Whether a statement failed because the schema or a table is missing.
 pub(crate) fn are_missing(error: &SqlError) -> bool {
     matches!(error.server_code(), Some(ER_BAD_DB | ER_NO_SUCH_TABLE))
 }
 
-/// Whether one of them has no file. Asking the server could wait behind a DDL.
+/// Whether a table's `.frm` file is missing. A query could block behind a DDL statement.
 pub(crate) fn lack_files(datadir: &Path) -> bool {
     let folder = datadir.join(SCHEMA);
     TABLES
@@ -56,7 +58,7 @@ pub(crate) fn lack_files(datadir: &Path) -> bool {
         .any(|(name, _)| !folder.join(format!("{name}.frm")).exists())
 }
 
-/// Those that lack one of their columns, or have a trigger or a further constraint: writes to them may fail.
+/// The tables on which writes may fail, because they lack a column or have a trigger or an additional constraint.
 pub(crate) async fn altered(session: &mut Session, deadline: Deadline) -> Result<Vec<String>, SqlError> {
     let sql = format!(
         "SET STATEMENT group_concat_max_len=65536 FOR SELECT TABLE_NAME, GROUP_CONCAT(COLUMN_NAME), @@datadir \
@@ -77,14 +79,14 @@ pub(crate) async fn altered(session: &mut Session, deadline: Deadline) -> Result
         let (_, columns) = TABLES.iter().find(|(own, _)| *own == name)?;
         let mut columns = columns.split(", ").filter_map(|column| column.split(' ').next());
         let is_whole = columns.all(|column| found.split(',').any(|other| other == column));
-        // The server shows triggers only to who may make them.
+        // `information_schema` shows triggers only to accounts with the TRIGGER privilege.
         let has_trigger = Path::new(&datadir).join(format!("{SCHEMA}/{name}.TRG")).exists();
         (!is_whole || has_trigger || constrained.contains(&name)).then(|| format!("{SCHEMA}.{name}"))
     });
     Ok(altered.collect())
 }
 
-/// Makes them on a primary, for all nodes. The session logs what it writes from then on.
+/// Creates the tables on a primary, from which they replicate. Leaves binary logging enabled on the session.
 pub(crate) async fn create(session: &mut Session, deadline: Deadline) -> Result<(), SqlError> {
     session.write_history(OPERATION, deadline.left()).await?;
     for sql in statements() {

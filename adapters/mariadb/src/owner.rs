@@ -1,18 +1,18 @@
-//! Hands files to the operating system's user that the server runs as, where that is not our own.
+//! Gives files to the operating system user that the server runs as, if that differs from the agent's.
 
 use std::io;
 use std::os::unix::fs::chown;
 use std::path::Path;
 use std::process::Command;
 
-/// Makes the files belong to `run_as`; does nothing if the server runs as ourselves.
+/// Makes `run_as` the owner of the files. Does nothing if it is `None`.
 pub(crate) fn hand_over(run_as: Option<&str>, files: &[&Path]) -> io::Result<()> {
     let Some(user) = run_as else { return Ok(()) };
     let (uid, gid) = lookup(user)?;
     files.iter().try_for_each(|file| chown(file, Some(uid), Some(gid)))
 }
 
-/// `getent` knows every source of users that the system is configured for.
+/// Looks up the user and group ID with `getent`, which consults every configured user database.
 fn lookup(user: &str) -> io::Result<(u32, u32)> {
     let output = Command::new("getent").args(["passwd", "--", user]).output()?;
     let line = String::from_utf8_lossy(&output.stdout);

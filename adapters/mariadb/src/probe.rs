@@ -1,6 +1,6 @@
-//! Write probes. A server that cannot commit still answers `SELECT 1`.
+//! Write probes, which detect a server that still answers `SELECT 1` but cannot commit.
 //!
-//! A probe that hangs is kept and asked again, so that a stuck server never collects more than one of ours.
+//! A hanging write is kept and polled again, so a probe never has more than one statement on a stuck server.
 
 use std::time::Duration;
 
@@ -11,20 +11,22 @@ use crate::error::SqlError;
 use crate::own_tables::LENIENTLY;
 use crate::session::{Deadline, Pending, Session, cell};
 
-/// What a probe writes.
+/// The row that a probe writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The whole commit path: logged, acknowledged, seen by the replicas. Only on an armed primary.
+    /// The heartbeat, which tests the whole commit path: it is logged, acknowledged and replicated. Only for an armed
+    /// primary.
     CommitPath {
         /// The primary's epoch.
         epoch: u64,
     },
-    /// One more logged transaction, on a row of its own: the acknowledgement of a later transaction covers the earlier ones. A replica
-    /// that reconnects does not acknowledge again what it received before its connection broke.
+    /// An extra transaction on a separate row, to release waiting commits. A replica that reconnects does not
+    /// acknowledge what it had already received, but the acknowledgement of a later transaction covers the earlier
+    /// ones.
     Nudge {
         /// The primary's epoch.
         epoch: u64,
-        /// Its row; not 1, which is the heartbeat's.
+        /// The row's ID. Not 1, which is the heartbeat's.
         row: u8,
     },
 }
@@ -34,15 +36,15 @@ pub enum Target {
 pub enum Beat {
     /// The write is durable (and acknowledged, on the commit path).
     Written,
-    /// It is still under way.
+    /// The write is still in progress.
     Hanging,
-    /// The server refused it; the next beat starts afresh.
+    /// The write failed. The next beat opens a new session.
     Failed(SqlError),
 }
 
 type Outcome = Result<Session, SqlError>;
 
-/// Writes a beat at a time on a session of its own.
+/// Writes one beat at a time on a dedicated session.
 pub struct WriteProbe {
     connector: Connector,
     target: Target,
@@ -62,7 +64,7 @@ impl WriteProbe {
         }
     }
 
-    /// Writes `beat` (the caller's clock, in any unit), or goes on waiting for the previous one.
+    /// Writes `beat` (the caller's clock, in any unit), or keeps waiting for the previous write.
     pub async fn beat(&mut self, beat: u64, limit: Duration) -> Beat {
         let mut pending = match self.pending.take() {
             Some(pending) => pending,
@@ -91,9 +93,9 @@ impl std::fmt::Debug for WriteProbe {
     }
 }
 
-/// Bounds a statement whose patience is the caller's: beats are polled, the statement itself is never given up.
+/// Effectively no timeout: the caller polls the write with its own timeout, and the statement is never abandoned.
 const STATEMENT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Opening a session is bounded on its own: a refused connection must not count as a hanging write.
+/// Connecting has its own timeout, so that a failed connection does not count as a hanging write.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 async fn write(connector: Connector, session: Option<Session>, target: Target, beat: u64) -> Outcome {

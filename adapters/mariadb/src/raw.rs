@@ -1,4 +1,4 @@
-//! A connection for what the driver does not do: a command whose answer is a stream.
+//! A minimal MySQL client for commands whose reply is a stream, which the driver does not support.
 
 use std::io;
 use std::path::Path;
@@ -9,11 +9,12 @@ use tokio::net::UnixStream;
 
 use crate::secrets::Account;
 
-/// The protocol of 4.1, an answer of twenty bytes, a named method; the first bit says that no bits of MariaDB's own follow.
+/// CLIENT_MYSQL (no MariaDB capability bits follow), CLIENT_PROTOCOL_41, CLIENT_SECURE_CONNECTION and
+/// CLIENT_PLUGIN_AUTH.
 const CAPABILITIES: u32 = 0x0000_0001 | 0x0000_0200 | 0x0000_8000 | 0x0008_0000;
 /// utf8mb4_general_ci.
 const COLLATION: u8 = 45;
-/// Nothing longer comes before the command.
+/// The largest packet accepted before the command is sent.
 const PACKET_MAX: usize = 64 * 1024;
 const COM_QUERY: u8 = 0x03;
 const METHOD: &[u8] = b"mysql_native_password\0";
@@ -23,10 +24,11 @@ const METHOD: &[u8] = b"mysql_native_password\0";
 pub struct Raw<S = UnixStream>(S);
 
 impl Raw {
-    /// Logs in over the server's socket. Only accounts with a password of the native method, as all of Quorate's own are.
+    /// Logs in over the server's socket. Supports only `mysql_native_password`, which all of Quorate's own accounts
+    /// use.
     ///
     /// # Errors
-    /// Nobody listens, or the server refuses.
+    /// If the server is not listening or refuses the login.
     pub async fn log_in(socket: &Path, account: &Account) -> io::Result<Self> {
         Self::over(
             UnixStream::connect(socket).await?,
@@ -47,7 +49,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
         let scramble = greeted(&greeting.payload).ok_or_else(|| unexpected(&greeting.payload))?;
         write(&mut stream, greeting.next, &login(user, password, &scramble)).await?;
         let mut answer = read(&mut stream).await?;
-        // The server prefers another method and asks for this one, with another scramble.
+        // An authentication switch request: the server's default plugin differs, so it asks again with a new scramble.
         if let Some(scramble) = switched(&answer.payload) {
             let proof = proof(password, &scramble);
             write(&mut stream, answer.next, &proof).await?;
@@ -57,10 +59,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
         Ok(Self(stream))
     }
 
-    /// Has the server carry out `sql`, which has no result, and sends it `command`. The next byte is that of its answer.
+    /// Runs `sql`, which must return no rows, then sends `command`. Returns the stream, positioned at the command's
+    /// reply.
     ///
     /// # Errors
-    /// The server refuses the statement, or the connection breaks.
+    /// If the statement fails or the connection breaks.
     pub async fn ask(self, sql: &str, command: &[u8]) -> io::Result<S> {
         let Self(mut stream) = self;
         write(&mut stream, 0, &[&[COM_QUERY], sql.as_bytes()].concat()).await?;
@@ -72,7 +75,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
 
 struct Packet {
     payload: Vec<u8>,
-    /// Number of the next one.
+    /// The sequence number of the next packet.
     next: u8,
 }
 
@@ -97,7 +100,8 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), number: u8, payload: &[u8
     stream.write_all(&[&[a, b, c, number], payload].concat()).await
 }
 
-/// The scramble of a greeting: version, thread, eight bytes, a filler, 18 bytes of other things, the other twelve.
+/// Extracts the scramble from a greeting: version, connection ID, 8 scramble bytes, a filler, 18 other bytes, 12
+/// scramble bytes.
 fn greeted(greeting: &[u8]) -> Option<[u8; 20]> {
     let (10, rest) = greeting.split_first()? else {
         return None;
@@ -125,7 +129,7 @@ fn login(user: &str, password: &str, scramble: &[u8; 20]) -> Vec<u8> {
     login
 }
 
-/// The hash of the password, hidden behind what only somebody who knows the stored hash can compute.
+/// The `mysql_native_password` response: SHA1(password) XOR SHA1(scramble + SHA1(SHA1(password))).
 fn proof(password: &str, scramble: &[u8; 20]) -> [u8; 20] {
     let hash = Sha1::digest(password);
     let mask = Sha1::new()
@@ -146,7 +150,7 @@ fn content(answer: &[u8]) -> io::Result<()> {
     Err(unexpected(answer))
 }
 
-/// An error packet in its own words: number, SQLSTATE, text.
+/// Converts an unexpected reply to an error, with the SQLSTATE and message if it is an ERR packet.
 fn unexpected(answer: &[u8]) -> io::Error {
     let text = answer.strip_prefix(&[0xff]).and_then(|error| error.get(2..));
     io::Error::other(match text {

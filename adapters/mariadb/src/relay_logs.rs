@@ -1,8 +1,10 @@
-//! Makes what a replica received survive a power cut before anybody is told that it was received.
+//! Syncs a replica's relay logs, so that received transactions survive a power failure before they are acknowledged or
+//! reported.
 //!
-//! The server flushes its relay log after every event (`sync_relay_log=1`) or leaves it to the system; a transaction has four
-//! events or more. Here one flush serves everything that was written before it, so it is asked for once before
-//! acknowledgements go out and before a position is reported. See docs/decisions/mariadb-durability.md.
+//! The server can only sync after every event (`sync_relay_log=1`) or never, and a transaction has at least four
+//! events. Here one sync covers everything written before it. The agent requests one before it forwards
+//! acknowledgements and before it reports a position. After a failed sync nothing more is acknowledged. See
+//! docs/decisions/mariadb-durability.md.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -16,19 +18,20 @@ use tokio::sync::Mutex;
 use crate::durable::sync_dir;
 use crate::layout::RELAY_LOG;
 
-/// The relay logs of one data directory, opened as they come.
+/// The relay logs of one data directory, opened as they appear.
 #[derive(Debug)]
 pub struct RelayLogs {
-    /// Asynchronous: behind a flush that hangs nothing waits but what may be given up.
+    /// An async mutex, so that callers blocked behind a hung sync can time out.
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug)]
 struct State {
     datadir: PathBuf,
-    /// By number.
+    /// Sorted by file number.
     open: Vec<Log>,
-    /// A flush failed: the system may have dropped what it could not write, and says so only once.
+    /// The error of a failed sync. It is remembered because the kernel may drop the unwritten pages and reports that
+    /// only once.
     failed: Option<String>,
 }
 
@@ -36,11 +39,11 @@ struct State {
 struct Log {
     listed: Listed,
     file: File,
-    /// Another one follows it, and it was flushed since.
+    /// Whether the file has a successor and was synced since, so that it needs no further sync.
     complete: bool,
 }
 
-/// A file in the directory. Names come again after replication was started afresh; with the inode they tell files apart.
+/// A relay log's directory entry. Names are reused after replication is reset, so the inode is part of the identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Listed {
     number: u64,
@@ -49,7 +52,7 @@ struct Listed {
 }
 
 impl RelayLogs {
-    /// Of a data directory, which need not be there yet.
+    /// Creates the tracker. The data directory need not exist yet.
     #[must_use]
     pub fn of(datadir: PathBuf) -> Arc<Self> {
         Arc::new(Self {
@@ -61,19 +64,19 @@ impl RelayLogs {
         })
     }
 
-    /// Another data directory took the place of this one: what is known of its files, and that a flush failed, is over.
+    /// Clears the open files and any sync failure, after the data directory was replaced.
     pub async fn forget(&self) {
         let mut state = self.state.lock().await;
         state.open.clear();
         state.failed = None;
     }
 
-    /// Returns once everything that the server had written to its relay logs before the call is on the disk. May be given up at
-    /// any time; a flush that has begun goes on, and its failure counts.
+    /// Returns once everything that the server wrote to its relay logs before the call is on disk. Cancel-safe: a sync
+    /// that has begun continues, and its failure is recorded.
     ///
     /// # Errors
-    /// The file system refuses. If that was a flush, every later call fails too: only a restart of the agent, which has all
-    /// relay logs applied first, makes the node trustworthy again.
+    /// If a file operation fails. After a failed sync, every later call fails too. Only a restart of the agent, which first applies
+    /// all relay logs, makes the node trustworthy again.
     pub async fn make_durable(&self) -> io::Result<()> {
         let mut state = self.state.clone().lock_owned().await;
         tokio::task::spawn_blocking(move || state.make_durable())
@@ -89,7 +92,7 @@ impl State {
         }
         let came = self.take_up()?;
         let flushed = self.flush().and_then(|()| {
-            // The server flushes its index, but not the entry of the file itself.
+            // The server syncs its index, but not the directory entry of a new file.
             if came {
                 sync_master_info(&self.datadir).and_then(|()| sync_dir(&self.datadir))
             } else {
@@ -106,7 +109,7 @@ impl State {
         flushed
     }
 
-    /// Opens what is new and closes what is gone. Says whether something is new.
+    /// Opens new files and closes deleted ones. Returns whether there was a new file.
     fn take_up(&mut self) -> io::Result<bool> {
         let listed = list(&self.datadir)?;
         self.open.retain(|log| listed.contains(&log.listed));
@@ -133,7 +136,8 @@ impl State {
         Ok(came)
     }
 
-    /// The server has closed a file before it begins the next, so each of the older ones needs one more flush at most.
+    /// Syncs the open files. The server closes a file before it starts the next, so an older file needs at most one
+    /// more sync.
     fn flush(&mut self) -> io::Result<()> {
         let newest = self.open.len().saturating_sub(1);
         for (at, log) in self.open.iter_mut().enumerate() {
@@ -170,7 +174,7 @@ fn list(datadir: &Path) -> io::Result<Vec<Listed>> {
     Ok(listed)
 }
 
-/// The number in a relay log's name; none if it is something else.
+/// The number in a relay log's name. `None` for any other file.
 fn number(name: &OsStr) -> Option<u64> {
     let digits = name.to_str()?.strip_prefix(RELAY_LOG)?.strip_prefix('.')?;
     digits

@@ -1,7 +1,9 @@
-//! Which sessions have locked a row that the applier waits for. The list of connections does not show such a wait.
+//! Finds the sessions that hold a row lock for which the applier is waiting. The process list does not show such a
+//! wait.
 //!
-//! InnoDB names the holder by its transaction id, and every transaction that has written nothing has the id 0. Among those, the holder is
-//! one that has locked rows and has the table open. Which rows it has locked cannot be read.
+//! InnoDB identifies the holder by its transaction ID, which is 0 for every transaction that has written nothing. Among
+//! those, the candidates are the ones that have locked rows and have the table open. The server does not show which
+//! rows they locked.
 
 use std::time::Duration;
 
@@ -21,8 +23,8 @@ const HOLDERS: &str = "SELECT h.ID, h.USER, h.HOST, CONCAT(m.TABLE_SCHEMA, '.', 
     JOIN information_schema.PROCESSLIST h ON h.ID = b.trx_mysql_thread_id AND h.COMMAND NOT LIKE 'Slave%' \
     GROUP BY 1, 2, 3, 4, 6 ORDER BY b.trx_id = 0, held DESC";
 
-/// One session if the holder is certain, else all that may be it, oldest first; none if the applier waits for no row. `own` is the agent's
-/// user.
+/// The holder if it is certain, otherwise all candidates, oldest first. Empty if the applier waits for no row lock.
+/// `own` is the agent's user.
 pub(crate) async fn holders(session: &mut Session, own: &str, limit: Duration) -> Result<Vec<Culprit>, SqlError> {
     let rows = session.rows("list the row locks", HOLDERS, limit).await?;
     let mut found: Vec<Culprit> = Vec::new();

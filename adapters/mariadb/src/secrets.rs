@@ -18,11 +18,11 @@ pub enum SecretError {
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// Empty, or with characters that no MariaDB client can type.
+    /// The password is too short or too long, or contains control characters.
     #[error("the password of {whose} must be 8 to 128 printable characters on one line")]
     Unusable {
         /// The account or the file it belongs to.
@@ -58,7 +58,7 @@ impl Password {
         Self::new(text.trim_end_matches(['\n', '\r']), &path.display().to_string())
     }
 
-    /// The text, for the one place that hands it to the server.
+    /// The plain text. Use it only to authenticate or to compute a hash.
     #[must_use]
     pub(crate) fn reveal(&self) -> &str {
         &self.0
@@ -71,7 +71,8 @@ impl fmt::Debug for Password {
     }
 }
 
-/// An account on the server. Every account exists at `localhost` only: everybody comes through the agent's door.
+/// An account on the server. Quorate creates its accounts only at `localhost`, because all clients connect through the
+/// agent's proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
     /// The user name.
@@ -87,19 +88,20 @@ pub struct Secrets {
     pub agent: Account,
     /// Used by the replicas to read the primary's binlog.
     pub replication: Account,
-    /// For humans: everything except writing to a read-only server.
+    /// For operators: every privilege except writing to a read-only server.
     pub admin: Account,
     /// For the application: everything inside database `app`.
     pub app: Account,
-    /// Used by the routers themselves. Secrets of before routers had an account lack it; the doctor then says what to do.
+    /// Used by the routers themselves. Missing in secrets that predate this account; the doctor then reports the
+    /// remedy.
     pub router: Option<Account>,
 }
 
-/// The account of the agents, with every right.
+/// The user name of the agents.
 pub const AGENT_USER: &str = "quorate_agent";
-/// The account of the routers, whether there is a password for it or not.
+/// The user name of the routers, whether or not its password is configured.
 pub const ROUTER_USER: &str = "quorate_router";
-/// The account of the replicas. It may read the binlog and nothing else.
+/// The user name with which replicas read the binlog.
 pub const REPLICATION_USER: &str = "quorate_repl";
 
 impl Secrets {

@@ -1,7 +1,7 @@
-//! One connection to the server, on which every statement has a limit.
+//! A connection to the server on which every statement has a timeout.
 //!
-//! A statement that passes its limit is *abandoned*, never killed: killing a commit that waits for an acknowledgement
-//! would confirm it. The session is then broken, and the caller opens another.
+//! A statement that times out is *abandoned*, never killed: killing a commit that is waiting for an acknowledgement
+//! would complete it. The session is then broken, and the caller opens another.
 
 use std::fmt;
 use std::future::Future;
@@ -17,7 +17,7 @@ use crate::error::SqlError;
 use crate::local::LocalLog;
 use crate::relay_logs::RelayLogs;
 
-/// A connection of the agent's.
+/// One of the agent's connections to its server.
 pub struct Session {
     conn: Option<Conn>,
     id: u32,
@@ -36,7 +36,7 @@ impl Session {
         }
     }
 
-    /// The server's number for this connection.
+    /// The server's connection ID.
     #[must_use]
     pub const fn id(&self) -> u32 {
         self.id
@@ -47,14 +47,14 @@ impl Session {
         &self.relay_logs
     }
 
-    /// What its server logged for itself.
+    /// The tracker of the server's transactions in the local GTID domain.
     pub(crate) const fn local_log(&self) -> &Arc<LocalLog> {
         &self.local_log
     }
 
-    /// Logs from now on what this session writes, in the history that all nodes share. Sessions of the agent begin without: one that
-    /// was opened before a promotion would otherwise go on to log for this server alone, and replicas acknowledge what they ignore.
-    /// Whoever sets `tx_read_only` for everybody does not mean the agent.
+    /// Makes this session log its writes in the replicated GTID domain. Agent sessions start with logging off, because
+    /// one opened before a promotion would keep logging in the local domain, which replicas acknowledge but discard.
+    /// Also overrides a global `tx_read_only`.
     pub(crate) async fn write_history(&mut self, operation: &'static str, limit: Duration) -> Result<(), SqlError> {
         let sql = format!("SET SESSION sql_log_bin=1, gtid_domain_id={HISTORY_DOMAIN}, tx_read_only=0");
         self.execute(operation, &sql, limit).await
@@ -66,7 +66,7 @@ impl Session {
         self.conn.is_none()
     }
 
-    /// Closes it in an orderly way, if the server still listens.
+    /// Closes the session gracefully, if the server still responds.
     pub async fn close(mut self, limit: Duration) {
         if let Some(conn) = self.conn.take() {
             let _server_may_be_gone = timeout(limit, conn.disconnect()).await;
@@ -125,8 +125,8 @@ impl Session {
         .await
     }
 
-    /// Takes the connection out for the time of the statement, so that a dropped or late future leaves the session broken
-    /// rather than out of step.
+    /// Takes the connection out of the session while the statement runs. A dropped or timed-out future then leaves the
+    /// session broken instead of out of sync with the server.
     async fn with<T>(
         &mut self,
         operation: &'static str,
@@ -172,7 +172,7 @@ pub(crate) fn cell<T: FromValue>(row: &Row, index: usize) -> Option<T> {
     row.get_opt::<Option<T>, _>(index).and_then(Result::ok).flatten()
 }
 
-/// One limit over several statements.
+/// A timeout shared by several statements.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Deadline(Instant);
 
@@ -182,16 +182,16 @@ impl Deadline {
         Self(Instant::now() + limit)
     }
 
-    /// What is left; zero when it passed.
+    /// The remaining time, or zero after expiry.
     pub(crate) fn left(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 
-    /// Whether it passed.
+    /// Whether the deadline has expired.
     pub(crate) fn passed(self) -> bool {
         self.left().is_zero()
     }
 }
 
-/// Names the type of a boxed statement that is kept across calls.
+/// A boxed statement future that is kept across calls.
 pub(crate) type Pending<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;

@@ -1,4 +1,4 @@
-//! Text that goes into statements which accept no placeholders.
+//! Quotes and masks SQL text, for statements that accept no placeholders and for logs.
 
 /// A string literal, quoted. Agent sessions never run with `NO_BACKSLASH_ESCAPES`.
 pub(crate) fn literal(text: &str) -> String {
@@ -14,7 +14,8 @@ pub(crate) fn literal(text: &str) -> String {
     quoted
 }
 
-/// A statement as logs and reports may show it: at most `max` characters, and nothing behind a word that announces a password.
+/// Shortens a statement for logs and reports: to at most `max` characters, and to nothing after `IDENTIFIED` or
+/// `PASSWORD`.
 pub(crate) fn masked(statement: &str, max: usize) -> String {
     let lower = statement.to_ascii_lowercase();
     let secret = ["identified", "password"]

@@ -1,12 +1,14 @@
-//! Cuts off the end of a dead server's binlog, so that the server can start again with all the rest.
+//! Truncates a stopped server's binlog to the position that other nodes have received, so that it can restart with the
+//! rest.
 //!
-//! What stands in the binlog and is not committed in the engine is decided at the start: as a replica the server truncates all of it,
-//! as a master it commits all of it. Neither is right if others have received a part. So what nobody received is cut off here, and the
-//! server starts as a master: the engine then commits what is still in the binlog, and rolls back what is not.
+//! Crash recovery treats all transactions that are in the binlog but not committed in the engine alike: a replica
+//! truncates them, and a master commits them. Neither is right if other nodes received only some. Rule: remove the
+//! unreceived ones here and start the server as a master, which commits what remains in the binlog and rolls back the
+//! rest.
 //!
-//! A commit whose session was killed while it waited is in the engine without an acknowledgement. It cannot be cut, and no position
-//! would show it. The engine says at each start up to which place of the binlog it had committed; [`engine_end`] reads that.
-//! The removed transactions are saved until then, and the committed ones are kept for the quarantine note.
+//! A waiting commit whose session was killed is in the engine without an acknowledgement. Truncation cannot undo it,
+//! and no position would reveal it. InnoDB logs its last committed binlog offset at each start, which [`engine_end`]
+//! reads. The removed transactions are saved until then, and the committed ones are kept for the quarantine note.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -24,23 +26,23 @@ use crate::parse::index::log_files;
 /// A binlog file in the data directory with the transactions that [`cut`] removed.
 pub(crate) const SAVED_TAIL: &str = "quorate-binlog-tail";
 
-/// What could be done about the end of a binlog.
+/// The result of trying to truncate a binlog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tail {
-    /// Nothing is behind what shall stay.
+    /// The binlog has nothing after the position to keep.
     Whole,
-    /// The file ends here now.
+    /// The file was truncated at this offset.
     Cut(Place),
-    /// A definition among it, or something else that the engine cannot undo: left as it was.
+    /// The tail contains DDL or something else that the engine cannot roll back. The file is unchanged.
     Lasting,
-    /// It does not stand in the last file alone, or not by itself: left as it was.
+    /// The tail begins in an earlier file, or is interleaved with transactions that must stay. The file is unchanged.
     Mixed,
 }
 
-/// Cuts off what comes after `kept`. The server must be dead.
+/// Truncates the binlog after `kept`. The server must not be running.
 ///
 /// # Errors
-/// A file cannot be read or written, or is damaged.
+/// If a file cannot be read or written, or is damaged.
 pub fn cut(index: &Path, kept: &GtidSet) -> Result<Tail, LogError> {
     let Some(file) = log_files(index)?.pop() else {
         return Ok(Tail::Whole);
@@ -101,13 +103,14 @@ pub fn discard_rolled_back(cut: &Place, engine: &Place) -> io::Result<()> {
     truncate(&Place { file, offset }).map_err(io::Error::other)
 }
 
-/// Cuts off a transaction that was written in part, on a full disk or as the power failed, and says where. The server must be dead.
+/// Truncates a transaction that a full disk or a power failure left partly written, and returns the offset. The server
+/// must not be running.
 ///
-/// Nobody has received it, and the engine rolls it back. But the server leaves it in the file, and then ends the stream of every replica
-/// that has to read past it ("binlog truncated in the middle of event").
+/// No replica has received it, and the engine rolls it back. The server would leave it in the file, however, and then
+/// fail the stream of every replica that has to read past it ("binlog truncated in the middle of event").
 ///
 /// # Errors
-/// A file cannot be read or written, or is damaged.
+/// If a file cannot be read or written, or is damaged.
 pub fn trim(index: &Path) -> Result<Option<Place>, LogError> {
     let Some(file) = log_files(index)?.pop() else {
         return Ok(None);
@@ -134,7 +137,7 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
     let mut end = None;
     while let Some(event) = reader.next_event()? {
         match event.kind {
-            // An earlier file ends with something that must go.
+            // The tail begins in an earlier file.
             Kind::List(gtids)
                 if gtids
                     .iter()
@@ -166,10 +169,11 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
     }))
 }
 
-/// Up to where the engine had committed, as the server said in its error log when it started; `from` is where the log ended before.
+/// The last binlog offset that InnoDB had committed, from its startup message in the error log. `from` is the log's
+/// length before that start.
 ///
 /// # Errors
-/// The log cannot be read.
+/// If the log cannot be read.
 pub fn engine_end(error_log: &Path, from: u64) -> io::Result<Option<Place>> {
     let log = fs::read(error_log)?;
     let since = usize::try_from(from).ok().and_then(|from| log.get(from..));
@@ -186,7 +190,7 @@ fn said(log: &str) -> Option<Place> {
     })
 }
 
-/// Whether the engine had committed nothing after the place where the binlog ends now.
+/// Whether the engine had committed nothing after `end`, the offset at which the binlog was truncated.
 #[must_use]
 pub fn is_within(engine: &Place, end: &Place) -> bool {
     let number = |place: &Place| -> Option<u64> { place.file.extension()?.to_str()?.parse().ok() };

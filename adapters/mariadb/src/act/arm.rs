@@ -1,4 +1,9 @@
-//! Turn a drained replica into a primary whose commits wait for an acknowledgement. It stays read-only.
+//! Enables semi-sync ("arms" it) on a drained replica that is being promoted. The server stays read-only.
+//!
+//! Rule: arm only after everything received is applied and no client session can still log in the local GTID domain.
+//!
+//! Invariant: a commit succeeds only when another node has received it (I6 in docs/protocol.md). Arming never toggles
+//! semi-sync, because disabling it releases every waiting commit (I13).
 
 use std::time::Duration;
 
@@ -11,21 +16,24 @@ use crate::contract::ACK_TIMEOUT_MS;
 use crate::observe::{Facts, observe};
 use crate::session::{Deadline, Session};
 
-/// Stops receiving, ends every session that would log for this server alone, and arms semi-sync, in that order: armed earlier, the applier would wait for acknowledgements of
-/// what it applies; later, a write could slip through unprotected. [`super::forget_source`] belongs to it but may come
-/// later: until then an applier runs that has nothing to apply, and the server knows a source that it does not read from.
+/// Stops the IO thread, ends every session that logs in the local GTID domain, and enables semi-sync, in that order. If
+/// semi-sync were enabled earlier, the applier would wait for acknowledgements; if later, a write could commit
+/// unprotected.
+///
+/// [`super::forget_source`] completes the promotion and may run later. Until then the applier runs idle and the old
+/// source stays configured.
 ///
 /// # Errors
-/// [`ActError::Unapplied`] if something received is not applied; [`ActError::OldSessions`] if one does not end;
-/// [`ActError::NotArmed`] if semi-sync is not on afterwards.
+/// [`ActError::Unapplied`] if a received transaction is not applied, [`ActError::OldSessions`] if a session does not end,
+/// or [`ActError::NotArmed`] if semi-sync is not on afterwards.
 pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActError> {
     let deadline = Deadline::after(limit);
     let before = require_no_loss(session, &Backlog::Refuse, deadline).await?;
-    // Before semi-sync: while no commit waits for an acknowledgement, sessions may be killed.
+    // Sessions can be killed safely only before semi-sync is on, while no commit waits for an acknowledgement.
     if !before.semi_sync.master_enabled {
         write_for_all(session, deadline).await?;
     }
-    // Never switched off and on again: switching it off would confirm every waiting commit.
+    // Semi-sync is never toggled: disabling it would report every waiting commit as successful.
     if !before.semi_sync.master_enabled {
         session
             .execute(
@@ -40,15 +48,15 @@ pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActErr
     Ok(facts)
 }
 
-/// Lets the commits of a primary wait for an acknowledgement, or for nobody. Those that wait when it is switched off are confirmed:
-/// only for a primary whose replicas are all given up by agreement.
+/// Enables or disables semi-sync on a primary. Disabling it reports all waiting commits as successful, so it is allowed
+/// only after the supervisors have agreed to give up all replicas.
 ///
 /// # Errors
-/// [`ActError::NotArmed`] if semi-sync is not on though it should be.
+/// [`ActError::NotArmed`] if semi-sync should be on and is not.
 pub async fn protect(session: &mut Session, on: bool, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let (what, statement) = if on {
-        // Whoever switched it off by hand may have changed what it waits for, too.
+        // An operator who disabled semi-sync may have changed its other settings too.
         let all = format!(
             "SET GLOBAL rpl_semi_sync_master_timeout={ACK_TIMEOUT_MS}, GLOBAL rpl_semi_sync_master_wait_point=AFTER_SYNC, \
              GLOBAL rpl_semi_sync_master_wait_no_slave=1, GLOBAL rpl_semi_sync_master_enabled=1"
@@ -64,7 +72,8 @@ pub async fn protect(session: &mut Session, on: bool, limit: Duration) -> Result
     require_armed(&observe(session, deadline.left()).await?, on)
 }
 
-/// Armed and nothing degraded; a primary without protection only writes for all.
+/// Checks that writes go to the replicated GTID domain and, if `protected`, that semi-sync is enabled and has not
+/// fallen back to asynchronous replication.
 pub(super) fn require_armed(facts: &Facts, protected: bool) -> Result<(), ActError> {
     if facts.domain != HISTORY_DOMAIN {
         return Err(ActError::NotArmed {

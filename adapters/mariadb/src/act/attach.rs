@@ -1,4 +1,10 @@
-//! Make the server a replica of a source.
+//! Makes the server a replica of a source.
+//!
+//! `CHANGE MASTER`, and `START SLAVE` with both threads stopped, delete the relay logs. Rule: first stop the IO thread,
+//! then continue only if everything received is applied or is covered by the position that the caller supplies.
+//!
+//! Invariant: no received transaction is discarded unless the elected primary or a vouching ack set member has it (I12
+//! in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -12,7 +18,7 @@ use crate::secrets::Account;
 use crate::session::{Deadline, Session};
 use crate::sql::literal;
 
-/// Where to replicate from: the local agent's end of a tunnel to the primary.
+/// The replication source: the local agent's end of a tunnel to the primary.
 #[derive(Debug, Clone)]
 pub struct Source {
     /// Usually `127.0.0.1`.
@@ -21,34 +27,35 @@ pub struct Source {
     pub port: u16,
     /// The replication account.
     pub account: Account,
-    /// End of what the source logged for itself; empty if there is nothing.
+    /// The source's position in the local GTID domain. Empty if it has logged nothing there.
     pub local: GtidSet,
 }
 
-/// What may happen to transactions that were received but not applied: attaching deletes the relay logs.
+/// How to treat transactions that are received but not applied. Attaching deletes them with the relay logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Backlog {
     /// Refuse if there are any.
     Refuse,
-    /// Somebody else holds everything up to this position (the elected primary, or a vouching member of the ack set).
+    /// They may be discarded up to this position, which the elected primary or a vouching ack set member has.
     CoveredBy(GtidSet),
 }
 
-/// How often the source sends a sign of life over an idle stream, in seconds.
+/// The replication heartbeat period, in seconds.
 const HEARTBEAT_SECONDS: &str = "0.25";
 
-/// Transactions that are applied at once: those that the primary committed as one group. A replica with one applier falls behind
-/// a primary that commits in groups, and a new primary opens only when its backlog is applied; with four, 32 writers still outran it.
+/// The number of parallel applier threads, which apply the transactions of one group commit concurrently. A single
+/// applier falls behind a primary that uses group commit, and a new primary opens only after applying its backlog. Four
+/// threads could not keep up with 32 writers.
 const APPLIERS: u32 = 16;
 
-/// Points the server at the source and starts replication. A node whose own binlog is ahead of its replicated position
-/// was primary: its binlog position then counts as replicated (`MASTER_DEMOTE_TO_SLAVE`), which is right only for
-/// a history that was checked against the timeline first.
+/// Points the server at the source and starts replication. A node whose binlog is ahead of `gtid_slave_pos` is a former
+/// primary, and continues from its binlog position (`MASTER_DEMOTE_TO_SLAVE`). The caller must have checked its history
+/// against the timeline.
 ///
-/// Returns as soon as replication is started; whether it connects is for [`crate::observe()`] to see.
+/// Returns once replication is started. Use [`crate::observe()`] to see whether it connects.
 ///
 /// # Errors
-/// [`ActError::Unapplied`] if that would delete received transactions that nobody is known to hold.
+/// [`ActError::Unapplied`] if this would delete received transactions that no other node is known to have.
 pub async fn attach(
     session: &mut Session,
     source: &Source,
@@ -64,7 +71,7 @@ pub async fn attach(
     let was_primary = !facts.slave_pos.covers(&facts.binlog_pos);
     let demote = if was_primary { ", MASTER_DEMOTE_TO_SLAVE=1" } else { "" };
     flush_engine(session, deadline).await?;
-    // No TLS inside the door's: it could not tell acknowledgements any more.
+    // The tunnel is already encrypted. With TLS inside it, the agent's proxy could not recognise acknowledgements.
     let change = format!(
         "CHANGE MASTER TO MASTER_HOST={}, MASTER_PORT={}, MASTER_USER={}, MASTER_PASSWORD={}, \
          MASTER_USE_GTID=slave_pos, MASTER_HEARTBEAT_PERIOD={HEARTBEAT_SECONDS}, MASTER_CONNECT_RETRY=1, MASTER_SSL=0, MASTER_DELAY=0, \
@@ -79,8 +86,8 @@ pub async fn attach(
     start(session, deadline).await
 }
 
-/// A full disk leaves `master.info` empty, and the server then refuses every `CHANGE MASTER`, also after a restart. `RESET SLAVE` deletes
-/// that file and the relay logs, which the change would delete too.
+/// Runs `CHANGE MASTER`. A full disk can leave `master.info` empty, after which the statement always fails, even after
+/// a restart. `RESET SLAVE` deletes that file, and the relay logs, which `CHANGE MASTER` would delete anyway.
 async fn change_master(session: &mut Session, change: &str, deadline: Deadline) -> Result<(), ActError> {
     const WHAT: &str = "point replication at the source";
     /// ER_MASTER_INFO.
@@ -98,8 +105,9 @@ async fn change_master(session: &mut Session, change: &str, deadline: Deadline) 
     Ok(())
 }
 
-/// Begins after whatever the source logged for itself. Without a position there, the source would look for the first of it: it
-/// reads all binlogs since, and refuses (1236) if they are purged. With another server's position it refuses too.
+/// Sets `gtid_slave_pos` past the source's transactions in the local domain. Without a position in that domain, the
+/// source would read all binlogs from the domain's first transaction, and fail with error 1236 if they are purged. It
+/// also refuses another server's position.
 async fn pass_over_local(session: &mut Session, local: &GtidSet, deadline: Deadline) -> Result<(), ActError> {
     if local.is_empty() {
         return Ok(());
@@ -112,7 +120,7 @@ async fn pass_over_local(session: &mut Session, local: &GtidSet, deadline: Deadl
     set_position(session, &position, deadline).await
 }
 
-/// Starts replication afresh from the same source, for instance after the tunnel behind the port has moved.
+/// Restarts replication from the same source, for example after the tunnel behind the port has moved.
 ///
 /// # Errors
 /// As [`attach`].
@@ -126,7 +134,7 @@ pub async fn repoint(session: &mut Session, backlog: &Backlog, limit: Duration) 
     start(session, deadline).await
 }
 
-/// Starts both threads, which are stopped.
+/// Starts the IO and SQL threads. Both must be stopped.
 async fn start(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     let settings = format!("SET GLOBAL slave_parallel_threads={APPLIERS}, gtid_strict_mode=1");
     session
@@ -138,8 +146,9 @@ async fn start(session: &mut Session, deadline: Deadline) -> Result<(), ActError
     Ok(())
 }
 
-/// Before relay logs are deleted: an engine commit of something acknowledged may still be in memory only, and a restart
-/// behind the gate would cut it off the binlog too. Until here the relay logs would have brought it back.
+/// Flushes the redo log. Required before relay logs are deleted: the engine commit of an acknowledged transaction may
+/// exist only in memory, and a restart behind the boot gate would truncate it from the binlog too. Only the relay logs
+/// could then restore it.
 pub(super) async fn flush_engine(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     session
         .execute("flush the engine's log", "FLUSH LOCAL ENGINE LOGS", deadline.left())
@@ -147,7 +156,8 @@ pub(super) async fn flush_engine(session: &mut Session, deadline: Deadline) -> R
     Ok(())
 }
 
-/// Once both threads are stopped, starting either deletes the relay logs. So: receive no more, then compare.
+/// Stops the IO thread, then checks that the relay logs may be deleted. Once both threads are stopped, starting either
+/// deletes them.
 pub(super) async fn require_no_loss(
     session: &mut Session,
     backlog: &Backlog,
@@ -155,6 +165,7 @@ pub(super) async fn require_no_loss(
 ) -> Result<Facts, ActError> {
     let stopped = stop_receiving(session, deadline.left()).await?;
     let mut received = stopped.received;
+    // After a restart the server reports no received position, so it is read from the relay log files.
     if !stopped.streamed {
         received = further(
             &received,

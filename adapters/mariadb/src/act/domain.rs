@@ -1,4 +1,4 @@
-//! From here on what clients write is the history that all nodes share.
+//! Switches a new primary from the local GTID domain to the replicated one.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::session::{Deadline, Session, column};
 
 const OPERATION: &str = "end the sessions that began before the promotion";
 
-/// Whoever writes nothing of their own: threads of the server itself, and replicas. A replica that is just connecting does not show
-/// as a reader of the binlog yet, and an end at that moment can stop its replication for good (1595).
+/// The users that are never killed: the server's own threads, and replicas. A replica that is still connecting does not
+/// show as `Binlog Dump` yet, and killing it then can stop its replication permanently (error 1595).
 const NEVER_WRITE: [&str; 3] = ["system user", "event_scheduler", REPLICATION_USER];
-/// Between two looks at sessions that were killed.
+/// The interval between checks that the killed sessions have ended.
 const POLL: Duration = Duration::from_millis(1);
 
-/// Switches the domain and ends every session that is older: a session keeps the domain with which it began, replicas ignore
-/// the local one, and they acknowledge what they ignore. The agent's own sessions stay. They log nothing
-/// ([`Session::write_history`]).
+/// Sets the global `gtid_domain_id` and kills all older client sessions. A session keeps the domain that it started
+/// with, and replicas acknowledge transactions of the local domain without storing them. The agent's own sessions stay,
+/// because they do not write to the binlog by default ([`Session::write_history`]).
 pub(super) async fn write_for_all(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     let switch = format!("SET GLOBAL gtid_domain_id={HISTORY_DOMAIN}; SHOW PROCESSLIST");
     let sets = session.row_sets(OPERATION, &switch, deadline.left()).await?;
@@ -45,7 +45,7 @@ pub(super) async fn write_for_all(session: &mut Session, deadline: Deadline) -> 
     Ok(())
 }
 
-/// Whoever may write and is not logged in as `own` is. Nobody who reads the binlog writes, whatever the account.
+/// The sessions that could write. Excludes the user of session `own`, and binlog dump threads of any user.
 fn clients(rows: &[Row], own: u32) -> Vec<u32> {
     let text = |row: &Row, name: &str| column::<String>(row, name).unwrap_or_default();
     let all: Vec<(u32, String)> = rows

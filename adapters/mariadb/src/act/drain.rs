@@ -1,4 +1,4 @@
-//! Wait until the applier has reached a position.
+//! Waits until the applier has reached a position.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use crate::observe::{Facts, observe};
 use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
-/// `MASTER_GTID_WAIT` does not notice that the applier stopped, so it is asked in slices.
+/// The length of one `MASTER_GTID_WAIT`. It is short because that function does not notice a stopped applier.
 const SLICE: Duration = Duration::from_millis(200);
-/// What the server may take longer than a slice to answer.
+/// Extra time allowed for the server's reply.
 const ANSWER_SLACK: Duration = Duration::from_secs(1);
 
-/// Waits until everything up to `until` is applied; returns the position reached.
+/// Waits until everything up to `until` is applied, and returns the position reached.
 ///
 /// # Errors
-/// The applier is stopped before the position, or the limit passes.
+/// If the applier stops before the position, or `limit` expires.
 pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> Result<GtidSet, ActError> {
     let deadline = Deadline::after(limit);
     loop {
@@ -27,7 +27,8 @@ pub async fn drain(session: &mut Session, until: &GtidSet, limit: Duration) -> R
             return Ok(applied);
         }
         if let Err(stopped) = require_applier(&facts, until) {
-            // The position is read before the threads. In between the applier may have done the rest, and stopped at a torn end.
+            // The position is read before the thread state. In between, the applier may have finished and then stopped
+            // at a torn relay log tail.
             let applied = observe(session, deadline.left().max(ANSWER_SLACK)).await?.applied();
             return applied.covers(until).then_some(applied).ok_or(stopped);
         }

@@ -1,4 +1,5 @@
-//! The first transaction of an epoch. Its acknowledgement proves that the new ack set works, before any client writes.
+//! Writes the first transaction of an epoch. Its acknowledgement proves that the new ack set works before any client
+//! writes (I15 in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -15,32 +16,33 @@ use crate::sql::literal;
 
 const OPERATION: &str = "write the epoch row";
 
-/// What the row says.
+/// The content of the epoch row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EpochRow {
     /// The new epoch.
     pub epoch: Epoch,
-    /// The operation that began it.
+    /// The operation that began the epoch.
     pub operation: OperationId,
-    /// Its primary.
+    /// The epoch's primary.
     pub node: NodeId,
-    /// Another node must acknowledge it; else it was agreed that nobody can.
+    /// Whether another node must acknowledge the row. False if the supervisors agreed to run without an ack set.
     pub protected: bool,
 }
 
-/// Writes the row and waits until another node acknowledged it; returns its GTID. Works while the server is read-only.
-/// Writing it again is a new transaction with a new acknowledgement, so a retry proves as much as the first try.
+/// Writes the row, waits until another node acknowledges it, and returns its GTID. Works while the server is read-only.
+/// A retry is a new transaction with its own acknowledgement, so it is an equally valid proof.
 ///
 /// # Errors
-/// [`SqlError::Timeout`] while no replica acknowledges: the commit goes on waiting, this session is given up.
+/// [`SqlError::Timeout`] if no replica acknowledges. The commit keeps waiting, and this session is abandoned.
 pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Duration) -> Result<Gtid, ActError> {
     let deadline = Deadline::after(limit);
     let before = observe(session, deadline.left()).await?;
     require_armed(&before, row.protected)?;
-    // Where the epoch before it ended.
+    // The end of the previous epoch.
     let previous = before.binlog_pos;
     session.write_history(OPERATION, deadline.left()).await?;
-    // Never a GTID that this server gave before: its unacknowledged tail may have been cut off, and live on elsewhere.
+    // Never reuse a GTID: this server's unacknowledged tail may have been truncated here and still exist on another
+    // node.
     let last = previous.seq(HISTORY_DOMAIN).unwrap_or_default();
     if let Some(first) = row.epoch.first_seq_after(last) {
         let number = format!("SET SESSION gtid_seq_no={first}");
@@ -55,7 +57,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
         literal(&previous.to_string()),
     );
     match session.execute(OPERATION, &sql, deadline.left()).await {
-        // Somebody dropped it; the replicas get it back with the first transactions of the epoch.
+        // The table was dropped. It is recreated on the replicas too, by the first transactions of the epoch.
         Err(error) if own_tables::are_missing(&error) => {
             own_tables::create(session, deadline).await?;
             session.execute(OPERATION, &sql, deadline.left()).await?;
@@ -74,7 +76,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
     if gtid.domain != HISTORY_DOMAIN {
         return Err(unexpected().into());
     }
-    // Acknowledged by nobody would have counted here and switched the status off.
+    // If the commit had returned without an acknowledgement, `Rpl_semi_sync_master_status` would be OFF.
     require_armed(
         &observe(session, deadline.left().max(Duration::from_millis(100))).await?,
         row.protected,

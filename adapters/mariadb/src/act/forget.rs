@@ -1,4 +1,4 @@
-//! Tidy up after a promotion.
+//! Removes the replication configuration after a promotion.
 
 use std::time::Duration;
 
@@ -7,16 +7,17 @@ use super::attach::flush_engine;
 use crate::observe::observe;
 use crate::session::{Deadline, Session};
 
-/// Ends the appliers of an armed primary, forgets the source and removes its relay logs. Not part of arming, because it syncs several files
-/// and nobody has to wait for it: nothing is received or left to apply, and no start of the server starts it.
+/// Stops the appliers of an armed primary and runs `RESET SLAVE ALL`, which deletes the relay logs. This is separate
+/// from arming because it syncs several files and clients need not wait for it: nothing is received or left to apply,
+/// and replication never starts automatically at boot.
 ///
 /// # Errors
-/// The server refuses, or replication was started by somebody.
+/// If a statement fails, for example because replication was started meanwhile.
 pub async fn forget_source(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
     let armed = facts.semi_sync.master_enabled;
-    // One that leads without protection is open and not armed.
+    // An unprotected primary is writable without being armed.
     if facts.replication.is_some() && (armed || !facts.read_only) {
         session
             .execute("stop replication", "STOP ALL SLAVES", deadline.left())

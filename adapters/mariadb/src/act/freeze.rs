@@ -1,8 +1,8 @@
-//! Freeze commits for a handover: after it, nothing is committed or acknowledged, so the position is final.
+//! Freezes commits for a switchover with `BACKUP STAGE BLOCK_COMMIT`. Nothing is committed or acknowledged afterwards,
+//! so the position is final.
 //!
-//! Unlike `read_only=1` it does not wait for long statements. It does wait behind a commit that waits for its
-//! acknowledgement, so it has a limit that the server itself enforces: a request left waiting would hold up every commit
-//! behind it.
+//! Unlike `read_only=1`, this does not wait for long statements. It does wait for a commit that awaits its
+//! acknowledgement. The server enforces the timeout, because an abandoned lock request would block all later commits.
 
 use std::time::Duration;
 
@@ -13,10 +13,10 @@ use crate::connect::Connector;
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
-/// What the answer may take beyond the server's own limit.
+/// Extra time allowed for the reply, beyond the server's own timeout.
 const ANSWER_SLACK: Duration = Duration::from_millis(500);
 
-/// Frozen commits. They thaw when this is dropped, because the server then loses the session that holds them.
+/// A commit freeze. Dropping it closes the session that holds the lock, so commits resume.
 #[derive(Debug)]
 pub struct Frozen {
     session: Session,
@@ -24,16 +24,16 @@ pub struct Frozen {
 }
 
 impl Frozen {
-    /// Everything that was ever acknowledged is at or before it.
+    /// The final position, which covers every acknowledged write.
     #[must_use]
     pub const fn position(&self) -> &GtidSet {
         &self.position
     }
 
-    /// Lets commits go on.
+    /// Lets commits resume.
     ///
     /// # Errors
-    /// The server did not confirm; the session is closed all the same, which thaws it.
+    /// If the server does not confirm. The session is closed anyway, which releases the lock.
     pub async fn thaw(mut self, limit: Duration) -> Result<(), SqlError> {
         let deadline = Deadline::after(limit);
         self.session
@@ -44,10 +44,10 @@ impl Frozen {
     }
 }
 
-/// Freezes commits, on a session of its own, and reads the position.
+/// Freezes commits on a dedicated session, and reads the position.
 ///
 /// # Errors
-/// [`ActError::NotFrozen`] when the limit passes first: commits then go on as before.
+/// [`ActError::NotFrozen`] if `limit` expires first. Commits then continue as before.
 pub async fn freeze(connector: &Connector, limit: Duration) -> Result<Frozen, ActError> {
     let deadline = Deadline::after(limit);
     let mut session = connector.connect(deadline.left()).await?;
@@ -56,6 +56,7 @@ pub async fn freeze(connector: &Connector, limit: Duration) -> Result<Frozen, Ac
         Err(error) => {
             // Closing the session releases whatever stage it had reached.
             session.close(ANSWER_SLACK).await;
+            // 1205 is ER_LOCK_WAIT_TIMEOUT and 1969 is ER_STATEMENT_TIMEOUT.
             let waited = error.is_timeout() || matches!(error.server_code(), Some(1205 | 1969));
             Err(if waited {
                 ActError::NotFrozen { after: limit }

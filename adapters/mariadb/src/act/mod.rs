@@ -1,6 +1,8 @@
-//! The verbs, one file each. Each is absolute and idempotent, each has a limit, and none decides anything: *whether* to
-//! attach, arm or open is the supervisors' business. What a verb does check is that it cannot destroy what it must not:
-//! received transactions that are not applied yet, and the protection of commits.
+//! The actions that change a server's replication role, one per file.
+//!
+//! Each action sets an absolute state, is idempotent and has a timeout (I16 in docs/protocol.md). The supervisors
+//! decide *whether* to attach, arm or open. An action only checks that it neither deletes received but unapplied
+//! transactions (I12) nor lets a commit succeed without the required acknowledgement (I6).
 
 mod arm;
 mod attach;
@@ -37,7 +39,7 @@ use quorate_model::mariadb::GtidSet;
 use crate::error::SqlError;
 use crate::parse::LogError;
 
-/// A verb could not be carried out. The server is left in a state from which the same verb can be tried again.
+/// An action failed. The server is left in a state in which the same action can be retried.
 #[derive(Debug, thiserror::Error)]
 pub enum ActError {
     /// A statement failed.
@@ -46,18 +48,18 @@ pub enum ActError {
     /// A log file could not be read.
     #[error("the relay logs cannot be read")]
     Log(#[from] LogError),
-    /// The receiving thread is still there.
+    /// The replication IO thread did not stop.
     #[error("the receiving thread did not stop within {after:?}; fence the server by SIGKILL and read its relay logs")]
     StillReceiving {
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// Going on would delete transactions that were received, perhaps acknowledged, and not applied.
+    /// Continuing would delete transactions that are received, and possibly acknowledged, but not applied.
     #[error("received up to {received} but applied only up to {applied}; drain or salvage first")]
     Unapplied {
-        /// What the relay logs hold.
+        /// The position of the relay logs.
         received: GtidSet,
-        /// What is applied.
+        /// The applied position.
         applied: GtidSet,
     },
     /// The applier cannot reach the position because it does not run.
@@ -65,7 +67,7 @@ pub enum ActError {
     ApplierStopped {
         /// The position to reach.
         until: GtidSet,
-        /// The server's words, or that it was stopped by somebody.
+        /// The server's error message, or a note that the applier was stopped manually.
         why: String,
     },
     /// The applier runs but has not reached the position.
@@ -75,30 +77,30 @@ pub enum ActError {
         until: GtidSet,
         /// The position reached.
         applied: GtidSet,
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// Sessions that would log for this server alone.
+    /// Sessions that log in the local GTID domain did not end.
     #[error(
         "sessions {ids:?} began before the promotion and do not end; writes stay closed. See them with SHOW PROCESSLIST"
     )]
     OldSessions {
-        /// Their numbers.
+        /// Their connection IDs.
         ids: Vec<u32>,
     },
-    /// Semi-sync is not on, so a commit would be confirmed although nobody else holds it.
+    /// Semi-sync is not on, so a commit would succeed although no other node has it.
     #[error("semi-sync is not armed ({detail}); writes stay closed")]
     NotArmed {
-        /// What was seen.
+        /// The variable that has the wrong value.
         detail: &'static str,
     },
-    /// Commits could not be frozen; they go on as before.
+    /// Commits could not be frozen, and continue as before.
     #[error("commits could not be frozen within {after:?}: one of them waits or a lock is held; nothing was changed")]
     NotFrozen {
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// A salvage was asked for while replication runs.
+    /// A salvage was requested while replication is running.
     #[error("replication runs on this server, so nothing needs to be salvaged; stop both of its threads first")]
     StillReplicating,
 }

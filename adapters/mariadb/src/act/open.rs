@@ -1,4 +1,4 @@
-//! Let clients write.
+//! Makes a primary writable.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::arm::require_armed;
 use crate::observe::{Facts, observe};
 use crate::session::{Deadline, Session};
 
-/// Whether the server's events fire. Exactly one node of a cluster may run them.
+/// Whether the event scheduler runs. Only one node of a cluster may run it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Events {
     /// The scheduler stays as it is at boot: off.
@@ -16,11 +16,11 @@ pub enum Events {
     On,
 }
 
-/// Opens an armed primary for writes. Refuses while semi-sync is off or clients would log for this server alone: commits would be
-/// confirmed unprotected, unless it was agreed that they are (`protected` is false).
+/// Sets `read_only=0` on an armed primary. Refuses if clients would log in the local GTID domain, or if semi-sync is
+/// off and `protected` is set: commits would then succeed without another node having them.
 ///
 /// # Errors
-/// [`ActError::NotArmed`], or the server refuses.
+/// [`ActError::NotArmed`], or a statement fails.
 pub async fn open_writes(
     session: &mut Session,
     events: Events,

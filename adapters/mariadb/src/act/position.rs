@@ -1,4 +1,4 @@
-//! A server's replicated position is its own, whatever clients did to the table that keeps it.
+//! Repairs `gtid_slave_pos` after a client has overwritten the table that stores it.
 
 use std::time::Duration;
 
@@ -9,12 +9,15 @@ use crate::observe::observe;
 use crate::session::{Deadline, Session};
 use crate::sql::literal;
 
-/// Whoever loads a dump of all databases through the primary replaces `mysql.gtid_slave_pos` there with another server's. Replicas
-/// ignore that (see [`crate::contract`]); this server reads it when it starts next, and would claim what it does not hold. What it
-/// holds stands in its binlog. For a server that has just started and does not replicate yet.
+/// Resets `gtid_slave_pos` to the binlog position if it claims more than the binlog has. Call it after the server
+/// starts and before it replicates.
+///
+/// Loading a dump of all databases through the primary replaces its `mysql.gtid_slave_pos` with another server's.
+/// Replicas ignore that change (see [`crate::contract`]), but the primary reads the table at its next start and would
+/// claim transactions that it lacks.
 ///
 /// # Errors
-/// The server refuses.
+/// If a statement fails.
 pub async fn own_position(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
@@ -26,7 +29,8 @@ pub async fn own_position(session: &mut Session, limit: Duration) -> Result<(), 
     set_position(session, &held, deadline).await
 }
 
-/// Strictly, the position must not be behind this server's own binlog, in no domain.
+/// Sets `gtid_slave_pos`. Strict mode is disabled meanwhile, because it rejects a position that is behind the server's
+/// own binlog in any domain.
 pub(super) async fn set_position(
     session: &mut Session,
     position: &GtidSet,

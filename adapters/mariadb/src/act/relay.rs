@@ -1,4 +1,4 @@
-//! What the relay logs hold beyond the applied position, read from the files.
+//! Reads the relay log files to find the transactions beyond the applied position.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,16 +11,16 @@ use crate::parse::groups::{Group, scan};
 use crate::parse::index::log_files;
 use crate::session::{Deadline, Session, cell};
 
-/// Whole transactions that are received and not applied.
+/// The complete transactions that are received but not applied.
 #[derive(Debug, Default)]
 pub(super) struct Unapplied {
     /// The first of them.
     pub(super) first: Option<Group>,
-    /// How many.
+    /// Their number.
     pub(super) count: u64,
-    /// The last whole transaction in the files, applied or not.
+    /// The last complete transaction in the files, applied or not.
     pub(super) received: GtidSet,
-    /// A transaction that is cut off.
+    /// A truncated transaction at the end.
     pub(super) unfinished: Option<Gtid>,
 }
 
@@ -47,7 +47,8 @@ pub(super) async fn unapplied(
         let mut found = Unapplied::default();
         let scan = scan(&log_files(&index)?, false, |group| {
             let domain = group.gtid.domain;
-            // What the source logged for itself is passed over by replication; an earlier version received it.
+            // Replication ignores the source's local domain, but relay logs written under an earlier version may
+            // contain it.
             if domain != LOCAL_DOMAIN && applied.seq(domain).is_none_or(|seq| group.gtid.seq > seq) {
                 found.first.get_or_insert_with(|| group.clone());
                 found.count += 1;

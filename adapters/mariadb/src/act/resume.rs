@@ -1,4 +1,4 @@
-//! Go on receiving where the receiving thread was stopped: the quick way to a new primary behind the same relay.
+//! Restarts only the IO thread. This is the fast way to follow a new primary behind the same relay port.
 
 use std::time::Duration;
 
@@ -8,12 +8,14 @@ use super::{ActError, Source};
 use crate::observe::observe;
 use crate::session::{Deadline, Session};
 
-/// Starts the receiving thread alone, if that is enough: the same relay, by GTID, and the applier never stopped. Then the
-/// server asks for what follows the last transaction that it received, and the relay logs stay (they are deleted only
-/// when both threads were stopped). Not if the source logged something for itself that has to be passed over first. Says whether it did; otherwise [`super::attach`] is needed.
+/// Starts the IO thread if nothing else is needed: the relay port is the same, replication uses GTIDs, the applier is
+/// still running, and the source has no new local-domain transactions to skip. The server then continues after the last
+/// transaction that it received, and keeps its relay logs, which are deleted only if both threads were stopped.
+///
+/// Returns whether it started the thread. If not, use [`super::attach`].
 ///
 /// # Errors
-/// The server refuses.
+/// If a statement fails.
 pub async fn resume(session: &mut Session, source: &Source, limit: Duration) -> Result<bool, ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;

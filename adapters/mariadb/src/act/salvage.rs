@@ -1,9 +1,11 @@
-//! Apply what a replica received before it was restarted.
+//! Applies the relay logs that a replica received before it was restarted.
 //!
-//! By GTID, starting replication when both threads are stopped deletes all relay logs: transactions that this node
-//! acknowledged, and that may exist nowhere else, would vanish. So the relay logs are first replayed by file and
-//! offset, with the applier alone. The place to start is found by GTID in the files themselves: `relay-log.info` is
-//! not trustworthy after a power cut.
+//! With GTIDs, starting replication while both threads are stopped deletes all relay logs, including transactions that
+//! this node acknowledged and that may exist nowhere else. Rule: first replay them by file and offset, with only the
+//! SQL thread. The starting point is found by GTID in the files, because `relay-log.info` is unreliable after a power
+//! failure.
+//!
+//! Invariant: an acknowledged transaction is never discarded unapplied (I12 in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -16,24 +18,25 @@ use crate::parse::groups::Group;
 use crate::session::{Deadline, Session};
 use crate::sql::literal;
 
-/// What was found and done.
+/// The result of a salvage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Salvage {
-    /// Transactions that were in the relay logs but not applied; they are applied now.
+    /// The number of transactions that the salvage applied.
     pub applied: u64,
-    /// The last whole transaction in the relay logs.
+    /// The last complete transaction in the relay logs.
     pub received: GtidSet,
-    /// A transaction cut off in the middle: it was never acknowledged, and is fetched again by whoever has it.
+    /// A truncated transaction. It was never acknowledged, and is fetched again if the next source has it.
     pub unfinished: Option<Gtid>,
 }
 
-/// Applies every whole transaction in the relay logs. Must come before replication is started after a start of the server,
-/// or after both of its threads were stopped. It cannot see whether somebody was quicker and had the relay logs deleted:
-/// compare [`Salvage::received`] and the applied position with what the node reported before.
-/// Once it returns, the node vouches: all that it ever acknowledged is applied.
+/// Applies every complete transaction in the relay logs. Must run before replication is started, after a server start
+/// or after both threads were stopped. On success the node can vouch: everything that it acknowledged is applied.
+///
+/// It cannot detect that the relay logs were already deleted. The caller must compare [`Salvage::received`] and the
+/// applied position with the node's earlier reports.
 ///
 /// # Errors
-/// The relay logs are damaged, the applier stops on an error, or the limit passes (then it is tried again).
+/// If the relay logs are damaged, the applier stops with an error, or `limit` expires. A timeout can be retried.
 pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
@@ -62,7 +65,8 @@ pub async fn salvage(session: &mut Session, limit: Duration) -> Result<Salvage, 
     Ok(done)
 }
 
-/// Applies at once what a `MASTER_DELAY` of somebody's holds back, which a failover would wait for. Only where nothing is received any more.
+/// Immediately applies the transactions delayed by `MASTER_DELAY`, which a failover would otherwise wait for. Does
+/// nothing unless the IO thread is stopped.
 ///
 /// # Errors
 /// As [`salvage`].
@@ -80,8 +84,8 @@ pub async fn lift_delay(session: &mut Session, limit: Duration) -> Result<(), Ac
     salvage(session, deadline.left()).await.map(drop)
 }
 
-/// A salvage that ran out of time left its applier running, by file and offset. Stopping it loses nothing: by file and
-/// offset, a start deletes no relay log.
+/// Stops the applier that a timed-out salvage left running. This is safe: in file-and-offset mode, starting it again
+/// deletes no relay log.
 async fn stop_interrupted_salvage(
     session: &mut Session,
     state: &Replication,
@@ -104,7 +108,7 @@ async fn replay(session: &mut Session, first: &Group, until: &GtidSet, deadline:
         .to_string_lossy()
         .into_owned();
     let change = format!(
-        // Domains are ignored by GTID only; the server refuses a list without it.
+        // The server accepts `IGNORE_DOMAIN_IDS` only in GTID mode.
         "CHANGE MASTER TO MASTER_USE_GTID=no, IGNORE_DOMAIN_IDS=(), MASTER_DELAY=0, RELAY_LOG_FILE={}, RELAY_LOG_POS={}",
         literal(&file),
         first.start.offset
@@ -112,7 +116,7 @@ async fn replay(session: &mut Session, first: &Group, until: &GtidSet, deadline:
     session
         .execute("go to the first unapplied transaction", &change, deadline.left())
         .await?;
-    // By file and offset, a server with several appliers crashes or stops at the torn end (seen on 10.11.19).
+    // In file-and-offset mode, parallel appliers crash the server or stop at a torn tail (seen on 10.11.19).
     session
         .execute(
             "apply one by one",

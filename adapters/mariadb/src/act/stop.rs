@@ -1,4 +1,5 @@
-//! Stop receiving: half of a revocation. (The other half, closing the tunnel, is the agent's.)
+//! Stops the replication IO thread. This is one half of revoking a replica; the agent performs the other by closing the
+//! tunnel.
 
 use std::time::Duration;
 
@@ -11,30 +12,30 @@ use crate::session::{Deadline, Session};
 /// How often the thread's state is read until it is `No`.
 const POLL: Duration = Duration::from_millis(5);
 
-/// The positions of a node that receives nothing any more. Final until it is attached again.
+/// The positions of a node whose IO thread is stopped. It receives nothing more until it is attached again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stopped {
-    /// Everything it received since the server started, applied or not.
+    /// The position received since the server started, applied or not.
     pub received: GtidSet,
-    /// What is applied.
+    /// The applied position.
     pub applied: GtidSet,
-    /// Whether the applier still runs (it is left alone, so that it drains meanwhile).
+    /// Whether the applier is running. It is not stopped, so that it keeps draining the relay logs.
     pub applier: bool,
-    /// Whether a source has been read since the server started. If not, the relay logs of an earlier life may hold more
-    /// than the server knows.
+    /// Whether the server has read from a source since it started. If not, relay logs from before the restart may hold
+    /// more than it reports.
     pub streamed: bool,
-    /// Everything else that was seen then.
+    /// The complete observation.
     pub facts: Facts,
 }
 
-/// Stops the receiving thread and waits until it is in state *No*. *Connecting* is not stopped: it can still attach.
+/// Stops the IO thread and waits until its state is `No`. In state `Connecting` it could still connect.
 ///
-/// Cut the tunnel first, so that nobody listens on its port: the stopping replica dials its source to end the stream there,
-/// which takes a second (`rpl_semi_sync_slave_kill_conn_timeout`) when the source is frozen behind an open tunnel, and
-/// a few milliseconds when the connection is refused.
+/// Close the tunnel's port first. A stopping replica connects to its source to kill the dump thread, which takes a
+/// second (`rpl_semi_sync_slave_kill_conn_timeout`) if the source is frozen behind an open tunnel, but only
+/// milliseconds if the connection is refused.
 ///
 /// # Errors
-/// [`ActError::StillReceiving`] past the limit, for instance because the relay disk hangs.
+/// [`ActError::StillReceiving`] if `limit` expires, for example because the relay log's disk hangs.
 pub async fn stop_receiving(session: &mut Session, limit: Duration) -> Result<Stopped, ActError> {
     let deadline = Deadline::after(limit);
     session
@@ -68,7 +69,7 @@ fn positions(facts: Facts) -> Stopped {
     }
 }
 
-/// "This server is not configured as a replica" is what was asked for.
+/// Treats "the server is not configured as a replica" as success.
 fn not_replicating(error: crate::error::SqlError) -> Result<(), crate::error::SqlError> {
     const ER_BAD_SLAVE: u16 = 1200;
     if error.server_code() == Some(ER_BAD_SLAVE) {

@@ -1,18 +1,18 @@
-//! InnoDB's strict mode, which replicas must not have.
+//! Sets `innodb_strict_mode`, which must be off for a replica's appliers.
 //!
-//! It refuses definitions with options that do not fit each other, and is a setting of each session that no binlog carries. A client that
-//! switched it off creates such a table on the primary, and the replicas' appliers would stop at it for good. They take their
-//! mode from the global one when they start.
+//! Strict mode rejects table definitions with conflicting options. It is a session variable that the binlog does not
+//! record, so a client that disables it can create a table on the primary at which strict appliers would stop
+//! permanently. Appliers inherit the global value when they start.
 
 use std::time::Duration;
 
 use super::ActError;
 use crate::session::{Deadline, Session, cell};
 
-/// Sets the global `innodb_strict_mode`; returns what it was.
+/// Sets the global `innodb_strict_mode`, and returns its previous value.
 ///
 /// # Errors
-/// The server refuses.
+/// If a statement fails.
 pub async fn set_strict(session: &mut Session, on: bool, limit: Duration) -> Result<bool, ActError> {
     let deadline = Deadline::after(limit);
     let row = session

@@ -21,12 +21,12 @@ use crate::parse::transactions::{TransactionReader, unreadable};
 /// A batch ends at the next heartbeat once it keeps this many files open.
 const BATCH_FILES: usize = 16;
 
-/// What follows a position.
+/// The result of reading after a position.
 #[derive(Debug)]
 pub enum Next {
     /// These transactions.
     Batch(Batch),
-    /// Nothing yet.
+    /// There are no new transactions yet.
     Current,
     /// The binlog ends before the position.
     Behind,

@@ -26,7 +26,7 @@ pub async fn set_expiry(session: &mut Session, expiry: Duration, limit: Duration
     session.execute("set the binlog expiry", &sql, limit).await
 }
 
-/// The place among `files` of the first one after `archived`. `None` if that file is already purged.
+/// The index in `files` of the first file after `archived`. `None` if that file is already purged.
 pub fn first_unarchived(files: &[PathBuf], archived: GtidPosition) -> Result<Option<usize>, LogError> {
     let (first, purged) = first_file_after(files, &archived.into(), |state| state.split_local().0)?;
     Ok(purged.is_empty().then_some(first))

@@ -1,4 +1,5 @@
-//! Takes a prepared copy into use: the server is started on it behind the gate, told where it stands, and stopped.
+//! Turns a prepared backup into a node's data directory: starts a server on it behind the boot gate, sets its GTID
+//! position, and stops it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,31 +19,31 @@ use crate::secrets::Account;
 use crate::session::{Session, cell};
 use crate::sql::literal;
 
-/// A statement that takes milliseconds.
+/// The timeout of statements that normally take milliseconds.
 const STATEMENT_MAX: Duration = Duration::from_secs(60);
-/// Writing out what is in memory, at a clean stop.
+/// The timeout of a clean shutdown, which flushes the buffer pool.
 const STOP_MAX: Duration = Duration::from_secs(600);
 
-/// What is needed to start a server on a copy.
+/// The parameters for starting a server on a copied data directory.
 #[derive(Debug)]
 pub struct Adoption<'a> {
-    /// How to start it. The layout's data directory is the copy.
+    /// How to start the server. The layout's data directory is the copy.
     pub launch: &'a Launch,
-    /// Its configuration, with its new `server_id`.
+    /// The server's configuration, with its new `server_id`.
     pub config: &'a ServerConfig,
-    /// Must be able to log in.
+    /// An account that must be able to log in.
     pub account: &'a Account,
     /// The binlog state at the point of the copy.
     pub state: &'a GtidSet,
-    /// Longest start.
+    /// The startup timeout.
     pub limit: Duration,
 }
 
-/// Proves that a server comes up on the copy and lets the agent in, and gives it the source's binlog state and
-/// position: a copy has no binlog, and one of a primary has no replicated position.
+/// Verifies that a server starts on the copy and accepts the agent's login, then sets the source's binlog state and
+/// position. A copy has no binlog, and a copy of a primary has no `gtid_slave_pos`.
 ///
 /// # Errors
-/// The copy is of no use.
+/// If the copy is unusable.
 pub async fn adopt(adoption: Adoption<'_>) -> Result<(), BackupError> {
     // Strict mode would compare the position with the binlog that is about to be deleted.
     let (server, mut session) = adoption.open(true, &["--gtid-strict-mode=0"]).await?;
@@ -64,7 +65,8 @@ impl Adoption<'_> {
         let connector = Connector::new(layout, self.account);
         Ok(match start(self, &connector, options).await {
             Err(error) if is_backup && error.has_prepared() => {
-                // A replica prepares transactions ahead of their turn. None of them is in the binlog state of the copy: they come again.
+                // A replica prepares transactions before their turn to commit. They are not in the copy's binlog state,
+                // so they are replicated again.
                 Server::roll_back_prepared(self.launch, self.limit).await?;
                 start(self, &connector, options).await?
             }
@@ -75,7 +77,7 @@ impl Adoption<'_> {
     /// Shuts the server down.
     pub(crate) async fn close(server: Server, session: Session) -> Result<(), BackupError> {
         session.close(STATEMENT_MAX).await;
-        // Nothing is armed or replicated here, so no commit waits that a clean stop would make real.
+        // Semi-sync and replication are off, so there is no waiting commit that a clean shutdown would complete.
         server.terminate()?;
         tokio::time::timeout(STOP_MAX, server.exited())
             .await
@@ -94,10 +96,11 @@ async fn start(
     Ok((server, session))
 }
 
-/// The last step: after it the directory is complete, and stays so after a power cut.
+/// The last step: syncs the directory and writes its identity. From then on it counts as complete, even after a power
+/// failure.
 ///
 /// # Errors
-/// The file system refuses.
+/// If a file operation fails.
 pub fn seal(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result<(), BackupError> {
     let files = |source| BackupError::Files {
         path: datadir.to_owned(),
@@ -144,7 +147,7 @@ async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupEr
     })
 }
 
-/// The server takes the last GTID that it is given of a domain for the newest.
+/// Sorts by sequence number, because the server treats the last listed GTID of a domain as the newest.
 fn in_order(state: &GtidSet) -> Vec<Gtid> {
     let mut gtids: Vec<Gtid> = state.iter().collect();
     gtids.sort_by_key(|gtid| (gtid.domain, gtid.seq));
@@ -165,7 +168,7 @@ fn text(gtids: &[Gtid]) -> String {
     gtids.iter().map(Gtid::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// Everything in the directory belongs to the user that the server runs as.
+/// Changes the owner of the whole directory to the user that the server runs as.
 fn hand_over(run_as: Option<&str>, datadir: &Path) -> io::Result<()> {
     if run_as.is_none() {
         return Ok(());

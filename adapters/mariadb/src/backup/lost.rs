@@ -1,4 +1,4 @@
-//! What a data directory holds that the others do not: transactions beyond the agreed history, as SQL.
+//! Finds the transactions of a data directory that are outside the agreed history, and exports them as SQL.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
@@ -24,15 +24,15 @@ const PROGRAM: &str = "mariadb-binlog";
 /// Transactions that only one data directory holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lost {
-    /// How many.
+    /// The number of transactions.
     pub count: u64,
     /// The last one of each domain and server.
     pub last: GtidSet,
-    /// Where they are.
+    /// Their locations in the log files.
     pieces: Vec<Piece>,
 }
 
-/// Neighbouring transactions in one file.
+/// A byte range of consecutive transactions in one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Piece {
     file: PathBuf,
@@ -40,11 +40,11 @@ struct Piece {
     to: u64,
 }
 
-/// Looks through the binlogs and relay logs of a server that does not run. `agreed` is a binlog state that holds everything
-/// that anybody was entitled to write.
+/// Searches the binlogs and relay logs of a stopped server. `agreed` is a binlog state that covers every legitimate
+/// write.
 ///
 /// # Errors
-/// A file cannot be read or is damaged: what the directory holds is then not known.
+/// If a file is unreadable or damaged. The directory's content is then unknown.
 pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<Lost, LogError> {
     let mut lost = Lost::default();
     let logs = |name: &str| log_files(&datadir.join(name).with_extension("index"));
@@ -56,14 +56,15 @@ pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<Lost, LogError> {
     if tail.exists() {
         search(&tail, agreed, &mut lost)?;
     }
-    // Received and not applied: in no binlog of this server.
+    // Transactions that were received but not applied are in no binlog of this server.
     for file in logs(RELAY_LOG)? {
         search(&file, agreed, &mut lost)?;
     }
     Ok(lost)
 }
 
-/// Each file begins with a list of everything before it: where that is agreed, the earlier files are too.
+/// The files that need searching. Each file starts with a GTID list of everything before it; if `agreed` covers that
+/// list, the earlier files are skipped.
 fn unlisted(mut files: Vec<PathBuf>, agreed: &GtidSet) -> Result<Vec<PathBuf>, LogError> {
     for at in (0..files.len()).rev() {
         let Some(file) = files.get(at) else { continue };
@@ -97,7 +98,7 @@ fn search(file: &Path, agreed: &GtidSet, lost: &mut Lost) -> Result<(), LogError
 }
 
 impl Lost {
-    /// Whether there is none.
+    /// Whether no transaction was found.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.count == 0
@@ -111,19 +112,19 @@ impl Lost {
     }
 }
 
-/// A binlog state has one GTID a server: what that server wrote before is in it too.
+/// Whether `state` includes `gtid`. A binlog state has each server's last GTID, which implies its earlier ones.
 fn holds(state: &GtidSet, gtid: Gtid) -> bool {
     state
         .iter()
         .any(|last| last.domain == gtid.domain && last.server == gtid.server && last.seq >= gtid.seq)
 }
 
-/// Writes them as SQL that can be read and replayed with the `mariadb` client: rows as statements in comments and as what the
-/// server executes; passwords masked. Readable for its owner only. The `SET` statements that would bring the old
-/// domain, server id and sequence number along are left out.
+/// Writes the transactions as SQL that the `mariadb` client can replay. Row events appear both decoded, in comments,
+/// and as `BINLOG` statements. Passwords are masked, and only the owner can read the file. The `SET` statements for the
+/// original domain, server ID and sequence number are omitted.
 ///
 /// # Errors
-/// The program is missing or fails, or the disk refuses.
+/// If `mariadb-binlog` is missing or fails, or the file cannot be written.
 pub async fn write_lost(tools: &Tools, lost: &Lost, path: &Path) -> Result<(), BackupError> {
     let failed = |source| BackupError::Files {
         path: path.to_owned(),

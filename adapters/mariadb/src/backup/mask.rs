@@ -1,8 +1,8 @@
-//! Takes out of `mariadb-binlog`'s text what must not be kept: passwords, and the numbers that the old server gave.
+//! Removes passwords and the original GTIDs from the output of `mariadb-binlog`.
 
-/// Words after which every quoted text of the statement is masked. Too much is masked rather than too little.
+/// After one of these words, every quoted string of the statement is masked. This errs towards masking too much.
 const SECRET_WORDS: [&[u8]; 4] = [b"identified", b"password", b"global_priv", b"authentication_string"];
-/// `SET` statements that would make the replayed transactions claim to be the old ones.
+/// The variables that would give replayed transactions their original GTIDs.
 const NUMBERS: [&[u8]; 3] = [
     b"@@session.gtid_domain_id",
     b"@@session.gtid_seq_no",
@@ -10,39 +10,40 @@ const NUMBERS: [&[u8]; 3] = [
 ];
 const END_OF_STATEMENT: &[u8] = b"/*!*/;";
 
-/// Goes through the text line by line. A statement with a password is masked and becomes a comment: replayed, it would set
-/// the mask as the password.
+/// A line-by-line filter. A statement with a password is masked and commented out, because replaying it would set the
+/// mask as the password.
 #[derive(Debug, Default)]
 pub(super) struct Masked {
     /// Statements end with [`END_OF_STATEMENT`] from here on.
     delimited: bool,
-    /// The lines of a statement whose end has not come.
+    /// The lines of the current, unterminated statement.
     statement: Vec<Vec<u8>>,
-    /// A secret word came in this statement.
+    /// Whether the current statement contains one of `SECRET_WORDS`.
     secret: bool,
-    /// In a quoted text after such a word.
+    /// The opening quote, while inside a string after such a word.
     quote: Option<u8>,
     rows: Rows,
 }
 
-/// Whose rows come next.
+/// The filter's position relative to a row event.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum Rows {
     /// No encoded block is open.
     #[default]
     None,
-    /// An application's, in the encoded block.
+    /// Inside the encoded block of an application table, which is kept.
     Kept,
-    /// Those of a table in `mysql`, which may hold passwords: its rows are announced.
+    /// After the `Table_map` of a table in `mysql`, whose rows may contain passwords.
     Announced,
-    /// In the encoded block.
+    /// Inside the encoded block of such a table.
     Block,
     /// In the comments after the block.
     Comments,
 }
 
 impl Masked {
-    /// What to write for a line, perhaps with earlier ones; none if nothing.
+    /// The output for this line, including any buffered lines of its statement. `None` if the line is dropped or
+    /// buffered.
     pub(super) fn line(&mut self, line: &[u8]) -> Option<Vec<u8>> {
         if self.statement.is_empty() {
             if self.leaves_out(line) {
@@ -77,7 +78,7 @@ impl Masked {
         lines.join(&b'\n')
     }
 
-    /// The line without what is quoted after a secret word.
+    /// The line with every string after a secret word masked.
     fn masked(&mut self, line: &[u8]) -> Vec<u8> {
         let lower = line.to_ascii_lowercase();
         let word = SECRET_WORDS.iter().filter_map(|word| position(&lower, word)).min();
@@ -107,7 +108,7 @@ impl Masked {
                 }
                 Some(_) if escaped => escaped = false,
                 Some(_) if byte == b'\\' => escaped = true,
-                // A doubled quote ends one text and begins the next: both are masked.
+                // A doubled quote is treated as two adjacent strings, and both are masked.
                 Some(quote) if byte == quote => {
                     self.quote = None;
                     out.push(byte);
@@ -124,7 +125,7 @@ impl Masked {
                 (Rows::Announced, false)
             }
             Rows::None if line.starts_with(b"BINLOG '") => (Rows::Kept, false),
-            // Its last line is still the block's.
+            // This line still belongs to the block.
             Rows::Kept if line.ends_with(b"/*!*/;") => (Rows::None, false),
             Rows::Kept => (Rows::Kept, false),
             Rows::Announced if line.starts_with(b"BINLOG '") => (Rows::Block, true),

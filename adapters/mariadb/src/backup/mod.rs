@@ -1,12 +1,12 @@
-//! A copy of a running server's data, from `mariabackup` on one host to a data directory on another.
+//! Copies a running server's data with `mariabackup` to a data directory on another host.
 //!
 //! ```text
 //!  donor:      Backup::start ──► stdout: the stream ──► Backup::finish ──► binlog state at the end of the copy
 //!  recipient:  Unpack::start ──► stdin: the stream ──► prepare ──► adopt ──► seal: identity written, all on disk
-//!  replaced:   lost ──► what the old directory alone had, as SQL
+//!  replaced:   lost ──► the transactions that only the old directory had, as SQL
 //! ```
 //!
-//! Nothing here decides, and nothing touches the recipient's present data directory.
+//! This module makes no decisions, and never modifies the recipient's current data directory.
 
 mod adopt;
 mod lost;
@@ -33,18 +33,18 @@ use crate::identity::IdentityError;
 use crate::parse::LogError;
 use crate::process::ProcessError;
 
-/// A copy could not be made, prepared or taken into use. The directory it was made in is worth nothing then.
+/// A copy could not be made, prepared or adopted. Its directory is then unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// A program is missing.
     #[error("a backup program is missing")]
     Missing(#[from] BinaryError),
-    /// The file system refused.
+    /// A file operation failed.
     #[error("cannot work on {}", path.display())]
     Files {
-        /// What we were working on.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -53,7 +53,7 @@ pub enum BackupError {
     Run {
         /// The program.
         program: &'static str,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -62,47 +62,47 @@ pub enum BackupError {
     Failed {
         /// The program.
         program: &'static str,
-        /// How it ended.
+        /// Its exit status.
         status: String,
         /// The end of its messages, without passwords.
         tail: String,
     },
-    /// Commits waited for the backup.
+    /// The backup blocked commits for too long.
     #[error("the backup held up commits for {after:?} and was ended; is there a long transaction, or no replica?")]
     HeldUp {
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
-    /// Something more important needs the lock that a backup takes.
+    /// The backup was cancelled because a switchover needs the backup lock.
     #[error("the backup was ended for a handover; try again")]
     GaveWay,
-    /// The backup did not say where it ends.
+    /// The backup reported no binlog position.
     #[error("the backup names no binlog position; is the binlog of its server on?")]
     NoPosition,
     /// A binlog could not be read.
     #[error("the binlog cannot be read")]
     Log(#[from] LogError),
-    /// The copied data does not make a server.
+    /// The server does not start on the copied data.
     #[error("the server does not start on the copied data")]
     Process(#[from] ProcessError),
-    /// The copied server answers wrongly.
+    /// A statement failed on the copied data.
     #[error("a statement failed on the copied data")]
     Sql(#[from] SqlError),
-    /// The position that was set is not the one that holds.
+    /// The server reports a position other than the one that was set.
     #[error("the copy is at position {found}, expected {wanted}")]
     Position {
         /// The binlog state at the end of the copy.
         wanted: String,
-        /// What the server answers.
+        /// The position that the server reports.
         found: String,
     },
-    /// The server on the copied data did not stop in order.
+    /// The server on the copied data did not shut down cleanly.
     #[error("the server on the copied data did not shut down cleanly within {after:?}")]
     NoStop {
-        /// The limit given by the caller.
+        /// The shutdown timeout.
         after: Duration,
     },
-    /// The marker could not be written.
+    /// The identity file could not be written.
     #[error("the copied data cannot be marked as complete")]
     Identity(#[from] IdentityError),
 }

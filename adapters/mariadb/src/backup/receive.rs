@@ -1,4 +1,4 @@
-//! The recipient's side: a stream becomes files, and the files become consistent.
+//! The recipient's side of a copy: extracts the stream and prepares the files.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -31,15 +31,16 @@ fn spawn(tools: &Tools, into: &Path, stdin: Stdio) -> io::Result<Child> {
         .spawn()
 }
 
-/// Writes a stream into a directory. Dropping it ends it.
+/// An `mbstream` process that extracts a stream into a directory. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Unpack(Child);
 
 impl Unpack {
-    /// Begins. The stream is written into the descriptor; closing that is its end. Each chunk's checksum is verified.
+    /// Starts the extraction. Write the stream to the returned descriptor and close it at the end. Each chunk's
+    /// checksum is verified.
     ///
     /// # Errors
-    /// The program is missing, or the system refuses.
+    /// If the program is missing or cannot be started.
     pub fn start(tools: &Tools, into: &Path) -> Result<(Self, OwnedFd), BackupError> {
         let mut child = spawn(tools, into, Stdio::piped()).map_err(cannot_run)?;
         let stdin = child
@@ -61,19 +62,19 @@ impl Unpack {
         Ok((Self(child), UnixStream::from_std(input).map_err(cannot_run)?))
     }
 
-    /// After the end of the stream: whether everything was written.
+    /// Waits for the extraction to complete after the stream has ended.
     ///
     /// # Errors
-    /// The stream was damaged or the disk refused, in the program's own words.
+    /// If the stream was damaged or a write failed. The error includes the program's output.
     pub async fn finish(self) -> Result<(), BackupError> {
         finish("mbstream", self.0).await
     }
 }
 
-/// Makes a copy consistent: applies the changes that came in while it was made.
+/// Makes a copy consistent by applying the redo log that was written during the backup.
 ///
 /// # Errors
-/// In the program's own words. The copy must be made anew then.
+/// If the program fails. The error includes its output, and the copy must be taken again.
 pub async fn prepare(tools: &Tools, copy: &Path, memory_mib: u32) -> Result<(), BackupError> {
     let mut command = tools.command(&tools.backup);
     command

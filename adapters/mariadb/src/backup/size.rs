@@ -1,4 +1,4 @@
-//! How much data there is.
+//! Measures directory sizes.
 
 use std::fs;
 use std::io;
@@ -6,10 +6,10 @@ use std::path::Path;
 
 use crate::layout::{BINLOG, RELAY_LOG};
 
-/// Bytes that a backup of this data directory carries, about: everything but logs of the binlog's kind.
+/// The approximate size of a backup of this data directory: all files except binlogs and relay logs.
 ///
 /// # Errors
-/// The directory cannot be read.
+/// If the directory cannot be read.
 pub fn data_bytes(datadir: &Path) -> io::Result<u64> {
     let logs = [format!("{BINLOG}."), format!("{RELAY_LOG}.")];
     sum(datadir, &|name| !logs.iter().any(|log| name.starts_with(log)))
@@ -23,7 +23,7 @@ pub fn tree_bytes(dir: &Path) -> io::Result<u64> {
     sum(dir, &|_| true)
 }
 
-/// Files come and go while the server runs: one that is gone has no size.
+/// Skips files that the running server deletes during the scan.
 fn sum(dir: &Path, counts: &dyn Fn(&str) -> bool) -> io::Result<u64> {
     let mut bytes: u64 = 0;
     for entry in fs::read_dir(dir)? {

@@ -1,4 +1,4 @@
-//! The donor's side: a stream of a running server's data.
+//! The donor's side of a copy: streams a running server's data with `mariabackup`.
 
 use std::fs;
 use std::io;
@@ -18,20 +18,20 @@ use crate::secrets::Account;
 
 const PROGRAM: &str = "mariabackup";
 
-/// What the backup holds up on its server.
+/// The locks that the backup currently holds on its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
-    /// Nothing.
+    /// Files are being copied; nothing is blocked.
     Copying,
-    /// Definitions wait.
+    /// DDL is blocked.
     DefinitionsWait,
-    /// Commits wait.
+    /// Commits are blocked.
     CommitsWait,
-    /// Nothing any more.
+    /// All locks are released.
     Released,
 }
 
-/// A backup under way. Dropping it ends it, and every lock that it holds.
+/// A running backup. Dropping it kills the program and releases its locks.
 #[derive(Debug)]
 pub struct Backup {
     child: Child,
@@ -42,13 +42,14 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Begins to copy the running server that `layout` describes. The stream (`mbstream`) is read from the descriptor.
+    /// Starts copying the running server that `layout` describes. Read the `mbstream` data from the returned
+    /// descriptor.
     ///
-    /// The log is looked at every 10 ms instead of every second: the last look comes while commits wait, and
-    /// held them up for a second (measured).
+    /// The redo log is polled every 10 ms instead of every second. The last poll happens while commits are blocked, and
+    /// with the default it blocked them for a second (measured).
     ///
     /// # Errors
-    /// The program is missing, or the system refuses.
+    /// If the program is missing or cannot be started.
     pub fn start(tools: &Tools, layout: &Layout, account: &Account) -> Result<(Self, OwnedFd), BackupError> {
         let scratch = Scratch::new(layout.home().join("backup.tmp"))?;
         let options = scratch.options(layout, account)?;
@@ -78,16 +79,17 @@ impl Backup {
         Ok((backup, stdout))
     }
 
-    /// What it holds up, as it changes while [`Backup::attend`] runs.
+    /// Subscribes to the stage, which is updated while [`Backup::attend`] runs.
     #[must_use]
     pub fn stage(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
     }
 
-    /// Until its end; the stream must be read meanwhile. Returns the binlog state of its server at the point of the copy.
+    /// Waits for the backup to end; the stream must be read meanwhile. Returns the server's binlog state at the point
+    /// of the copy.
     ///
     /// # Errors
-    /// The backup failed, in its own words.
+    /// If the backup fails. The error includes the program's output.
     pub async fn attend(mut self) -> Result<GtidSet, BackupError> {
         let stage = &self.stage;
         let heard = |line: &str| {
@@ -112,7 +114,7 @@ impl Backup {
     }
 }
 
-/// What a message of the program says about its locks.
+/// The stage that a log line of `mariabackup` announces.
 fn stage_after(line: &str) -> Option<Stage> {
     if line.contains("All tables unlocked") {
         Some(Stage::Released)
@@ -125,7 +127,8 @@ fn stage_after(line: &str) -> Option<Stage> {
     }
 }
 
-/// A folder for the program's options, which hold the password, and for what it says in files. Removed at the end.
+/// A temporary directory for the program's option file, which contains the password, and for its metadata files.
+/// Removed on drop.
 #[derive(Debug)]
 struct Scratch(PathBuf);
 
@@ -155,7 +158,7 @@ impl Scratch {
         }
     }
 
-    /// Binlog file and offset. The file that tells them has another name from 11.1 on.
+    /// The backup's binlog file and offset. The metadata file was renamed in MariaDB 11.1.
     fn position(&self) -> Option<(String, u64)> {
         let read = |name: &str| fs::read_to_string(self.0.join(name)).ok();
         position_in(&read("xtrabackup_info").or_else(|| read("mariadb_backup_info"))?)
@@ -168,7 +171,7 @@ impl Drop for Scratch {
     }
 }
 
-/// A value in an options file.
+/// Quotes a value for an option file.
 fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }

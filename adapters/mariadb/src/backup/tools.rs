@@ -1,4 +1,4 @@
-//! The programs for backups, and how they are run.
+//! Finds and runs the backup programs.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -10,9 +10,9 @@ use tokio::process::{Child, Command};
 use super::BackupError;
 use crate::binaries::{BinaryError, find};
 
-/// Messages kept for an error.
+/// The number of output lines kept for an error message.
 const TAIL_LINES: usize = 6;
-/// Longest part of one message that is kept.
+/// The maximum kept length of one line.
 const LINE_BYTES: usize = 400;
 
 /// The programs that copy a server's data.
@@ -22,12 +22,12 @@ pub struct Tools {
     pub backup: PathBuf,
     /// `mbstream`.
     pub stream: PathBuf,
-    /// `setpriv`, which ends a program with the agent that started it.
+    /// `setpriv`, which kills a program when the agent that started it exits.
     pub setpriv: Option<PathBuf>,
 }
 
 impl Tools {
-    /// Looks along `PATH` and in the system's own directories.
+    /// Searches `PATH` and the system directories.
     ///
     /// # Errors
     /// [`BinaryError::Missing`] names the Debian package to install.
@@ -39,7 +39,7 @@ impl Tools {
         })
     }
 
-    /// A command that dies with us: one that goes on writing after its agent was killed would spoil what the next one does.
+    /// A command that is killed when the agent exits. An orphan that kept writing would corrupt the next agent's work.
     pub(super) fn command(&self, program: &Path) -> Command {
         let mut command = match &self.setpriv {
             Some(setpriv) => {
@@ -58,7 +58,7 @@ impl Tools {
     }
 }
 
-/// The last messages of a program.
+/// The last output lines of a program.
 #[derive(Debug, Default)]
 pub(super) struct Tail(VecDeque<String>);
 
@@ -79,11 +79,11 @@ impl Tail {
     }
 }
 
-/// Reads a program's messages until it closes them, and shows each to `heard`.
+/// Reads a program's output to its end, and passes each line to `heard`.
 pub(super) async fn listen(messages: impl AsyncRead + Unpin, mut heard: impl FnMut(&str)) -> Tail {
     let mut tail = Tail::default();
     let mut lines = BufReader::new(messages).split(b'\n');
-    // Our own programs: their lines are short.
+    // The line length is not limited: these programs are trusted and write short lines.
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
         heard(&line);
@@ -92,7 +92,7 @@ pub(super) async fn listen(messages: impl AsyncRead + Unpin, mut heard: impl FnM
     tail
 }
 
-/// Waits for the end of a program whose output nobody reads.
+/// Waits for a program whose standard output is not used.
 pub(super) async fn finish(program: &'static str, mut child: Child) -> Result<(), BackupError> {
     let tail = match child.stderr.take() {
         Some(messages) => listen(messages, |_| {}).await,

@@ -1,5 +1,5 @@
-//! Accounts that undermine the promise: writers that ignore `read_only`, logins that the door would hand to anybody, and a
-//! missing account of the routers.
+//! Checks for accounts that can write despite `read_only` or bypass replication, for accounts that any client of the
+//! proxy could use without a password, and for broken replication and router accounts.
 
 use quorate_model::mariadb::LOCAL_DOMAIN;
 use quorate_model::{Finding, Severity};
@@ -16,10 +16,10 @@ const READ_ONLY_ADMIN: u64 = 1 << 33;
 /// SUPER and BINLOG REPLAY: either lets a session choose its `gtid_domain_id`.
 const CHOOSES_DOMAIN: [(&str, u64); 2] = [("SUPER", 1 << 15), ("BINLOG REPLAY", 1 << 37)];
 
-/// What the replicas' account needs.
+/// The privilege that the replication account needs.
 const REPLICATION: (&str, u64) = ("REPLICATION SLAVE", 1 << 19);
 
-/// How Quorate's own accounts log in.
+/// The authentication plugin of Quorate's own accounts.
 const NATIVE: &str = "mysql_native_password";
 
 /// The part of an account's JSON that matters here.
@@ -40,7 +40,7 @@ struct Privileges {
 }
 
 impl Privileges {
-    /// Whether the password that Quorate's own parts use is refused.
+    /// Whether the server would reject the password that Quorate's components use.
     fn refuses(&self, account: &Account) -> bool {
         self.plugin != NATIVE || self.authentication_string != stored(&account.password)
     }
@@ -84,7 +84,7 @@ pub(super) async fn check(
     Ok(findings)
 }
 
-/// Streams that stand go on without the account; none that breaks comes back.
+/// Checks the replication account. If it is broken, existing streams continue but none can reconnect.
 fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Finding> {
     let (name, bit) = REPLICATION;
     let what = match found {
@@ -107,7 +107,7 @@ fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
     })
 }
 
-/// Connections that routers have go on; a router that starts, or connects anew, is refused.
+/// Checks the router account's login. If it is broken, existing connections continue but new ones are refused.
 fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
     let (what, change) = if found.account_locked {
         ("is locked", "ACCOUNT UNLOCK")
@@ -128,7 +128,7 @@ fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
     })
 }
 
-/// What the routers' account lacks. Its remedy runs on the primary and replicates.
+/// Checks that the router account exists and has its privileges. The remedy runs on the primary and replicates.
 fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
     let account = format!("'{ROUTER_USER}'@'localhost'");
     let (code, problem, mut remedy) = match found {
@@ -162,7 +162,7 @@ fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
     })
 }
 
-/// Given by hand, or by the advice of an earlier version.
+/// Checks for unnecessary privileges of the router account, granted manually or on an earlier version's advice.
 fn judge_excess(found: &Privileges) -> Option<Finding> {
     let (name, _) = ROUTER_EXCESS.iter().find(|(_, bit)| found.access & bit != 0)?;
     Some(Finding {
@@ -204,7 +204,8 @@ fn judge(user: &str, host: &str, privileges: &Privileges, agent: &str) -> Vec<Fi
     findings
 }
 
-/// Quorate's own administrator may too: somebody must be able to replay a binlog.
+/// Checks for privileges that allow setting `gtid_domain_id`. The caller exempts the agent and `admin`, which must be
+/// able to replay a binlog.
 fn judge_domain(user: &str, host: &str, privileges: &Privileges) -> Option<Finding> {
     let held = CHOOSES_DOMAIN.iter().filter(|(_, bit)| privileges.access & bit != 0);
     let names: Vec<&str> = held.map(|(name, _)| *name).collect();
@@ -320,7 +321,7 @@ mod tests {
         assert!(missing.problem.contains("does not exist"));
     }
 
-    /// Every client was refused, and nothing was said to be wrong.
+    /// A wrong router password refuses every client, so it must be reported.
     #[test]
     fn a_routers_account_with_another_password_is_told() {
         let found = Privileges {

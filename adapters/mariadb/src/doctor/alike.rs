@@ -1,4 +1,4 @@
-//! Settings that nodes must have in common.
+//! Reads the settings that must be equal on all nodes.
 
 use std::collections::BTreeMap;
 

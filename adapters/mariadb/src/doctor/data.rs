@@ -1,4 +1,4 @@
-//! Data that are not the primary's, or will not stay so.
+//! Checks whether the node's data has diverged from the primary's, or is about to.
 
 use quorate_model::{Finding, Severity};
 
@@ -11,7 +11,7 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
     Ok(unappliable(&facts).into_iter().chain(strayed(&facts)).collect())
 }
 
-/// A statement that the primary has carried out and this server cannot, whatever is tried.
+/// Reports a replication error that no retry can resolve.
 fn unappliable(facts: &Facts) -> Option<Finding> {
     let error = facts.unappliable()?;
     Some(Finding {

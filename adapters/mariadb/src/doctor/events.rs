@@ -38,7 +38,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
     }])
 }
 
-/// Somebody may have had a reason, and forgotten it.
+/// Reports enabled events while the scheduler is off, which an operator may have disabled and forgotten.
 async fn switched_off(session: &mut Session, deadline: Deadline) -> Result<Option<Finding>, SqlError> {
     let sql =
         "SELECT COUNT(*) FROM information_schema.EVENTS WHERE STATUS = 'ENABLED' AND @@GLOBAL.event_scheduler <> 'ON'";

@@ -1,4 +1,4 @@
-//! Checks everything that the promise rests on and says in words what is lost where it does not hold.
+//! Checks the preconditions of Quorate's guarantees on one server. Each finding states which guarantee is lost.
 
 mod accounts;
 mod alike;
@@ -29,32 +29,32 @@ use crate::error::SqlError;
 use crate::secrets::Secrets;
 use crate::session::{Deadline, Session};
 
-/// What the server is supposed to be while it is checked.
+/// The role that the server is checked against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Booted behind the gate, or replicating.
+    /// Behind the boot gate, or replicating.
     Replica,
     /// Semi-sync is on, writes are not open yet.
     Armed,
     /// Open for writes.
     Primary,
-    /// Open for writes that wait for nobody, as was agreed.
+    /// Open for writes without semi-sync, by the supervisors' decision.
     Unprotected,
 }
 
 impl Role {
-    /// Whether clients write here.
+    /// Whether clients can write in this role.
     #[must_use]
     pub const fn is_open(self) -> bool {
         matches!(self, Self::Primary | Self::Unprotected)
     }
 }
 
-/// Checks the variables, the agent's privileges, everybody's accounts, the tables' engines and whether the data are the primary's. Nothing
-/// found means that the promise holds.
+/// Checks the variables, the agent's privileges, all accounts, the tables' storage engines, and divergence from the
+/// primary. An empty result means that the guarantees hold.
 ///
 /// # Errors
-/// No answer within the limit.
+/// If a query fails or `limit` expires.
 pub async fn examine(
     session: &mut Session,
     role: Role,
@@ -64,7 +64,7 @@ pub async fn examine(
     let deadline = Deadline::after(limit);
     let mut findings = variables::check(session, role, deadline).await?;
     findings.extend(privileges::check(session, deadline).await?);
-    // Without its account nothing more can be read.
+    // Without the agent's account, the other checks cannot run.
     if findings.iter().any(|finding| finding.code == privileges::GONE) {
         return Ok(findings);
     }
@@ -80,10 +80,10 @@ pub async fn examine(
     Ok(findings)
 }
 
-/// Reads the settings that must be the same on every node, by name. Whether they are is seen where all nodes are known.
+/// Reads the settings that must be equal on every node, by name. The supervisors compare them.
 ///
 /// # Errors
-/// No answer within the limit.
+/// If the query fails or exceeds `limit`.
 pub async fn settings(session: &mut Session, limit: Duration) -> Result<BTreeMap<String, String>, SqlError> {
     alike::read(session, Deadline::after(limit)).await
 }

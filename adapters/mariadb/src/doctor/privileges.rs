@@ -1,4 +1,4 @@
-//! Whether the agent's account may still do what a failover needs.
+//! Checks that the agent's account has the privileges that a failover needs.
 
 use quorate_model::{Finding, Severity};
 
@@ -7,7 +7,7 @@ use crate::install::AGENT_PRIVILEGES;
 use crate::session::{Deadline, Session, cell};
 
 const ER_NONEXISTING_GRANT: u16 = 1141;
-/// The code of a finding: the agent has no account any more.
+/// The finding code for a dropped agent account.
 pub(super) const GONE: &str = "account.agent";
 
 pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
@@ -39,7 +39,7 @@ fn gone() -> Finding {
     }
 }
 
-/// What is granted on `*.*`.
+/// The privileges granted on `*.*`.
 fn global_privileges(grants: &[String]) -> Vec<String> {
     grants
         .iter()

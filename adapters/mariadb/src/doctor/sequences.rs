@@ -45,7 +45,8 @@ pub(super) async fn check(
     }))
 }
 
-/// A file that cannot be read has just been dropped.
+/// The tables that have a trigger or are among `tables`, and take a default from a sequence. An unreadable file was
+/// just dropped.
 fn affected(datadir: &Path, mut tables: BTreeSet<String>) -> Vec<String> {
     let entries = |directory: PathBuf| {
         fs::read_dir(directory)

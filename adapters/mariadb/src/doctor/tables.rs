@@ -1,7 +1,7 @@
-//! Tables that a crash cannot take back, or empties, and those that keep replicas busy.
+//! Checks for non-transactional tables, MEMORY tables, and tables without a key, which slow down replicas.
 //!
-//! They are found by their files: asking `information_schema` opens tables, which hangs behind a DDL that waits for an
-//! acknowledgement.
+//! Engines are detected from the files. Querying `information_schema` would open the tables, which blocks behind a DDL
+//! statement that is waiting for an acknowledgement.
 
 use std::fmt;
 use std::fs;
@@ -17,10 +17,10 @@ use crate::session::{Deadline, Session, cell};
 const EXTENSIONS: [&str; 4] = ["MYI", "MAI", "CSV", "ARZ"];
 /// The server's own schemas, which are Aria by design and never written by clients.
 const SYSTEM_SCHEMAS: [&str; 4] = ["mysql", "sys", "performance_schema", "quorate"];
-/// Of a table's definition, a `.frm` file: the byte that says its engine, and what it is for MEMORY. A view has text there.
+/// The offset of the engine byte in a `.frm` file, followed by its value for MEMORY. A view has text at that offset.
 const ENGINE_AT: usize = 3;
 const MEMORY: u8 = 6;
-/// What such a file begins with.
+/// The magic number of a table's `.frm` file.
 const DEFINITION: [u8; 2] = [0xfe, 0x01];
 /// How many tables a finding names.
 const NAMED_MAX: usize = 5;
@@ -45,7 +45,8 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
     Ok(findings)
 }
 
-/// InnoDB's own list: it names the index that it makes up for a table without a key, and opens no tables. Of small ones it does not matter.
+/// Finds tables without a key by the hidden index that InnoDB creates for them. The query opens no table, and ignores
+/// those up to 1 MiB.
 const KEYLESS: &str = "SELECT t.NAME FROM information_schema.INNODB_SYS_INDEXES i \
     JOIN information_schema.INNODB_SYS_TABLES t ON t.TABLE_ID = i.TABLE_ID \
     JOIN information_schema.INNODB_SYS_TABLESPACES s ON s.SPACE = t.SPACE \
@@ -70,15 +71,15 @@ async fn keyless(session: &mut Session, deadline: Deadline) -> Result<Option<Fin
     }))
 }
 
-/// What is not InnoDB.
+/// The tables that do not use InnoDB.
 #[derive(Debug, Default)]
 struct Tables {
-    /// Survive a restart, and cannot take a write back.
+    /// Tables that survive a restart but cannot roll back a write.
     non_transactional: Vec<String>,
     in_memory: Vec<InMemory>,
 }
 
-/// A table that is empty after a restart. Its names are those of files.
+/// A MEMORY table, which is empty after a restart. The names are in file name encoding.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct InMemory {
     pub(crate) schema: String,
@@ -92,7 +93,7 @@ impl fmt::Display for InMemory {
     }
 }
 
-/// Every such table of a data directory.
+/// All MEMORY tables of a data directory.
 pub(crate) fn in_memory(datadir: &Path) -> io::Result<Vec<InMemory>> {
     Tables::find(datadir).map(|tables| tables.in_memory)
 }
@@ -155,14 +156,15 @@ impl Tables {
     }
 }
 
-/// A file that cannot be read, such as one that was dropped just now, is none.
+/// Whether a `.frm` file defines a MEMORY table. False if it is unreadable, for example because the table was just
+/// dropped.
 fn is_in_memory(definition: &Path) -> bool {
     let mut head = [0; ENGINE_AT + 1];
     let read = fs::File::open(definition).and_then(|mut file| file.read_exact(&mut head));
     read.is_ok() && head.starts_with(&DEFINITION) && head[ENGINE_AT] == MEMORY
 }
 
-/// The first of them, and how many more there are.
+/// Lists the first `NAMED_MAX` names, followed by the number of the rest.
 pub(crate) fn named(tables: &[String]) -> String {
     let first = tables.iter().take(NAMED_MAX).map(String::as_str);
     let first = first.collect::<Vec<_>>().join(", ");

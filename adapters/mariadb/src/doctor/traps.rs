@@ -1,4 +1,4 @@
-//! Settings and leftovers that hold up applications while the servers themselves are well.
+//! Checks for settings and leftover state that block applications although the servers are healthy.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use crate::error::SqlError;
 use crate::own_tables;
 use crate::session::{Deadline, Session, cell};
 
-/// The code of a finding: whoever prepared these transactions may be about to end them.
+/// The finding code for prepared XA transactions. It may be transient, because their transaction manager may be about
+/// to complete them.
 pub const PREPARED: &str = "transaction.prepared";
 
 pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
@@ -70,10 +71,11 @@ fn held(prepared: &[String]) -> Option<Finding> {
     })
 }
 
-/// Gives a running server back what is its own or Quorate's, where somebody changed it. Returns what that was.
+/// Restores `server_id`, `tx_read_only` and Quorate's own tables if they were changed or dropped. Returns the names of
+/// the restored items.
 ///
 /// # Errors
-/// The server refuses, or does not answer within the limit.
+/// If a statement fails or `limit` expires.
 pub async fn give_back(
     session: &mut Session,
     role: Role,
@@ -99,7 +101,7 @@ pub async fn give_back(
     let datadir = PathBuf::from(cell::<String>(&row, 2).unwrap_or_default());
     if role.is_open() && own_tables::lack_files(&datadir) {
         let created = own_tables::create(session, deadline).await;
-        // Whatever became of it: this session may outlive the primary's role.
+        // Reset even after a failure, because this session may outlive the primary role.
         session
             .execute(OPERATION, "SET SESSION sql_log_bin=0", deadline.left())
             .await?;

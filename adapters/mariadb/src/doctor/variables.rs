@@ -1,4 +1,4 @@
-//! The configuration contract, variable by variable.
+//! Checks and restores the variables of the configuration contract.
 
 use std::time::Duration;
 
@@ -9,21 +9,21 @@ use crate::contract::{Rule, rules_for};
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
-/// What must hold in a role.
+/// The rules that apply in a role.
 fn rules(role: Role) -> Vec<&'static Rule> {
     match role {
         Role::Replica => rules_for(false, false),
         Role::Armed => rules_for(true, false),
         Role::Primary | Role::Unprotected => rules_for(true, true),
     }
-    // Switched off by the agent itself then; `status` says why and until when.
+    // In this role the agent itself has disabled semi-sync; `status` shows why and until when.
     .filter(|rule| role != Role::Unprotected || rule.variable != "rpl_semi_sync_master_enabled")
     .collect()
 }
 
 pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
     let rules = rules(role);
-    // As text, so that every variable compares alike whatever its type.
+    // Cast to text, so that variables of all types compare the same way.
     let columns: Vec<String> = rules
         .iter()
         .map(|rule| format!("CAST(@@GLOBAL.{} AS CHAR)", rule.variable))
@@ -41,7 +41,8 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         .collect())
 }
 
-/// Variables that hold for the next commit, and that nobody changes for a good reason. The others need a restart, or belong to the role.
+/// The variables that the agent restores at run time: they affect the next commit, and there is no good reason to
+/// change them. The others need a restart or depend on the role.
 const RESTORED: [&str; 14] = [
     "rpl_semi_sync_master_timeout",
     "rpl_semi_sync_master_wait_point",
@@ -50,24 +51,24 @@ const RESTORED: [&str; 14] = [
     "binlog_format",
     "sync_binlog",
     "innodb_flush_log_at_trx_commit",
-    // A replica whose next primary has another one cannot read its own relay log.
+    // A replica cannot read its own relay log if its next primary uses another checksum.
     "binlog_checksum",
-    // Counts once the receiving thread starts again, which the agent sees to.
+    // Takes effect when the IO thread restarts, which the agent triggers.
     "rpl_semi_sync_slave_enabled",
     "relay_log_purge",
     "slave_run_triggers_for_rbr",
     "slave_net_timeout",
-    // Counts from the next connection on.
+    // Takes effect with the next connection.
     "slave_compressed_protocol",
     // On a replica.
     "event_scheduler",
 ];
 
-/// Gives variables back the value that the promise rests on, as far as they are among these findings and can be set while the server runs.
-/// Returns their names.
+/// Resets the variables that these findings report to their contract values, if they can be set at run time. Returns
+/// their names.
 ///
 /// # Errors
-/// The server refuses one, or does not answer within the limit.
+/// If a statement fails or `limit` expires.
 pub async fn restore(
     session: &mut Session,
     role: Role,
@@ -88,7 +89,7 @@ pub async fn restore(
     Ok(restored)
 }
 
-/// Numbers are no texts to the server.
+/// Quotes a value unless it is a number, because numeric variables reject strings.
 fn literal(value: &str) -> String {
     if value.parse::<u64>().is_ok() {
         value.to_owned()

@@ -1,15 +1,16 @@
-//! Quorate's own accounts, and what each may do; and whatever else a statement of a client could take from a server for good.
+//! Quorate's own accounts and their privileges, and the system table that replication needs.
 //!
-//! They are made with the data directory, and put right again at every start of the server ([`restore`]). Otherwise a statement on
-//! the primary could take from all nodes what a failover needs, and nobody could give it back: without a primary every server is
-//! read-only. A new version of the server or of Quorate that needs another privilege gets it in the same way.
+//! They are created with the data directory and restored at every server start ([`restore`]). Otherwise one statement
+//! on the primary could revoke a privilege that failover needs on all nodes, and it could not be granted again, because
+//! without a primary every server is read-only. A privilege needed by a new version of MariaDB or Quorate is granted
+//! the same way.
 
 use sha1::{Digest as _, Sha1};
 
 use crate::secrets::{Account, Password, Secrets};
 use crate::sql::literal;
 
-/// What the agent's account may do: each privilege is needed by a verb of this crate, and the doctor checks them.
+/// The agent's global privileges. Each is needed by an action of this crate, and the doctor checks them.
 pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "RELOAD",                   // BACKUP STAGE
     "PROCESS",                  // wait states
@@ -27,28 +28,30 @@ pub(crate) const AGENT_PRIVILEGES: [&str; 14] = [
     "READ ONLY ADMIN",          // read_only, and the epoch row before writes open
 ];
 
-/// What the routers' account may do beyond reading `quorate.*`; the doctor checks these.
+/// The router account's privileges besides reading `quorate.*`. The doctor checks them.
 pub(crate) const ROUTER_PRIVILEGES: [(&str, u64); 2] = [
     ("PROCESS", 1 << 8),     // whether a statement whose client was lost still runs
     ("REFERENCES", 1 << 11), // columns of tables, not their rows: which one is AUTO_INCREMENT
 ];
 
-/// What the routers' account had before agents read the binlog for it. Its password lies beside every application.
+/// Privileges that earlier versions granted to the router account. They are revoked because its password is stored
+/// beside every application.
 pub(crate) const ROUTER_EXCESS: [(&str, u64); 2] = [
     ("REPLICATION SLAVE", 1 << 19),
     ("BINLOG MONITOR", 1 << 20), // SHOW BINLOG EVENTS has the text of every statement, passwords included
 ];
 
-/// Where a server notes how far it has replicated, as it makes the table itself. Without it, it replicates nothing.
+/// The server's own definition of `mysql.gtid_slave_pos`, without which it cannot replicate.
 const POSITIONS: &str = "CREATE TABLE IF NOT EXISTS mysql.gtid_slave_pos (domain_id INT UNSIGNED NOT NULL, \
     sub_id BIGINT UNSIGNED NOT NULL, server_id INT UNSIGNED NOT NULL, seq_no BIGINT UNSIGNED NOT NULL, \
     PRIMARY KEY (domain_id, sub_id)) ENGINE=InnoDB CHARSET=latin1 COMMENT='Replication slave GTID position';\n";
 
-/// The SQL for `init_file`. The server carries it out at its start, before it lets anybody in, and whoever may do what. It holds no
-/// password but hashes, as the server itself keeps them. Nothing of it is logged, so that no node's history changes.
+/// The SQL for `init_file`, which the server runs at startup, before it accepts connections and regardless of
+/// privileges. It contains password hashes but no passwords. Nothing is written to the binlog, so no node's history
+/// changes.
 ///
-/// A failing statement would end the whole script, so each account has a handler of its own; what is still missing then is found by
-/// the doctor.
+/// A failing statement would abort the script, so each account has its own error handler. The doctor reports anything
+/// that is still missing.
 #[must_use]
 pub fn restore(secrets: &Secrets) -> String {
     let mut sql = String::from(
@@ -59,7 +62,8 @@ pub fn restore(secrets: &Secrets) -> String {
         let name = at_localhost(account);
         let hash = stored(&account.password);
         let login = format!("IDENTIFIED VIA mysql_native_password USING '{hash}'");
-        // Only where it was read that something differs: it notes the time, and the row is to be the same on every node.
+        // Alter only an account that differs: `ALTER USER` records a timestamp, and the row should be equal on all
+        // nodes.
         let differs = format!(
             "SELECT COUNT(*) INTO @differs FROM mysql.global_priv WHERE User={} AND Host='localhost' AND NOT \
              (JSON_VALUE(Priv,'$.authentication_string')='{hash}' AND JSON_VALUE(Priv,'$.plugin')='mysql_native_password' \
@@ -83,14 +87,14 @@ pub fn restore(secrets: &Secrets) -> String {
     sql
 }
 
-/// The accounts that no person uses, with the statements that give them what they need. The most important one comes first.
+/// The service accounts with their `GRANT` statements, the most important first.
 pub(super) fn own(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
     let mut accounts = vec![
         (&secrets.agent, agent_grants(&at_localhost(&secrets.agent)).to_vec()),
         (
             &secrets.replication,
             vec![format!(
-                // The second one lets it in where `init_connect` throws others out, and when `max_connections` is exhausted.
+                // CONNECTION ADMIN lets it connect when `init_connect` fails or `max_connections` is exhausted.
                 "GRANT REPLICATION SLAVE, CONNECTION ADMIN ON *.* TO {}",
                 at_localhost(&secrets.replication)
             )],
@@ -104,8 +108,8 @@ pub(super) fn own(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
 
 fn agent_grants(account: &str) -> [String; 6] {
     [
-        // For copying tables that only live in memory. Of two schemas that match the more exact one counts: the server's own stays closed,
-        // since whoever may insert there may create accounts.
+        // For copying MEMORY tables. The most specific schema grant applies, so the next one keeps `mysql` closed:
+        // INSERT there would allow creating accounts.
         format!("GRANT SELECT, INSERT, DELETE, LOCK TABLES ON `%`.* TO {account}"),
         format!("GRANT SHOW VIEW ON mysql.* TO {account}"),
         format!("GRANT {} ON *.* TO {account}", AGENT_PRIVILEGES.join(", ")),
@@ -116,7 +120,7 @@ fn agent_grants(account: &str) -> [String; 6] {
     ]
 }
 
-/// The statements that give the routers' account what it needs.
+/// The `GRANT` statements for the router account.
 pub(crate) fn router_grants(account: &str) -> [String; 2] {
     let global: Vec<&str> = ROUTER_PRIVILEGES.iter().map(|(name, _)| *name).collect();
     [
@@ -125,7 +129,7 @@ pub(crate) fn router_grants(account: &str) -> [String; 2] {
     ]
 }
 
-/// The statement that takes from the routers' account what it needs no more. No error if it has not got it.
+/// The statement that revokes `ROUTER_EXCESS`. It succeeds even if the account lacks those privileges.
 pub(crate) fn router_revocation(account: &str) -> String {
     format!(
         "REVOKE {} ON *.* FROM {account}",
@@ -137,7 +141,7 @@ pub(super) fn at_localhost(account: &Account) -> String {
     format!("{}@'localhost'", literal(&account.user))
 }
 
-/// What the server keeps of a password: `*` and the hash of its hash.
+/// The `mysql_native_password` hash: `*` followed by SHA1(SHA1(password)) in hexadecimal.
 pub(crate) fn stored(password: &Password) -> String {
     let hash = Sha1::digest(Sha1::digest(password.reveal()));
     let digits: String = hash.iter().map(|byte| format!("{byte:02X}")).collect();

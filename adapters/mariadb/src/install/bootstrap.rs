@@ -8,7 +8,7 @@ use crate::sql::literal;
 /// The whole script, for the standard input of `mariadbd --bootstrap`. Holds the passwords.
 pub(super) fn script(secrets: &Secrets) -> String {
     let mut sql = String::from(
-        // Nobody may log in by being somebody on the operating system: through the door, everybody would be the agent.
+        // Removes `unix_socket` logins: every client of the proxy connects as the agent's operating system user.
         "DELETE FROM mysql.global_priv WHERE User <> 'mariadb.sys';\n\
          DELETE FROM mysql.db;\n\
          DELETE FROM mysql.proxies_priv;\n\

@@ -1,4 +1,4 @@
-//! A second data directory from a freshly initialised one, by copying it: quicker than initialising again.
+//! Creates a data directory by copying a freshly initialised one, which is faster than initialising it.
 
 use std::fs;
 use std::io;

@@ -1,9 +1,9 @@
-//! Turns an empty directory into a server's data directory, or finds out that it already is one.
+//! Initialises a data directory, or verifies an existing one.
 //!
-//! The new directory is built beside its final place and renamed when complete, so a crash at any moment leaves either
-//! nothing or a whole one. Its accounts and tables are created with the binlog off: every node is initialised alike and
-//! owns no transaction yet. (A primary armed for semi-sync could not even create the replication account: nobody could
-//! log in to acknowledge it.)
+//! A new directory is built beside its final path and renamed when complete, so a crash leaves either nothing or a
+//! complete directory. Its accounts and tables are created with the binlog off, so all nodes start identical and
+//! without transactions. (An armed primary could not create the replication account: no replica could log in to
+//! acknowledge it.)
 
 mod accounts;
 mod bootstrap;
@@ -29,7 +29,7 @@ pub(crate) use accounts::{
 pub use clone::clone_initialised;
 pub use time_zones::lacks_time_zone;
 
-/// What to create, and for whom.
+/// The data directory to create.
 #[derive(Debug, Clone)]
 pub struct InstallSpec {
     /// The final place of the data directory. Its parent must be on the same file system, hence not a mount point itself.
@@ -38,21 +38,22 @@ pub struct InstallSpec {
     pub identity: Identity,
     /// The accounts to create.
     pub secrets: Secrets,
-    /// The operating system's user that the server will run as; `None` for our own.
+    /// The operating system user that the server will run as. `None` for the current user.
     pub run_as: Option<String>,
 }
 
-/// What was found or done.
+/// The result of providing a data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Installed {
-    /// The directory was created with the identity asked for.
+    /// The directory was created with the requested identity.
     Created(Identity),
-    /// The directory was there; this is its own identity (its incarnation and server id, not those asked for).
+    /// The directory already existed. This is its own identity, whose incarnation and server ID may differ from the
+    /// requested ones.
     Existing(Identity),
 }
 
 impl Installed {
-    /// The identity that now holds.
+    /// The directory's identity.
     #[must_use]
     pub const fn identity(&self) -> &Identity {
         match self {
@@ -64,10 +65,10 @@ impl Installed {
 /// A data directory could not be provided.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
-    /// It belongs to somebody else, or its marker is damaged.
+    /// The directory belongs to another node, or its identity file is damaged.
     #[error("the data directory cannot be used")]
     Identity(#[from] IdentityError),
-    /// There is something in it that we did not put there.
+    /// The directory is not empty and was not created by an agent.
     #[error(
         "{} is not empty and was not created by an agent; nothing was touched. \
          Name an empty or missing directory below the volume's mount point. To start a cluster from existing data, \
@@ -78,12 +79,12 @@ pub enum InstallError {
         /// The data directory.
         datadir: PathBuf,
     },
-    /// The file system refused.
+    /// A file operation failed.
     #[error("cannot prepare {}", path.display())]
     Files {
-        /// What we were working on.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -92,7 +93,7 @@ pub enum InstallError {
     Run {
         /// The program.
         program: &'static str,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
@@ -101,7 +102,7 @@ pub enum InstallError {
     Failed {
         /// The program.
         program: &'static str,
-        /// How it ended.
+        /// Its exit status.
         status: String,
         /// The end of its output. It never holds a password: those go in through standard input.
         tail: String,
@@ -111,7 +112,7 @@ pub enum InstallError {
     Timeout {
         /// The program.
         program: &'static str,
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
 }
@@ -131,7 +132,7 @@ pub async fn prepare(binaries: &Binaries, spec: &InstallSpec, limit: Duration) -
     Ok(Installed::Created(spec.identity.clone()))
 }
 
-/// The identity of a directory that is ours; `None` where one may be created.
+/// The identity of an existing directory of this node. `None` if the directory is missing or empty.
 fn existing(datadir: &Path, wanted: &Identity) -> Result<Option<Identity>, InstallError> {
     if let Some(found) = Identity::read(datadir)? {
         found.require(datadir, &wanted.cluster, &wanted.node)?;
@@ -188,7 +189,7 @@ fn finish(spec: &InstallSpec, building: &Path) -> Result<(), InstallError> {
         })
 }
 
-/// Syncs every file and directory: the rename must not become durable before what it names.
+/// Syncs every file and directory, so that the rename cannot become durable before the content.
 pub(crate) fn sync_tree(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;

@@ -36,7 +36,8 @@ pub(super) async fn install_db(
         .arg(format!("--datadir={}", building.display()))
         .arg(format!("--tmpdir={}", building.display()))
         .args(["--auth-root-authentication-method=normal", "--skip-test-db"])
-        // Without it, a host name that cannot be looked up ends the program. No account of ours depends on one.
+        // Without `--force`, an unresolvable host name aborts the program. None of Quorate's accounts depends on a host
+        // name.
         .arg("--force")
         .args(SERVER_ARGUMENTS)
         .arg(format!("--user={}", server_user(spec)));
@@ -67,7 +68,7 @@ pub(super) async fn bootstrap(
     .await
 }
 
-/// The server refuses to run as root unless told so; for anybody else their own name is the only one possible.
+/// The value of `--user`. The server runs as root only if told to explicitly, and any other user can name only itself.
 fn server_user(spec: &InstallSpec) -> String {
     spec.run_as
         .clone()
@@ -84,7 +85,7 @@ async fn run(program: &'static str, mut command: Command, input: &str, limit: Du
     let finished = timeout(limit, async {
         let mut child = command.spawn().map_err(failed)?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A program that failed early closes its input; its exit status says more than our broken pipe.
+            // A program that fails early closes its input. Its exit status is more informative than the broken pipe.
             let _ignored = stdin.write_all(input.as_bytes()).await;
         }
         child.wait_with_output().await.map_err(failed)

@@ -1,17 +1,19 @@
-//! Which statements leave the data of the only server that carried them out as they were.
+//! Classifies the statements that one server logged alone. Only those on an allow-list are known to leave its data
+//! unchanged.
 
 use crate::parse::event::Statement;
 
-/// Whether a statement is proven to leave no difference. Everything else counts as one.
+/// Whether a statement is known to leave the data unchanged. Any other statement counts as divergence.
 pub(super) fn harmless(statement: &Statement) -> bool {
     let mut words = words(&statement.text);
     let first = words.next().unwrap_or_default();
     match first.as_str() {
-        // Statistics, and tables written anew with the same rows.
+        // These update statistics or rebuild a table with the same rows.
         "ANALYZE" | "OPTIMIZE" | "CHECK" | "FLUSH" => true,
-        // May drop rows of a damaged table; a temporary one is nobody else's business.
+        // REPAIR may drop rows of a damaged table, which is harmless only for a temporary one.
         "REPAIR" => statement.session_bound,
-        // By itself, a server empties a MEMORY table at its first use after a restart. A client's TRUNCATE is another matter.
+        // The server itself logs a TRUNCATE at the first use of a MEMORY table after a restart. A client's TRUNCATE is
+        // not harmless.
         "TRUNCATE" => statement.generated,
         "CREATE" | "DROP" => {
             let second = words.next().unwrap_or_default();
@@ -21,7 +23,7 @@ pub(super) fn harmless(statement: &Statement) -> bool {
     }
 }
 
-/// The first words in capitals, without the comments before them. A comment that the server carries out (`/*! … */`) is no comment.
+/// The first four words in upper case, after any leading comments. An executable comment (`/*! … */`) is not skipped.
 fn words(text: &str) -> impl Iterator<Item = String> + '_ {
     let mut rest = text.trim_start();
     loop {

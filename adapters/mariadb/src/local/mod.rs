@@ -1,8 +1,9 @@
-//! What this server logged for itself while it was not the primary, and whether that left its data as they were.
+//! Detects divergence caused by transactions that a server logged while it was not the primary.
 //!
-//! It stands in a GTID domain that nobody replicates ([`quorate_model::mariadb::LOCAL_DOMAIN`]), so it stops no replication; but positions
-//! do not show it either. So each such statement is read from the binlog before a position of this server is reported. The
-//! verdict is kept in the data directory, since binlogs are purged. See docs/decisions/mariadb-gtids.md.
+//! Input: the binlog's transactions in the local GTID domain ([`quorate_model::mariadb::LOCAL_DOMAIN`]). They are not
+//! replicated, so they neither stop replication nor appear in positions. Rule: each is read before a position of this
+//! server is reported, and any that is not known to be harmless marks the data as diverged. The verdict is stored in
+//! the data directory, because binlogs are purged. See docs/decisions/mariadb-gtids.md.
 
 mod harmless;
 mod reading;
@@ -20,13 +21,13 @@ use crate::layout::Layout;
 use crate::parse::LogError;
 use reading::{Bookmark, read};
 
-/// The verdict's name inside the data directory.
+/// The name of the verdict file in the data directory.
 pub const LOCAL_LOG_FILE: &str = "quorate-local.json";
 
-/// The local statements of one data directory.
+/// Tracks the local-domain transactions of one data directory.
 #[derive(Debug)]
 pub struct LocalLog {
-    /// Asynchronous, as for the relay logs: behind a disk that hangs nothing waits but what may be given up.
+    /// An async mutex, as for the relay logs, so that callers blocked behind a hung disk can time out.
     state: Arc<Mutex<State>>,
 }
 
@@ -38,17 +39,17 @@ struct State {
     bookmark: Option<Bookmark>,
 }
 
-/// What is known of the local statements.
+/// The result of checking the local transactions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Verdict {
-    /// Everything up to here was looked at.
+    /// All local transactions up to this position have been checked.
     seen: GtidSet,
-    /// What it alone did, beginning with the verb: the first that was not harmless.
+    /// The first cause of divergence, as a phrase that begins with a verb.
     strayed: Option<String>,
 }
 
 impl LocalLog {
-    /// Of a server that need not be there yet.
+    /// Creates the tracker. The data directory need not exist yet.
     #[must_use]
     pub fn of(layout: &Layout) -> Arc<Self> {
         Arc::new(Self {
@@ -61,16 +62,17 @@ impl LocalLog {
         })
     }
 
-    /// The data directory was replaced: what was known of the old one says nothing of the new one.
+    /// Clears the cached state after the data directory was replaced.
     pub(crate) async fn forget(&self) {
         let mut state = self.state.lock().await;
         (state.verdict, state.bookmark) = (None, None);
     }
 
-    /// What `server` alone did up to `end` that left a difference, if anything: `carried out 1000000000-12-7: …`.
+    /// Checks the local transactions of `server` up to `end`. Returns the cause of divergence, if any, such as
+    /// `carried out 1000000000-12-7: …`.
     ///
     /// # Errors
-    /// The binlog or the verdict of earlier runs cannot be read.
+    /// If the binlog or the stored verdict cannot be read.
     pub(crate) async fn judge(&self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         if let Some(verdict) = &state.verdict
@@ -82,19 +84,20 @@ impl LocalLog {
         off_thread(move || state.judge(server, &end)).await
     }
 
-    /// What makes the data different, as far as is known.
+    /// The known cause of divergence, without reading the binlog.
     ///
     /// # Errors
-    /// The verdict of earlier runs cannot be read.
+    /// If the stored verdict cannot be read.
     pub async fn strayed(&self) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         off_thread(move || state.remembered().map(|verdict| verdict.strayed)).await
     }
 
-    /// Marks the data as different: `why` says what this server alone did or has, beginning with the verb. False if they are marked already.
+    /// Marks the data as diverged. `why` gives the cause as a phrase that begins with a verb. Returns false if the data
+    /// was already marked.
     ///
     /// # Errors
-    /// The verdict of earlier runs cannot be read.
+    /// If the stored verdict cannot be read.
     pub async fn suspect(&self, why: &str) -> Result<bool, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         let why = why.to_owned();
@@ -112,10 +115,11 @@ impl LocalLog {
         .await
     }
 
-    /// This server leads and its data are the cluster's now: what only it had is no difference any more. Or a [`Self::suspect`] was cleared.
+    /// Clears the divergence mark, either because this server became the primary and its data is authoritative, or
+    /// because a [`Self::suspect`] was disproved.
     ///
     /// # Errors
-    /// The verdict of earlier runs cannot be read.
+    /// If the stored verdict cannot be read.
     pub async fn adopt(&self) -> Result<(), LogError> {
         let mut state = self.state.clone().lock_owned().await;
         off_thread(move || {
@@ -157,7 +161,7 @@ impl State {
                     "this server's data differ from the others': it must be rebuilt"
                 );
             }
-            // It may have read further than it was asked to.
+            // The scan may have read beyond `end`.
             verdict.seen = end.iter().chain(found.reached.iter()).collect();
             self.bookmark = found.bookmark;
             self.keep(verdict.clone());
@@ -171,7 +175,7 @@ impl State {
         }
         let path = self.datadir.join(LOCAL_LOG_FILE);
         let verdict = match fs::read(&path) {
-            // One that is damaged says nothing; the binlogs are read again.
+            // A damaged file is ignored, and the binlogs are read again.
             Ok(text) => serde_json::from_slice(&text).unwrap_or_default(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Verdict::default(),
             Err(source) => return Err(LogError::Read { path, source }),
@@ -180,7 +184,7 @@ impl State {
         Ok(self.verdict.clone().unwrap_or_default())
     }
 
-    /// Not being able to write it down costs another reading after the next start.
+    /// Stores the verdict. If the write fails, the binlogs are read again after the next start.
     fn keep(&mut self, verdict: Verdict) {
         let path = self.datadir.join(LOCAL_LOG_FILE);
         let written = serde_json::to_vec_pretty(&verdict)

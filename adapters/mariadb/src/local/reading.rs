@@ -1,4 +1,4 @@
-//! Finds the local statements in the binlog, without reading files that hold none.
+//! Finds the local-domain transactions in the binlog, skipping files that have none.
 
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
@@ -13,20 +13,20 @@ use crate::parse::index::log_files;
 use crate::parse::since::first_file_after;
 use crate::sql::masked;
 
-/// A position is public a moment before its transaction is in the file.
+/// The retry interval. The server reports a position slightly before its transaction is in the file.
 const PATIENCE: Duration = Duration::from_millis(2);
 const PATIENCE_TIMES: u32 = 500;
-/// Of a statement's text.
+/// The longest statement text that is reported.
 const TEXT_MAX: usize = 300;
 
-/// Where to go on reading.
+/// The position at which the next scan continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Bookmark {
     file: PathBuf,
     offset: u64,
 }
 
-/// What was found.
+/// The result of a scan.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) strayed: Option<String>,
@@ -35,7 +35,7 @@ pub(super) struct Found {
     pub(super) reached: GtidSet,
 }
 
-/// Reads what `server` logged for itself after `seen` and up to `end`.
+/// Reads the local-domain transactions of `server` after `seen` and up to `end`.
 pub(super) fn read(
     index: &Path,
     server: u32,
@@ -49,7 +49,7 @@ pub(super) fn read(
         bookmark: bookmark.cloned(),
         ..Found::default()
     };
-    // What another server logged came with the state of a copied data directory; it was judged there.
+    // Another server's GTID came with the binlog state of a copied data directory, and was checked on that server.
     if let Some(gtid) = purged.iter().find(|gtid| gtid.server == server) {
         found.strayed = Some(format!(
             "carried out {gtid}, and its binlog was purged before the agent checked it"
@@ -70,7 +70,7 @@ pub(super) fn read(
     Ok(found)
 }
 
-/// Reads one file from where an earlier reading ended, and notes where this one did.
+/// Reads one file from the bookmark, if it is in that file, and updates the bookmark.
 fn scan(file: &Path, seen: &GtidSet, found: &mut Found) -> Result<(), LogError> {
     let mut reader = match &found.bookmark {
         Some(bookmark) if bookmark.file == file => EventReader::open_at(file, bookmark.offset)?,
@@ -117,7 +117,8 @@ fn is_news(gtid: Gtid, seen: &GtidSet) -> bool {
     gtid.domain == LOCAL_DOMAIN && seen.seq(LOCAL_DOMAIN).is_none_or(|last| gtid.seq > last)
 }
 
-/// Changed rows count as a difference whatever the statement before them looks like: it may have called a function.
+/// Records a divergence unless the statement is harmless. Row events always count, whatever their annotated statement,
+/// because it may have called a function.
 fn judge(gtid: Gtid, statement: Option<&Statement>, note: Option<&Statement>, found: &mut Found) {
     let text = statement.or(note).map_or_else(
         || "rows were changed".to_owned(),

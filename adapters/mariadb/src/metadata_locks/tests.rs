@@ -31,7 +31,8 @@ pub(crate) fn applier(lock: Lock) -> Lock {
     Lock { applies: true, ..lock }
 }
 
-/// Who is named for the last of these. Older transactions that are in nobody's way are there too; `o` is a letter of most statements.
+/// The blocker reported for the last of these locks. Older transactions that block no session are present too; `o` is a
+/// letter in most statements.
 fn named(locks: &[Lock]) -> Option<u64> {
     let bystanders = [has(90, 99, "SHARED_READ app.o"), has(91, 98, "SHARED_WRITE app.o")];
     let all = [&bystanders, locks].concat();

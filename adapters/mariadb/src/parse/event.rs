@@ -1,11 +1,11 @@
-//! Events of a binlog or relay-log file, version 4, read without the server.
+//! Reads the events of a binlog or relay log file (format version 4) without a server.
 //!
 //! ```text
 //! fe 'b' 'i' 'n' │ header (19): time 4, type 1, server id 4, size 4, end 4, flags 2 │ body │ crc32 4 │ next header …
 //! ```
 //!
-//! Only what positions need is understood: where transactions begin and end and which GTIDs they carry. A torn end
-//! (the server was killed or the machine lost power while writing) is where reading stops, not an error.
+//! It decodes only transaction boundaries, GTIDs and statement texts. A torn tail, left by a kill or a power failure during a
+//! write, is treated as the end of the file and not as an error.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
@@ -36,7 +36,7 @@ const START_ENCRYPTION: u8 = 164;
 
 const GTID_STANDALONE: u8 = 1;
 const GTID_TRANSACTIONAL: u8 = 4;
-/// A definition, or a half of an XA transaction.
+/// The flags of a DDL statement and of the two halves of an XA transaction.
 const GTID_SPECIAL: u8 = 32 | 64 | 128;
 /// `LOG_EVENT_THREAD_SPECIFIC_F`
 const FLAG_THREAD_SPECIFIC: u8 = 4;
@@ -52,16 +52,16 @@ pub enum Kind {
         gtid: Gtid,
         /// It consists of the next statement only.
         standalone: bool,
-        /// As long as it is not committed, the engine undoes all of it.
+        /// Whether the storage engine can roll back all of it until it commits.
         transactional: bool,
     },
     /// The transaction ends.
     End,
-    /// Prefixes a statement without being it.
+    /// Context for the next statement, such as a user variable or an annotation.
     Context,
-    /// A statement or rows.
+    /// A statement, or a row event.
     Work,
-    /// The state of the log when this file was begun.
+    /// A GTID list: the binlog state at the start of this file.
     List(Vec<Gtid>),
     /// Belongs to the file, not to a transaction: format, rotation, heartbeats.
     Artificial,
@@ -70,22 +70,22 @@ pub enum Kind {
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Where it begins in the file.
+    /// The event's offset in the file.
     pub offset: u64,
-    /// What it means.
+    /// The event's meaning.
     pub kind: Kind,
 }
 
-/// What was carried out, in words.
+/// The SQL text of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Statement {
     /// The text.
     pub text: String,
-    /// The default schema; empty if there was none, or for a note before rows.
+    /// The default schema. Empty if there was none, and for an `ANNOTATE_ROWS` event.
     pub schema: String,
-    /// It used something that only its session has: a temporary table, above all.
+    /// Whether it used session-specific state, usually a temporary table.
     pub session_bound: bool,
-    /// The server wrote it by itself, not for a client.
+    /// Whether the server generated it, instead of a client.
     pub generated: bool,
 }
 
@@ -102,7 +102,7 @@ impl EventReader {
     /// Opens a file.
     ///
     /// # Errors
-    /// It cannot be read or is no log. An empty or torn file is not an error: it has no events.
+    /// If it cannot be read or is not a log. An empty or torn file is not an error; it has no events.
     pub fn open(path: &Path) -> Result<Self, LogError> {
         let file = File::open(path).map_err(|source| LogError::Read {
             path: path.to_owned(),
@@ -111,13 +111,13 @@ impl EventReader {
         Self::new(BufReader::with_capacity(64 * 1024, file), path)
     }
 
-    /// Opens a file to go on where an event begins: at an [`EventReader::offset`] of an earlier reading.
+    /// Opens a file at an event boundary, as returned by [`EventReader::offset`].
     ///
     /// # Errors
     /// See [`EventReader::open`].
     pub fn open_at(path: &Path, offset: u64) -> Result<Self, LogError> {
         let mut reader = Self::open(path)?;
-        // Says whether the others have checksums.
+        // The format description declares whether the other events have checksums.
         let _format = reader.next_event()?;
         if offset > reader.offset {
             reader
@@ -158,15 +158,15 @@ impl<R: Read> EventReader<R> {
         self.offset
     }
 
-    /// The next whole event; `None` at the end of the file or of its readable part.
+    /// The next complete event. `None` at the end of the file or at a torn tail.
     ///
     /// # Errors
-    /// The file cannot be read, or a whole event makes no sense.
+    /// If the file cannot be read, or a complete event is invalid.
     pub fn next_event(&mut self) -> Result<Option<Event>, LogError> {
         self.next_as(|event, _, _| event)
     }
 
-    /// As [`Self::next_event`], with the statement if the event holds one: itself, or as a note before the rows that it changed.
+    /// Like [`Self::next_event`], with the statement of a query or `ANNOTATE_ROWS` event.
     ///
     /// # Errors
     /// See [`Self::next_event`].
@@ -228,9 +228,9 @@ impl<R: Read> EventReader<R> {
         good.then(|| covered.get(HEADER_BYTES..)).flatten()
     }
 
-    /// A bad event at the very end was being written when the machine stopped, and a block that was allocated but not
-    /// written reads as zeroes. With anything else behind it, a bad event was whole once: what follows cannot be
-    /// passed over in silence.
+    /// Classifies an invalid event. It is a torn tail if only zeros follow it: it was being written at a crash, and
+    /// allocated but unwritten blocks read as zeros. If other data follows, the event was once complete, and stopping
+    /// silently would drop the later events.
     fn torn_or_damaged<T>(
         &mut self,
         offset: u64,

@@ -1,4 +1,4 @@
-//! Whole transactions over a sequence of log files.
+//! Finds the complete transactions (event groups) in a sequence of log files.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use quorate_model::mariadb::{Gtid, GtidSet};
 use super::LogError;
 use super::event::{EventReader, Kind};
 
-/// A place in a log.
+/// A file and offset in a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
     /// The file.
@@ -16,7 +16,7 @@ pub struct Place {
     pub offset: u64,
 }
 
-/// A transaction that is in the log as a whole.
+/// A complete transaction in a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     /// Its GTID.
@@ -25,22 +25,24 @@ pub struct Group {
     pub start: Place,
 }
 
-/// What a scan of files found beside the transactions.
+/// The result of a scan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scan {
-    /// Position after the last whole transaction, including what the first file says came before it.
+    /// The position after the last complete transaction. For a binlog it includes the files' GTID lists.
     pub position: GtidSet,
     /// A transaction that begins but does not end: it was never acknowledged.
     pub unfinished: Option<Gtid>,
 }
 
-/// Reads the files in order and calls `on_group` for each whole transaction. The list at the head of each file counts
-/// for the position of a binlog; a relay log's list is its *source's* and may be ahead, so `own_lists` is false there.
+/// Reads the files in order and calls `on_group` for each complete transaction. With `own_lists`, the GTID list at the
+/// start of each file counts towards the position. Pass false for relay logs, whose lists are the *source's* and may be
+/// ahead.
 ///
-/// A transaction may span files (a reconnect rotates the relay log). One that is begun again replaces its torn half.
+/// A transaction may span files, because a reconnect rotates the relay log. A transaction that starts again replaces
+/// its torn part.
 ///
 /// # Errors
-/// A file cannot be read or is damaged.
+/// If a file is unreadable or damaged.
 pub fn scan(files: &[PathBuf], own_lists: bool, mut on_group: impl FnMut(&Group)) -> Result<Scan, LogError> {
     let mut position = Position::default();
     let mut open: Option<Open> = None;
@@ -59,7 +61,7 @@ pub fn scan(files: &[PathBuf], own_lists: bool, mut on_group: impl FnMut(&Group)
     })
 }
 
-/// A transaction whose end has not come yet.
+/// A transaction whose end has not been read yet.
 struct Open {
     group: Group,
     standalone: bool,
@@ -118,14 +120,14 @@ impl Position {
     }
 }
 
-/// The position at the end of a dead server's binlog: whatever a client was ever told is at or before it. What the server logged
-/// for itself is left out.
+/// The position at the end of a stopped server's binlog, without the local GTID domain. It covers every acknowledged
+/// write.
 ///
 /// # Errors
-/// A file cannot be read or is damaged.
+/// If a file is unreadable or damaged.
 pub fn binlog_end(index: &Path) -> Result<GtidSet, LogError> {
     let files = super::index::log_files(index)?;
-    // A file torn before its list says nothing; the one before it then ends the log.
+    // A file that is torn before its GTID list has no position, so the previous file is used.
     for (i, _) in files.iter().enumerate().rev() {
         let tail = files.get(i..).unwrap_or_default();
         let found = scan(tail, true, |_| {})?.position;
@@ -136,10 +138,10 @@ pub fn binlog_end(index: &Path) -> Result<GtidSet, LogError> {
     Ok(GtidSet::new())
 }
 
-/// The binlog state at a place in a binlog file, which lies between two transactions: per domain and server the last GTID.
+/// The binlog state (the last GTID of each domain and server) at an offset between two transactions.
 ///
 /// # Errors
-/// The file cannot be read or is damaged.
+/// If the file is unreadable or damaged.
 pub fn state_at(file: &Path, offset: u64) -> Result<GtidSet, LogError> {
     let mut state = GtidSet::new();
     let mut reader = EventReader::open(file)?;

@@ -1,4 +1,4 @@
-//! Pure readers of what the server writes: its version line, its binlog and relay-log files, its index files.
+//! Parsers for the server's version line, its binlog and relay log files, and their index files.
 
 pub mod event;
 pub mod groups;
@@ -13,38 +13,38 @@ use std::path::PathBuf;
 /// A log file could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The file system refused.
+    /// Reading the file failed.
     #[error("cannot read {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// The file system refused to shorten it.
+    /// Truncating the file failed.
     #[error("cannot write {}", path.display())]
     Write {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// It does not start like a binlog.
+    /// The file does not start like a binlog.
     #[error("{} is no binlog or relay log; if it is encrypted, this node cannot be salvaged and must be rebuilt", path.display())]
     NotALog {
         /// The file.
         path: PathBuf,
     },
-    /// A whole event whose content makes no sense.
+    /// A complete event is invalid.
     #[error("{} is damaged at offset {offset}: {detail}; rebuild this node", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where.
+        /// The event's offset.
         offset: u64,
-        /// What is wrong.
+        /// A description of the damage.
         detail: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! Where to begin reading a binlog, given what is known already.
+//! Finds the binlog file from which to read after a known position.
 
 use std::path::{Path, PathBuf};
 
@@ -7,11 +7,12 @@ use quorate_model::mariadb::GtidSet;
 use super::LogError;
 use super::event::{EventReader, Kind};
 
-/// The first of `files` that can hold something after `seen`, and what came before all files without having been seen. Each file begins
-/// with the state of the log before it, of which only `part` counts.
+/// Returns the index of the first file that can contain a transaction after `seen`. The second value is empty, unless
+/// unseen transactions were purged: then it is the state before the oldest file. `part` selects the relevant domains of
+/// each file's GTID list.
 ///
 /// # Errors
-/// A file cannot be read.
+/// If a file cannot be read.
 pub fn first_file_after(
     files: &[PathBuf],
     seen: &GtidSet,

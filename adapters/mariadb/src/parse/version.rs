@@ -1,9 +1,9 @@
-//! The server's version, from the line that `mariadbd --version` prints, and whether the failover protocol holds on it.
+//! Parses the output of `mariadbd --version`, and decides whether the failover protocol is safe on that version.
 
 use quorate_model::mariadb::ServerVersion;
 
-/// The series that the tests run on, oldest first, each from the release on that truncates unacknowledged transactions when it is
-/// booted with `--init-rpl-role=SLAVE` (MDEV-33465).
+/// The tested series, oldest first. Each entry is the first release that truncates unacknowledged transactions when
+/// started with `--init-rpl-role=SLAVE` (MDEV-33465).
 pub const SUPPORTED: [ServerVersion; 3] = [
     ServerVersion::new(10, 11, 9),
     ServerVersion::new(11, 4, 3),
@@ -13,11 +13,11 @@ pub const SUPPORTED: [ServerVersion; 3] = [
 /// Whether the failover protocol was verified on a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Support {
-    /// It was.
+    /// A tested series, in a release that has the fix.
     Verified,
-    /// Newer than all that were tried: it may hold.
+    /// Newer than all tested series. It may work.
     Untried,
-    /// A release that cannot hold the promise, or one of a series that has ended.
+    /// A release that breaks the durability guarantee, or one of a discontinued series.
     Refused,
 }
 
@@ -50,7 +50,7 @@ pub fn support(version: ServerVersion) -> Support {
     }
 }
 
-/// [`SUPPORTED`], for people.
+/// [`SUPPORTED`], formatted for a message.
 #[must_use]
 pub fn supported() -> String {
     let [first, second, third] = SUPPORTED;

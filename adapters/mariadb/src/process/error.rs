@@ -1,4 +1,4 @@
-//! What can fail about the server's process.
+//! The errors of managing the server process.
 
 use std::io;
 use std::path::PathBuf;
@@ -21,38 +21,38 @@ pub enum ProcessError {
     Spawn {
         /// The program.
         program: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
     /// A signal could not be sent.
     #[error("cannot signal mariadbd")]
     Signal(#[source] io::Error),
-    /// It ended before it was ready.
+    /// The server exited before it was ready.
     #[error("mariadbd did not come up: {exit}; its error log {} ends with: {tail}", log.display())]
     DiedAtStart {
-        /// How.
+        /// Its exit status.
         exit: Exit,
         /// Its error log.
         log: PathBuf,
         /// The log's last errors.
         tail: String,
     },
-    /// It is still starting.
+    /// The server is still starting.
     #[error("mariadbd was not ready within {after:?} (crash recovery may take longer); see {}", log.display())]
     NotReady {
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
         /// Its error log.
         log: PathBuf,
-        /// What the last attempt to connect met.
+        /// The error of the last connection attempt.
         #[source]
         source: Option<Box<SqlError>>,
     },
-    /// It runs on although it was killed: stuck in the kernel, probably on a dead disk.
+    /// The process survived SIGKILL. It is stuck in the kernel, probably on a failed disk.
     #[error("mariadbd survived SIGKILL for {after:?}; it hangs in the kernel, check the disk")]
     Unkillable {
-        /// The limit given by the caller.
+        /// The caller's timeout.
         after: Duration,
     },
 }
@@ -65,7 +65,7 @@ impl ProcessError {
         matches!(self, Self::DiedAtStart { tail, .. } if tail.contains("Cannot truncate") || tail.contains("cannot be truncated"))
     }
 
-    /// Whether the server refuses to start because transactions are prepared in the engines and there is no binlog to decide by.
+    /// Whether the server refuses to start because it has prepared transactions and no binlog to resolve them with.
     #[must_use]
     pub fn has_prepared(&self) -> bool {
         matches!(self, Self::DiedAtStart { tail, .. } if tail.contains("prepared transactions!"))

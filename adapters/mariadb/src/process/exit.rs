@@ -1,4 +1,4 @@
-//! How a process ended, in words.
+//! The exit status of the server process.
 
 use std::fmt;
 use std::os::unix::process::ExitStatusExt;
@@ -9,7 +9,7 @@ use quorate_model::mariadb::{ExitKind, ExitReason};
 /// How a server ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Exit {
-    /// The exit code, if it left by itself.
+    /// The exit code, unless a signal killed the process.
     pub code: Option<i32>,
     /// The signal that killed it.
     pub signal: Option<i32>,

@@ -1,5 +1,5 @@
-//! The server as a child process: its exit is known the moment it happens, it dies with the agent, and it is fenced by
-//! SIGKILL through a pidfd, which can never hit a process that took over the number.
+//! Runs the server as a child process. Its exit is noticed immediately, it dies with the agent, and it is fenced by
+//! SIGKILL through a pidfd, which cannot hit another process that has reused the PID.
 
 mod error;
 mod exit;

@@ -1,4 +1,4 @@
-//! The running server: wait for it, stop it, know that it ended.
+//! A handle to the running server: readiness, signals and exit status.
 
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use super::{Exit, ProcessError, tail};
 use crate::connect::Connector;
 use crate::session::Session;
 
-/// How often a starting server is asked whether it is ready. Its exit is noticed at once, without asking.
+/// The interval between connection attempts to a starting server. An exit is noticed without polling.
 const READY_POLL: Duration = Duration::from_millis(15);
 
 /// A running (or just ended) server. Dropping it kills the process.
@@ -35,11 +35,11 @@ impl Server {
         Self::start_with(launch, &[])
     }
 
-    /// Rolls back the transactions that are in no binlog and only prepared in the engines, and waits for the end of that: the server
-    /// does nothing else then. For copies, which have no binlog to decide by.
+    /// Runs the server once with `--tc-heuristic-recover=ROLLBACK`, which rolls back prepared transactions and exits.
+    /// Used for copies, which have no binlog to resolve them with.
     ///
     /// # Errors
-    /// As [`Server::start`], or it is not done within the limit.
+    /// As [`Server::start`], or if `limit` expires.
     pub async fn roll_back_prepared(launch: &Launch, limit: Duration) -> Result<(), ProcessError> {
         let server = Self::start_with(launch, &["--tc-heuristic-recover=ROLLBACK"])?;
         let ended = timeout(limit, server.exited()).await;
@@ -74,14 +74,14 @@ impl Server {
         self.pid
     }
 
-    /// Whether the kernel kills the server when this process dies. False where `setpriv` is missing; a container's
-    /// init process takes its children with it all the same.
+    /// Whether the kernel kills the server when this process dies. False without `setpriv`, although the exit of a
+    /// container's init process still kills it.
     #[must_use]
     pub const fn dies_with_us(&self) -> bool {
         self.dies_with_us
     }
 
-    /// How it ended, if it did.
+    /// The exit status, once the process has exited.
     #[must_use]
     pub fn exit(&self) -> Option<Exit> {
         *self.exit.borrow()
@@ -93,7 +93,7 @@ impl Server {
         self.exit.clone()
     }
 
-    /// Waits for the end. Cancel-safe.
+    /// Waits for the process to exit. Cancel-safe.
     pub async fn exited(&self) -> Exit {
         let mut exit = self.exit.clone();
         let ended = exit.wait_for(Option::is_some).await;
@@ -103,20 +103,20 @@ impl Server {
         })
     }
 
-    /// The fence: SIGKILL. An unacknowledged transaction stays unacknowledged and can be truncated at the next boot; any
-    /// softer way would make it real. Harmless if the server is gone already.
+    /// Fences the server with SIGKILL. An unacknowledged transaction stays uncommitted and can be truncated at the next
+    /// start, whereas any gentler stop would commit it. Succeeds if the server has already exited.
     ///
     /// # Errors
-    /// The system refuses.
+    /// If the signal cannot be sent.
     pub fn kill(&self) -> Result<(), ProcessError> {
         self.signal(Signal::KILL)
     }
 
-    /// SIGTERM: a clean shutdown. Commits that wait for an acknowledgement become real and errant, so this is only for a
-    /// server without waiters.
+    /// Starts a clean shutdown with SIGTERM. It would complete the commits that are waiting for an acknowledgement,
+    /// making them errant transactions, so use it only on a server that has none.
     ///
     /// # Errors
-    /// The system refuses.
+    /// If the signal cannot be sent.
     pub fn terminate(&self) -> Result<(), ProcessError> {
         self.signal(Signal::TERM)
     }
@@ -135,7 +135,7 @@ impl Server {
     /// Waits until the server accepts the agent's account, and returns that first session.
     ///
     /// # Errors
-    /// It ended, or it is not ready within the limit (it is left running).
+    /// If the server exits, or is not ready within `limit`. In the latter case it is left running.
     pub async fn ready(&self, connector: &Connector, limit: Duration) -> Result<Session, ProcessError> {
         let mut last = None;
         let attempts = async {

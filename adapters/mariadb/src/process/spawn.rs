@@ -22,11 +22,11 @@ pub struct Launch {
     pub binaries: Binaries,
     /// Where its files are. The configuration file must have been written.
     pub layout: Layout,
-    /// The operating system's user to run as; `None` for our own.
+    /// The operating system user to run as. `None` for the current user.
     pub run_as: Option<String>,
 }
 
-/// A process that was started, and the way to learn of its end.
+/// A started process, and a receiver for its exit status.
 pub(super) struct Spawned {
     pub(super) pid: u32,
     pub(super) pidfd: OwnedFd,
@@ -43,7 +43,8 @@ pub(super) fn spawn(launch: &Launch, options: &[&str]) -> Result<Spawned, Proces
         program: program.clone(),
         source,
     };
-    // After a power cut it can be empty or name a purged relay log, and the server would refuse to replicate. Positions are GTIDs.
+    // After a power failure this file can be empty or name a purged relay log, and the server would refuse to
+    // replicate. It is not needed, because positions are GTIDs.
     let _absent_on_a_primary = std::fs::remove_file(launch.layout.datadir().join("relay-log.info"));
     let mut command = command(launch).map_err(failed)?;
     command.args(options);
@@ -60,8 +61,8 @@ pub(super) fn spawn(launch: &Launch, options: &[&str]) -> Result<Spawned, Proces
     Ok(Spawned { pid, pidfd, exit })
 }
 
-/// `setpriv` asks the kernel for the parent-death signal and then *becomes* mariadbd. It also switches the user, since a
-/// later switch inside mariadbd would clear that request.
+/// `setpriv` sets the parent-death signal and then execs `mariadbd`. It also switches the user, because a later switch
+/// inside `mariadbd` would clear that setting.
 fn command(launch: &Launch) -> io::Result<Command> {
     let layout = &launch.layout;
     let stderr = OpenOptions::new().create(true).append(true).open(layout.error_log())?;
@@ -101,7 +102,7 @@ fn command(launch: &Launch) -> io::Result<Command> {
 
 type Started = io::Result<(u32, OwnedFd)>;
 
-/// The life of the parent thread: start, report, wait, report.
+/// The body of the parent thread: starts the child, reports its PID, waits for it and reports its exit.
 fn own_child(command: &mut Command, started: &mpsc::SyncSender<Started>, exit: &watch::Sender<Option<Exit>>) {
     let spawned = command.spawn().and_then(|mut child| match open_pidfd(&child) {
         Ok(pidfd) => Ok((child, pidfd)),

@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// How much of the log is looked at.
+/// How many bytes at the end of the log are read.
 const WINDOW_BYTES: u64 = 8 * 1024;
-/// What the server writes first.
+/// The first message of each server start.
 const STARTING: &str = "[Note] Starting MariaDB";
 /// How many lines an error carries.
 const LINES_MAX: usize = 4;
 
-/// The last lines marked as errors, or the last lines at all.
+/// The last error lines of the current start, or its last lines if there are no errors.
 pub(super) fn last_errors(log: &Path) -> String {
     let Ok(text) = window(log) else {
         return "(it cannot be read)".to_owned();
@@ -19,7 +19,8 @@ pub(super) fn last_errors(log: &Path) -> String {
     // Earlier starts wrote into the same log.
     let this_start = text.rfind(STARTING).and_then(|at| text.get(at..)).unwrap_or(&text);
     let lines: Vec<&str> = this_start.lines().filter(|line| !line.trim().is_empty()).collect();
-    // Why a folder or a file cannot be used stands in lines without a mark; that it ends for that, in others.
+    // The cause of a file or directory error is on a line with `Errcode:` but no `[ERROR]`. The final `Aborting` adds
+    // nothing.
     let tells =
         |line: &&str| (line.contains("[ERROR]") || line.contains("Errcode: ")) && !line.ends_with("[ERROR] Aborting");
     let errors: Vec<&str> = lines.iter().copied().filter(tells).collect();

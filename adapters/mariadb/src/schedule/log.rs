@@ -1,4 +1,4 @@
-//! What the binlog says of events.
+//! Reads the changes to scheduled events from the binlog.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::parse::event::{EventReader, Kind};
 use crate::parse::index::log_files;
 use crate::parse::since::first_file_after;
 
-/// The changes of events in the shared history after `position`, in their order.
+/// The changes to scheduled events in the replicated domain after `position`, in log order.
 pub(super) fn changes_after(index: &Path, position: &GtidSet) -> Result<Vec<Change>, LogError> {
     let files = log_files(index)?;
     let mut changes = Vec::new();
@@ -24,7 +24,7 @@ pub(super) fn changes_after(index: &Path, position: &GtidSet) -> Result<Vec<Chan
                     let seen = position.seq(gtid.domain).is_some_and(|last| gtid.seq <= last);
                     counts = gtid.domain == HISTORY_DOMAIN && !seen;
                 }
-                // Definitions are logged as statements, whatever the format is; before rows a text is only a note.
+                // DDL is logged as a statement in every binlog format. Annotations of row events are ignored.
                 Kind::Work if counts => changes.extend(statement.and_then(|it| change(&it.text, &it.schema))),
                 Kind::Work | Kind::End | Kind::Context | Kind::List(_) | Kind::Artificial => {}
             }

@@ -1,8 +1,8 @@
-//! Scheduled events run on exactly one node: the open primary.
+//! Makes scheduled events run on exactly one node, the open primary.
 //!
-//! A server notes every event that reaches it by replication as `SLAVESIDE_DISABLED`, whether the primary has it enabled or not. So the
-//! primary records which events are enabled, in a row that is replicated like any other. The next primary starts from that
-//! record, adds what its binlog says since, and enables exactly these:
+//! A server marks every replicated event as `SLAVESIDE_DISABLED`, whether or not it is enabled on the primary. The
+//! primary therefore records which events are enabled in a replicated row. The next primary starts from that record,
+//! applies the later changes from its binlog, and enables exactly the resulting events:
 //!
 //! ```text
 //! open primary   information_schema.events ──► quorate.schedule { position, events }      keep

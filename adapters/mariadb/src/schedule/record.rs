@@ -14,13 +14,13 @@ use crate::sql::literal;
 const OPERATION: &str = "record the scheduled events";
 /// `ER_NO_SUCH_TABLE`
 const NO_SUCH_TABLE: u16 = 1146;
-/// The record is renewed after so many further transactions, so that the next primary has little to read.
+/// The record is rewritten after this many transactions, so that the next primary has little binlog to read.
 const STALE_AFTER: u64 = 100_000;
 
-/// What was recorded.
+/// The content of `quorate.schedule`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Record {
-    /// True up to here; whatever the binlog says later counts more.
+    /// The record is accurate up to this position. Later binlog statements override it.
     pub(super) position: GtidSet,
     pub(super) schedule: Schedule,
 }
@@ -32,17 +32,17 @@ struct Entry {
     enabled: bool,
 }
 
-/// Records the events of an open primary, if they changed since `last` or that is old. Returns what is recorded now.
+/// Records the events of an open primary if they differ from `last`, or `last` is stale. Returns the current record.
 ///
 /// # Errors
-/// The server does not answer within the limit, or has no such table: one that was initialised by an early version.
+/// If `limit` expires, or the table is missing because an early version initialised the server.
 pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) -> Result<Record, SqlError> {
     let deadline = Deadline::after(limit);
     let last = match last {
         Some(last) => last,
         None => read(session, deadline).await?,
     };
-    // First the position: what changes between the two statements is then read twice, not missed.
+    // The position is read first, so that a change between the two queries is seen twice instead of being missed.
     let answer = session
         .row(OPERATION, "SELECT @@gtid_binlog_pos", deadline.left())
         .await?;
@@ -61,7 +61,7 @@ pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) 
     Ok(record)
 }
 
-/// The events as the server has them; of one that it has from replication alone, what was known.
+/// The server's current events. A `SLAVESIDE_DISABLED` event keeps its state from `known`.
 async fn present(session: &mut Session, known: &Schedule, deadline: Deadline) -> Result<Schedule, SqlError> {
     let sql = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS FROM information_schema.EVENTS";
     let rows = session.rows(OPERATION, sql, deadline.left()).await?;
@@ -81,7 +81,7 @@ async fn present(session: &mut Session, known: &Schedule, deadline: Deadline) ->
 pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<Record, SqlError> {
     let sql = "SELECT position, events FROM quorate.schedule WHERE id = 1";
     let rows = match session.rows(OPERATION, sql, deadline.left()).await {
-        // A data directory from before there was a record: the binlog tells all that can be known.
+        // The data directory predates the table, so the binlog is the only source.
         Err(error) if error.server_code() == Some(NO_SUCH_TABLE) => return Ok(Record::default()),
         rows => rows?,
     };

@@ -1,4 +1,4 @@
-//! A new primary takes the scheduled events over.
+//! Enables the scheduled events on a new primary.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,23 +14,23 @@ use crate::sql::literal;
 
 const OPERATION: &str = "take over the scheduled events";
 
-/// What became of the events.
+/// The result of enabling the events.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Resumed {
-    /// How many run here from now on.
+    /// The number of events that were enabled.
     pub enabled: usize,
     /// Events that run nowhere, and why.
     pub left: Vec<String>,
 }
 
-/// Enables exactly the events that the primary before had enabled, with their definer, SQL mode and character set. It logs nothing: on
-/// the replicas nothing changes. Doing it twice is harmless, also after half of it.
+/// Enables exactly the events that were enabled on the previous primary, keeping their definer, SQL mode and character
+/// set. It writes nothing to the binlog, so replicas are unaffected. It is idempotent, also after an interruption.
 ///
 /// # Errors
-/// The server does not answer within the limit, or its binlog cannot be read.
+/// If `limit` expires, or the binlog cannot be read.
 pub async fn resume_events(connector: &Connector, binlog_index: &Path, limit: Duration) -> Result<Resumed, SqlError> {
     let deadline = Deadline::after(limit);
-    // A session of its own, since it ends with the settings of the last event.
+    // A dedicated session, because it is left with the last event's settings.
     let session = &mut connector.connect(deadline.left()).await?;
     let sql = "SELECT EVENT_SCHEMA, EVENT_NAME, DEFINER, SQL_MODE, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \
                FROM information_schema.EVENTS WHERE STATUS = 'SLAVESIDE_DISABLED'";
@@ -101,8 +101,8 @@ impl Waiting {
         format!("{}.{}", quoted(&self.schema), quoted(&self.name))
     }
 
-    /// The server takes SQL mode and character set from the session that alters the event, at the time when it is carried out: so the text is
-    /// prepared before, as what it is.
+    /// `ALTER EVENT` stores the session's SQL mode and character set at execution. The statement is therefore prepared
+    /// first, under known settings, and executed under the event's own.
     async fn alter(&self, session: &mut Session, enabled: bool, deadline: Deadline) -> Result<(), SqlError> {
         let definer = match self.definer.rsplit_once('@') {
             Some((user, host)) => format!("{}@{}", quoted(user), quoted(host)),

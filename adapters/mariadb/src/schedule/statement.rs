@@ -1,26 +1,26 @@
-//! What a logged statement does to scheduled events.
+//! Parses the effect of a logged statement on scheduled events. Only the clauses before the event's body are read.
 //!
-//! Only the clauses before the body are read, word by word: a replica's own tables do not tell whether an event is enabled, since a server
-//! notes every replicated event as `SLAVESIDE_DISABLED`.
+//! This is needed because a replica's tables do not show whether an event is enabled: every replicated event is
+//! `SLAVESIDE_DISABLED`.
 
 use super::EventName;
 use super::words::{Token, Words};
 
-/// What a statement did.
+/// The effect of a statement on scheduled events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Change {
     /// An event was created.
     Created {
         event: EventName,
         enabled: bool,
-        /// `IF NOT EXISTS`: nothing happened if it was there.
+        /// `IF NOT EXISTS`: an existing event is left unchanged.
         unless_exists: bool,
     },
     /// An event was altered.
     Altered {
         event: EventName,
         renamed: Option<EventName>,
-        /// None: as it was.
+        /// `None` if the state is unchanged.
         enabled: Option<bool>,
     },
     /// An event was dropped.
@@ -29,7 +29,7 @@ pub(super) enum Change {
     SchemaDropped(String),
 }
 
-/// Reads a statement that was carried out with `schema` as its default; none if it concerns no event.
+/// Parses a statement whose default schema is `schema`. `None` if it affects no event.
 pub(super) fn change(text: &str, schema: &str) -> Option<Change> {
     let mut words = Words::new(text);
     match words.word()?.as_str() {

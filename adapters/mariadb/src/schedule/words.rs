@@ -7,17 +7,17 @@ use quorate_sql::lex::{Dialect, Kind, Lexer, unquote};
 pub enum Token {
     /// A keyword, a number or a plain name, as it was written.
     Word(String),
-    /// Something in quotes, without them: a name or a text.
+    /// A quoted identifier or string, without its quotes.
     Quoted(String),
     /// Anything else.
     Symbol(char),
 }
 
-/// The words of a statement, without its comments. The content of a comment that the server carries out (`/*! … */`) counts.
+/// The words of a statement, without its comments. The content of an executable comment (`/*! … */`) is included.
 #[derive(Debug, Clone)]
 pub struct Words<'a> {
     lexer: Lexer<'a>,
-    /// The name behind an `@`, which the lexer takes for a variable.
+    /// The name after an `@`, which the lexer treats as a user variable.
     host: Option<Token>,
 }
 
@@ -30,7 +30,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The next word in capitals, if it is one.
+    /// The next token in upper case, if it is an unquoted word.
     pub fn word(&mut self) -> Option<String> {
         match self.next()? {
             Token::Word(word) => Some(word.to_ascii_uppercase()),
@@ -46,7 +46,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Passes over these keywords, if all of them are next.
+    /// Consumes these keywords if all of them come next. Returns whether it did.
     pub fn passes(&mut self, keywords: &[&str]) -> bool {
         let before = self.clone();
         let all = keywords
@@ -58,7 +58,7 @@ impl<'a> Words<'a> {
         all
     }
 
-    /// Passes over this symbol, if it is next.
+    /// Consumes this symbol if it comes next. Returns whether it did.
     pub fn passes_symbol(&mut self, symbol: char) -> bool {
         let before = self.clone();
         let found = self.next() == Some(Token::Symbol(symbol));

@@ -45,7 +45,7 @@ async fn an_account_that_all_nodes_lack_is_back_at_the_next_start() {
     }
 }
 
-/// Somebody's rule for passwords refuses hashes, whose strength it cannot judge.
+/// A password validation policy rejects hashes, because it cannot judge their strength.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_for_passwords_does_not_keep_an_account_from_coming_back() {
     let mut node = Node::prepared("m1", 1);

@@ -22,7 +22,7 @@ async fn what_was_only_prepared_in_a_copy_is_rolled_back() {
     let state: String = admin.query_first("SELECT @@gtid_binlog_pos").await.unwrap().unwrap();
     let state: GtidSet = state.parse().unwrap();
     arm(node.session(), LIMIT).await.unwrap();
-    // Nobody acknowledges it.
+    // No replica acknowledges it.
     node.epoch_row(1, Duration::from_millis(300)).await.unwrap_err();
     node.kill().await;
     // A copy has no binlog.

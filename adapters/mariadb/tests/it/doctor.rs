@@ -11,7 +11,7 @@ async fn codes(node: &mut Node, role: Role) -> Vec<String> {
     findings.into_iter().map(|finding| finding.code).collect()
 }
 
-/// Scenario: Somebody changes a setting of a server on which a guarantee rests.
+/// Scenario: An administrator changes a server setting on which a guarantee depends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_variable_is_found_with_the_guarantee_it_costs() {
     let mut node = Node::started("m1", 1).await;
@@ -56,7 +56,7 @@ async fn a_primary_without_semi_sync_is_found() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dangerous_accounts_are_found() {
     let mut node = Node::started("m1", 1).await;
-    // As the agent, because nobody else may write behind the gate.
+    // As the agent, because no other account may write behind the boot gate.
     let mut agent = node.client("quorate_agent", "agent-secret").await;
     let denied = agent.query_drop("CREATE USER x@localhost").await;
     assert!(denied.is_err(), "the agent must not be able to create accounts");

@@ -60,7 +60,7 @@ async fn writes_stay_closed_without_semi_sync() {
     assert!(node.facts().await.read_only);
 }
 
-/// Scenario: A replaced primary comes back with a write that nobody was told is stored.
+/// Scenario: A replaced primary comes back with an unacknowledged write.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_whose_replicas_are_revoked_acknowledges_nothing_and_rejoins_without_the_row() {
     let mut cluster = Cluster::of(3).await;
@@ -102,7 +102,7 @@ async fn a_primary_whose_replicas_are_revoked_acknowledges_nothing_and_rejoins_w
     assert!(!waiting.is_finished());
     drop(relays);
 
-    // The old one is fenced; its binlog still has the row that nobody acknowledged.
+    // The old primary is fenced; its binlog still has the unacknowledged row.
     let before = nodes[0].facts().await.binlog_pos;
     nodes[0].kill().await;
     assert!(waiting.await.unwrap().is_err());
@@ -162,7 +162,7 @@ async fn a_server_that_never_wrote_has_an_empty_binlog() {
 #[tokio::test(flavor = "multi_thread")]
 async fn revoking_is_bounded_whatever_became_of_the_primary() {
     let mut cluster = Cluster::of(3).await;
-    // The tunnel is cut first, as an agent does: nobody listens on the port any more.
+    // The tunnel is cut first, as an agent does, so that the port refuses connections.
     cluster.relays.remove(0);
     let m2 = &mut cluster.nodes[1];
     timed("m2: revoke behind a cut tunnel", stop_receiving(m2.session(), LIMIT))

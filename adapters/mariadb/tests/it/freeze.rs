@@ -39,7 +39,7 @@ async fn dropping_a_freeze_thaws_it() {
     .unwrap();
 }
 
-/// Scenario: A switchover is asked for while a commit hangs.
+/// Scenario: A switchover is requested while a commit hangs.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_freeze_behind_an_unacknowledged_commit_gives_up_and_frees_the_others() {
     let mut cluster = Cluster::of(2).await;
@@ -52,7 +52,7 @@ async fn a_freeze_behind_an_unacknowledged_commit_gives_up_and_frees_the_others(
     .await
     .unwrap_err();
     assert!(matches!(error, ActError::NotFrozen { .. }), "{error:?}");
-    // The waiter was not touched: it is confirmed when its replica is back, and so is everybody after it.
+    // The waiting commit was not killed: it succeeds when its replica is back, as do all later ones.
     assert!(!waiting.is_finished());
     cluster.nodes[1]
         .admin()

@@ -1,4 +1,4 @@
-//! Data directories: created whole or not at all, and never somebody else's.
+//! Data directories are created atomically, and another node's is never used.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -138,7 +138,7 @@ async fn open_alone(node: &Node) {
     agent.query_drop("SET GLOBAL gtid_domain_id=0").await.unwrap();
 }
 
-/// Replicas acknowledge what they ignore, so nobody may be left who writes what they ignore.
+/// Replicas acknowledge the local domain without storing it, so no session that writes there may survive the promotion.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_session_that_is_older_than_the_promotion_writes_on_the_primary() {
     let mut node = Node::started("m1", 1).await;

@@ -149,7 +149,7 @@ async fn a_restarted_replica_cannot_be_attached_over_its_relay_logs() {
         .await
         .unwrap_err();
     assert!(matches!(error, ActError::Unapplied { .. }), "{error}");
-    // The caller may go on if somebody else holds it.
+    // The caller may continue if another node has the transaction.
     let elsewhere = cluster.nodes[0].facts().await;
     repoint(
         cluster.nodes[1].session(),

@@ -5,7 +5,7 @@ use quorate_mariadb::schedule::resume_events;
 
 use crate::support::{Cluster, LIMIT};
 
-/// A data directory from before there was a record of the events: the binlog alone tells which were enabled.
+/// In a data directory that predates the record of events, the binlog alone shows which were enabled.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_record_the_binlog_tells_which_events_were_enabled() {
     let Cluster {

@@ -1,4 +1,4 @@
-//! TCP to unix socket: what the agents' doors are in production.
+//! Forwards TCP to a unix socket, as an agent's proxy does in production.
 
 use std::path::{Path, PathBuf};
 
