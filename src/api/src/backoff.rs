@@ -1,4 +1,4 @@
-//! Pauses between attempts at a link that is to be kept.
+//! Backoff between the reconnection attempts of a persistent link.
 
 use std::time::Duration;
 
@@ -8,12 +8,13 @@ use rand::Rng as _;
 const FIRST: Duration = Duration::from_millis(50);
 /// Longest pause.
 const LONGEST: Duration = Duration::from_secs(1);
-/// A link that was up for so long was a good one, and the next attempt comes soon. It is more than the longest pause: a
-/// supervisor keeps only the newer link of a peer, so two processes under one id end each other's links at every attempt,
-/// and would do so a hundred times a second if each of those counted as a success.
+/// A link that lasted this long resets the backoff. It exceeds the longest pause on purpose. A supervisor keeps only a
+/// peer's newest link, so two processes with one ID displace each other at every attempt, and would do so a hundred
+/// times a second if each attempt counted as a success.
 const STEADY: Duration = Duration::from_secs(2);
 
-/// Doubling pauses with jitter over their upper half, so that peers that lost each other at once do not come back at once.
+/// Exponential backoff with jitter in the upper half of each pause, so that peers that disconnect together do not
+/// reconnect together.
 #[derive(Debug)]
 pub struct Backoff(Duration);
 
@@ -24,12 +25,12 @@ impl Backoff {
         Self(FIRST)
     }
 
-    /// The pause after an attempt; `lived` is how long the link was up, if it came about.
+    /// The pause after an attempt. `lived` is how long the link was up, if it was established.
     pub fn after(&mut self, lived: Option<Duration>) -> Duration {
         self.longest_after(lived).mul_f64(rand::rng().random_range(0.5..1.0))
     }
 
-    /// Whether a link that came about ended so soon that something ends it on purpose.
+    /// Whether an established link ended so quickly that it was probably closed deliberately.
     #[must_use]
     pub fn is_short(lived: Duration) -> bool {
         lived < STEADY

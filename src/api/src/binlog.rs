@@ -1,8 +1,9 @@
-//! What an agent shows of its server's binlog to a router that looks for its own statements.
+//! The redacted binlog that an agent streams to a router, which searches it for its own statements.
 //!
-//! Each statement that a router sends carries a marker, a comment. Markers can be seen by others, so whoever asks for one names
-//! the [`Key`] that it was made of. Of everybody else's statements an agent tells only what the router needs to know that none of
-//! them hides its own: sequence numbers, whether there was a text, names of tables. See `docs/decisions/router-privileges.md`.
+//! Each statement that a router sends carries a marker comment. Other clients can see markers, so a search must present
+//! the [`Key`] from which the marker was derived. For all other statements, the agent reveals only enough for the
+//! router to rule out that they hide its own: sequence numbers, whether a text was logged, and table names. See
+//! `docs/decisions/router-privileges.md`.
 //!
 //! ```text
 //!   router: DoorHello { searches } ──► DoorWelcome::Searches ── Search ──► packets of COM_BINLOG_DUMP, redacted
@@ -19,24 +20,24 @@ mod redact;
 
 use redact::{Redactor, View};
 
-/// Most keys of one search: the sessions of one router that can wait for an answer at once.
+/// The maximum number of keys in one search, which is how many of a router's sessions can wait for a result at once.
 pub const KEYS_MAX: usize = 1024;
 /// Bytes that a marker adds to a statement.
 pub const MARKER_BYTES: usize = 22;
 
-/// First byte of the command that asks for a binlog.
+/// The command that requests a binlog stream.
 const COM_BINLOG_DUMP: u8 = 0x12;
-/// End at the end of the binlog; send texts of statements.
+/// The dump flags: stop at the end of the binlog, and include `ANNOTATE_ROWS` events.
 const NON_BLOCKING_WITH_ANNOTATIONS: u16 = 0x01 | 0x02;
 /// A packet this long is continued by the next one.
 const PACKET_MAX: usize = 0xff_ffff;
-/// What is looked at of an event: more than any event of which something but its rows matters, whose longest part is a list
-/// of variables of 64 KiB.
+/// The number of bytes inspected at the start of an event. It covers everything but row data; the longest such part is
+/// a 64 KiB list of status variables.
 const HEAD_MAX: usize = 80 * 1024;
-/// Read and written at a time.
+/// The buffer size for reading and writing.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// Proves that a marker is one's own. Known to the session's router only.
+/// The secret that proves ownership of a marker. Only the session's router knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key(u128);
 
@@ -63,7 +64,7 @@ impl std::fmt::Debug for Key {
     }
 }
 
-/// The number of the marker that a text begins with.
+/// Parses the marker at the start of a statement.
 #[must_use]
 pub fn leading_marker(text: &[u8]) -> Option<u64> {
     let digits = text.get(..MARKER_BYTES)?.strip_prefix(b"/*q:")?.strip_suffix(b"*/")?;
@@ -72,22 +73,24 @@ pub fn leading_marker(text: &[u8]) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
-/// What a router looks for, after [`DoorWelcome::Searches`](crate::link::DoorWelcome::Searches).
+/// A router's search request, sent after [`DoorWelcome::Searches`](crate::link::DoorWelcome::Searches).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
     /// Begin after this transaction, which the server must have.
     pub after: Gtid,
-    /// Of the statements that are looked for; at most [`KEYS_MAX`].
+    /// The keys of the statements to find; at most [`KEYS_MAX`].
     pub keys: Vec<Key>,
 }
 
-/// The statement and the command by which a server sends its binlog after a transaction, to its end and not beyond.
+/// The statement and the command that make a server stream its binlog from after `gtid` to the current end. The
+/// settings are one statement, because sessions wait for each round trip.
 ///
-/// Strictly: the server refuses if it does not have exactly this one, instead of beginning somewhere near it. The checksum is as in
-/// the file: the format description says whether events end with one. The capability is the level that knows GTIDs. One
-/// statement, since sessions wait for each round trip. What is in other domains, the server's own among them,
-/// need not be there any more, and nothing that is looked for is in one: of each the last transaction is named, too. Server id 0 is nobody's, so that no other reader is taken for a dead one and
-/// ended.
+/// - Strict mode makes the server refuse if it lacks exactly this GTID, instead of starting near it.
+/// - Checksums are sent as in the file; the format description declares whether events have one.
+/// - Capability 4 is the level that supports GTIDs.
+/// - Other domains, including the local one, start at their last transaction. They hold nothing that is searched for, and their
+///   earlier binlogs may be purged.
+/// - Server ID 0 is never a replica's, so the server does not kill another dump thread as a stale duplicate.
 #[must_use]
 pub fn dump_after(gtid: Gtid) -> (String, Vec<u8>) {
     let sql = format!(
@@ -104,11 +107,11 @@ pub fn dump_after(gtid: Gtid) -> (String, Vec<u8>) {
     (sql, command)
 }
 
-/// Passes a binlog on as it comes from a server, to its end or to its error, as far as it concerns `keys`. After `bytes_max` of it
-/// the rest is refused. `may` is asked before anything is sent.
+/// Forwards a server's binlog stream, redacted for `keys`, up to its EOF or error packet. After `bytes_max` bytes of
+/// input it sends an error instead of the rest. `may` is checked before every write.
 ///
 /// # Errors
-/// Either side broke, or nothing may be sent any more.
+/// If either connection breaks, or `may` returns false.
 pub async fn show(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
@@ -163,14 +166,14 @@ pub async fn show(
     }
 }
 
-/// What an agent answers in place of a binlog, or of its rest: ER_UNKNOWN_ERROR with a text.
+/// The error packet (ER_UNKNOWN_ERROR) that an agent sends instead of a binlog, or of its remainder.
 #[must_use]
 pub fn refusal(why: &str) -> Vec<u8> {
     let start = b"\xff\x51\x04#HY000";
     [&header(start.len() + why.len(), 0), &start[..], why.as_bytes()].concat()
 }
 
-/// One packet of the server's; a long event has several.
+/// One packet from the server. A long event spans several.
 struct Packet {
     len: usize,
     seq: u8,
@@ -186,7 +189,8 @@ impl Packet {
         Ok(Self { len, seq, left: len })
     }
 
-    /// Reads the event to its end, also in further packets, and sends it on if it passes. Returns the length of all.
+    /// Reads the rest of the event, including continuation packets, and forwards it if `passes`. Returns the event's
+    /// total length.
     async fn rest<R: AsyncRead + Unpin>(
         mut self,
         from: &mut BufReader<R>,
@@ -226,7 +230,7 @@ const fn header(len: usize, seq: u8) -> [u8; 4] {
     [a, b, c, seq]
 }
 
-/// Where the router is.
+/// The buffered output to the router.
 struct Outlet<'a, W, F> {
     to: &'a mut W,
     may: F,

@@ -1,8 +1,8 @@
-//! A client of the REST API that knows all supervisors.
+//! A REST API client that knows all supervisors.
 //!
-//! A read is answered by the first supervisor that can; what needs the leader follows `not_leader` answers to it, and waits out an
-//! election. A request that changes something is sent again only when it is certain that it did not arrive, or
-//! under an idempotency key.
+//! The first available supervisor serves a read. A request that needs the leader follows `not_leader` replies and waits
+//! for an election to finish. A mutating request is resent only if it certainly did not arrive, or if it has an
+//! idempotency key.
 
 use std::fmt;
 use std::time::Duration;
@@ -24,10 +24,10 @@ mod stream;
 pub use error::ClientError;
 pub use stream::EventStream;
 
-/// How long a connection may take. Supervisors are near, and there are others.
+/// The connection timeout. It is short because supervisors are nearby and another one can be tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Talks to the supervisors of one deployment.
+/// A client of the supervisors of one deployment.
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
@@ -75,14 +75,14 @@ impl Client {
         })
     }
 
-    /// As this client, but for one cluster only: whatever it is asked is about that one.
+    /// Scopes all requests of this client to one cluster.
     #[must_use]
     pub fn of_cluster(mut self, name: String) -> Self {
         self.cluster = Some(name);
         self
     }
 
-    /// The last epochs, with their evidence.
+    /// The recent epochs, with their evidence.
     ///
     /// # Errors
     /// If no supervisor answers.
@@ -98,7 +98,7 @@ impl Client {
         self.read(&self.path(&format!("/v1/epochs/{epoch}"), &[])).await
     }
 
-    /// The leader's plan and what it holds back.
+    /// The leader's plan, and the actions that it is deferring.
     ///
     /// # Errors
     /// If there is no leader.
@@ -106,7 +106,7 @@ impl Client {
         self.read(&self.path("/v1/explain", &[])).await
     }
 
-    /// What the doctors found.
+    /// The findings of the cluster and its nodes.
     ///
     /// # Errors
     /// If there is no leader.
@@ -123,7 +123,7 @@ impl Client {
         self.read(&self.path("/v1/events", &query)).await
     }
 
-    /// The committed decisions after a log index (or from now on), as they come.
+    /// Streams the committed decisions after a log index, or from the present.
     ///
     /// # Errors
     /// If no supervisor answers.
@@ -149,7 +149,7 @@ impl Client {
         self.read("/v1/raft").await
     }
 
-    /// What routers follow.
+    /// The route table that routers follow.
     ///
     /// # Errors
     /// If there is no leader.
@@ -157,7 +157,7 @@ impl Client {
         self.read(&self.path("/v1/routes", &[])).await
     }
 
-    /// Asks for a switchover. It is begun when this returns, and done when the epoch in the answer is open.
+    /// Requests a switchover. It has begun when this returns, and is complete when the epoch in the reply is open.
     ///
     /// # Errors
     /// If it is refused or no leader answers.
@@ -169,7 +169,8 @@ impl Client {
         self.call(&Method::POST, "/v1/switchover", Some(&request)).await
     }
 
-    /// Asks for the rebuild of a node, or calls it off. It is decided when this returns; the status shows how far it is.
+    /// Requests or cancels the rebuild of a node. The decision is committed when this returns; the status shows the
+    /// progress.
     ///
     /// # Errors
     /// If it is refused or no leader answers.
@@ -210,7 +211,7 @@ impl Client {
         self.call(&Method::POST, "/v1/raft/transfer", Some(request)).await
     }
 
-    /// Supervises a cluster no longer, for ever. Its agents must have been stopped.
+    /// Permanently removes a cluster from supervision. Its agents must have been stopped.
     ///
     /// # Errors
     /// If it is refused or no leader answers.
@@ -219,7 +220,7 @@ impl Client {
             .await
     }
 
-    /// Has the certificate of a router in a pod signed. This client's token must be that of the pod's service account.
+    /// Requests a certificate for a router in a pod. This client's token must be that of the pod's service account.
     ///
     /// # Errors
     /// If it is refused or no supervisor answers.
@@ -242,7 +243,7 @@ impl Client {
         named.clone().or_else(|| self.cluster.clone())
     }
 
-    /// A path with what of the query is given, and this client's cluster.
+    /// Appends the query parameters that are set, and this client's cluster.
     fn path(&self, path: &str, query: &[(&str, Option<u64>)]) -> String {
         let numbers = query
             .iter()
@@ -260,7 +261,7 @@ impl Client {
     }
 }
 
-/// As it may stand in a query.
+/// Percent-encodes a query value.
 fn escape(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let bytes = text.bytes();

@@ -8,14 +8,14 @@ use rustix::time::{ClockId, clock_gettime};
 pub struct Clock;
 
 impl Clock {
-    /// Now, for deadlines.
+    /// The monotonic time, for deadlines.
     #[must_use]
     pub fn now(self) -> Moment {
         let time = clock_gettime(ClockId::Boottime);
         Moment::from_micros(parts(time.tv_sec, 1_000_000) + parts(time.tv_nsec, 1) / 1000)
     }
 
-    /// Now, for people.
+    /// The wall-clock time, for display and audit.
     #[must_use]
     pub fn unix(self) -> UnixMillis {
         let time = clock_gettime(ClockId::Realtime);

@@ -1,4 +1,5 @@
-//! Which doors this router or agent cannot reach. Agents dial the supervisors, so those do not notice a wrong address or a firewall.
+//! Tracks the agents' proxy ports that this router or agent cannot reach. Agents dial the supervisors, so the
+//! supervisors would not notice a wrong address or a firewall themselves.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,12 +7,12 @@ use std::time::Duration;
 
 use quorate_model::{Moment, NodeId};
 
-/// Dials must fail for so long. A node that is lost leaves the route table sooner.
+/// Dials must fail for this long before they are reported. A failed node leaves the route table sooner.
 const FAILING_MIN: Duration = Duration::from_secs(3);
-/// A door that was not dialled for longer is of no interest any more.
+/// Failures are forgotten if the peer was not dialled for this long.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(8);
 
-/// Dials that failed in a row, by peer.
+/// Consecutive failed dials, by peer.
 #[derive(Debug)]
 pub struct Dials<P = NodeId>(Mutex<BTreeMap<P, Failing>>);
 
@@ -29,7 +30,7 @@ impl<P> Default for Dials<P> {
 }
 
 impl<P: Ord + Clone> Dials<P> {
-    /// Notes a dial; `failure` is none if it succeeded.
+    /// Records a dial. `failure` is `None` if it succeeded.
     pub fn note(&self, node: &P, failure: Option<String>, now: Moment) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = all

@@ -30,13 +30,13 @@ pub enum EnrolmentError {
     /// A file cannot be read.
     #[error("cannot read `{}`", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// The key cannot be made, or the files cannot be written.
+    /// The key cannot be generated, or the files cannot be written.
     #[error("cannot make a key and store it")]
     Key(#[from] PkiError),
     /// The supervisors refused, or none answers.
@@ -48,11 +48,11 @@ pub enum EnrolmentError {
 }
 
 impl Enrolment {
-    /// The router's id, by its certificate. Gets one if there is none that can be used; whoever restarts while no supervisor answers goes
-    /// on with the present one, however old.
+    /// The router's ID, from its certificate. Requests a certificate only if there is no usable one, so a router that
+    /// restarts while the supervisors are down continues with its existing certificate, however old.
     ///
     /// # Errors
-    /// If there is none and the supervisors sign none.
+    /// If there is no certificate and the supervisors do not sign one.
     pub async fn router(&self, cluster: &str, files: &TlsFiles) -> Result<String, EnrolmentError> {
         let present = || Tls::load(files).and_then(|tls| tls.own_name());
         if present().is_err() {
@@ -61,10 +61,10 @@ impl Enrolment {
         Ok(present()?.name)
     }
 
-    /// Makes a new key, has it signed, and replaces `tls.key` and `tls.cert`.
+    /// Generates a key, has it signed, and replaces `tls.key` and `tls.cert`.
     ///
     /// # Errors
-    /// If the supervisors sign nothing. The present files stay then.
+    /// If the supervisors do not sign it. The existing files are then unchanged.
     pub async fn renew(&self, cluster: &str, files: &TlsFiles) -> Result<(), EnrolmentError> {
         let read = |path: &PathBuf| {
             fs::read_to_string(path).map_err(|source| EnrolmentError::File {

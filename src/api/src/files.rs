@@ -1,4 +1,4 @@
-//! What the system gives this process: how many files it may have open (each connection is one), and how much room there is.
+//! Operating system resources: the limit on open files, which includes connections, and disk space.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +7,8 @@ use quorate_model::DiskSpace;
 use rustix::fs::statvfs;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Enough for every limit on connections together. Not more: `mariadbd` inherits it, and reserves memory by it.
+/// Enough for all connection limits together. It is no higher because `mariadbd` inherits it and reserves memory in
+/// proportion.
 const FILES: u64 = 65_536;
 
 /// Raises the soft limit, which is 1,024 on most systems, as far as the hard limit allows. A failure leaves it as it is.
@@ -27,10 +28,10 @@ pub fn raise_file_limit() {
     }
 }
 
-/// The room on the file system below `folder`, as `df` counts: what is kept for root is neither used nor free.
+/// The space on the file system of `folder`, as `df` counts it: blocks reserved for root are neither used nor free.
 ///
 /// # Errors
-/// If the folder is not there.
+/// If the directory does not exist.
 pub fn disk_space(folder: &Path) -> io::Result<DiskSpace> {
     let found = statvfs(folder)?;
     let used = found.f_blocks.saturating_sub(found.f_bfree);

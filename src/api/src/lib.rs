@@ -1,15 +1,18 @@
-//! What goes over the wire.
+//! The wire protocols of Quorate.
 //!
-//! Supervisors, agents and routers talk over *links* ([`link`]): mutually authenticated TLS ([`tls`]) that carries
-//! length-prefixed JSON frames. A *door* is greeted with the same frames and then carries raw bytes. Every peer's name
-//! is its certificate's name. [`pki`] makes such certificates; [`clock`] is the only place that reads a clock.
-//! Until a peer has proven that name, [`strangers`] bounds what it can hold; [`open_port`] does where nobody has to.
-//! [`binlog`] is what an agent shows a router of its server's, [`login`] how it checks the passwords of a router's clients.
-//! Operators talk REST: [`rest`] has its types, [`client`] speaks it. A router in a pod gets its certificate there ([`enrolment`]).
+//! Supervisors, agents and routers communicate over *links* ([`link`]): mutually authenticated TLS ([`tls`]) that
+//! carries length-prefixed JSON frames. A connection to an agent's proxy port starts with the same frames and then
+//! carries raw bytes. A peer's name is the name in its certificate.
+//!
+//! - [`pki`] issues the certificates, and [`enrolment`] obtains one for a router in a pod.
+//! - [`strangers`] limits connections that have not authenticated yet, and [`open_port`] those on ports without authentication.
+//! - [`binlog`] is the redacted binlog that an agent streams to a router, and [`login`] checks the passwords of a router's clients.
+//! - [`rest`] has the types of the operators' REST API, and [`client`] is its client.
+//! - [`clock`] is the only module that reads a clock.
 //!
 //! ```text
-//!   agent, router ──link──► supervisor          Hello / Welcome, then ToSupervisor | FromSupervisor
-//!   router, agent ──door──► agent               DoorHello / DoorWelcome, then bytes
+//!   agent, router ──link───► supervisor         Hello / Welcome, then ToSupervisor | FromSupervisor
+//!   router, agent ──proxy──► agent              DoorHello / DoorWelcome, then bytes
 //! ```
 
 pub mod backoff;

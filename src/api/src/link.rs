@@ -13,7 +13,7 @@ mod frame;
 
 pub use frame::{FRAME_MAX, LinkError, encode, receive, receive_known, send, send_frame};
 
-/// Version of the frames below. A peer with another version is refused by name.
+/// The version of the frames below. A peer with another version is refused with a specific code.
 pub const PROTOCOL: u32 = 1;
 
 /// First frame of a link, from the dialling side.
@@ -23,14 +23,14 @@ pub struct Hello {
     pub protocol: u32,
     /// The deployment that the peer belongs to.
     pub cluster: ClusterId,
-    /// Who dials; must equal the name in its certificate.
+    /// The dialling peer. It must match the name in its certificate.
     pub peer: Peer,
-    /// What it runs. Releases before 0.2.0 neither send nor read this.
+    /// The peer's build. Releases before 0.2.0 neither send nor read this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<BuildInfo>,
 }
 
-/// Who dials a supervisor.
+/// The identity of a peer that dials a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "role")]
 pub enum Peer {
@@ -74,16 +74,16 @@ pub enum Peer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "welcome")]
 pub enum Welcome {
-    /// Go on.
+    /// The link is accepted.
     Accepted {
-        /// Who answered.
+        /// The accepting supervisor.
         supervisor: SupervisorId,
     },
     /// The connection is closed after this frame.
     Refused {
-        /// Why, for programs.
+        /// The machine-readable reason.
         code: RefusalCode,
-        /// Why and what to do, for people.
+        /// The reason and the remedy, for the operator.
         why: String,
     },
 }
@@ -96,15 +96,15 @@ pub enum RefusalCode {
     Protocol,
     /// Another cluster.
     ForeignCluster,
-    /// The certificate names somebody else.
+    /// The certificate names another peer.
     WrongName,
-    /// Not declared.
+    /// The peer is not declared in the configuration.
     UnknownPeer,
-    /// An epoch lower than promised.
+    /// The peer's epoch is lower than the promised one.
     StaleEpoch,
     /// An epoch that is not open here (yet).
     NotOpen,
-    /// Not in the set that is admitted.
+    /// The peer is not in the admitted set.
     NotAdmitted,
     /// A limit is reached.
     Busy,
@@ -166,7 +166,7 @@ pub enum FromSupervisor {
     Routes(RouteTable),
     /// To an agent or a router: the renewal of its certificate, as PEM.
     Certificate(String),
-    /// To an agent: `host:port` of every node's door, so that it can tell which of them it cannot reach.
+    /// To an agent: the `host:port` of every node's proxy, so that it can report the ones that it cannot reach.
     Doors(BTreeMap<NodeId, String>),
     /// To a router: the committed maps of the Redis Clusters.
     Redis(redis::PublishedMaps),
@@ -203,7 +203,7 @@ impl RefusalCode {
         matches!(self, Self::StaleEpoch | Self::NotAdmitted)
     }
 
-    /// Whether the peer is refused until somebody changes a configuration, a certificate or a version.
+    /// Whether the refusal persists until an operator changes a configuration, a certificate or a version.
     #[must_use]
     pub const fn is_lasting(self) -> bool {
         matches!(
@@ -213,20 +213,20 @@ impl RefusalCode {
     }
 }
 
-/// First frame of a connection to a door.
+/// The first frame of a connection to an agent's proxy port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DoorHello {
     /// [`PROTOCOL`].
     pub protocol: u32,
     /// The deployment that the peer belongs to.
     pub cluster: ClusterId,
-    /// The epoch under which the peer comes.
+    /// The epoch that the peer believes to be current.
     pub epoch: Epoch,
-    /// What for.
+    /// The purpose of the connection.
     pub purpose: Purpose,
 }
 
-/// What a connection to a door is for.
+/// The purpose of a connection to an agent's proxy port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "purpose")]
 pub enum Purpose {
@@ -236,29 +236,31 @@ pub enum Purpose {
         router: RouterId,
         /// Whether it needs the primary.
         write: bool,
-        /// Wants to wait for a while if the door is not open yet, and leaves by itself once its epoch has ended.
+        /// Whether the agent may hold the connection for a while if it is not open yet. The router closes it itself
+        /// when its epoch ends.
         #[serde(default)]
         waits: bool,
-        /// Who logs in over it. Routers of before do not say.
+        /// The kind of login that follows. Older routers omit this.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         login: Option<LoginAs>,
-        /// Wants to look for its own statements in the binlog. Agents that know of it answer [`DoorWelcome::Searches`]; for the
-        /// others it is a login.
+        /// Requests a binlog search. Agents that support it answer [`DoorWelcome::Searches`]; older ones treat the
+        /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         searches: bool,
-        /// Wants to ask about accounts. Agents that know of it answer [`DoorWelcome::Accounts`]; for the others it is a login.
+        /// Requests account information. Agents that support it answer [`DoorWelcome::Accounts`]; older ones treat the
+        /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         accounts: bool,
         /// Sends [`PositionRequest`]s. Agents that support them answer [`DoorWelcome::Positions`]; for the others it is a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         positions: bool,
     },
-    /// A replica's receiving thread.
+    /// A replica's IO thread.
     Replicate {
         /// The replica.
         node: NodeId,
     },
-    /// Another agent wants a copy of the server's data, whatever role and epoch the server has.
+    /// Another agent requests a copy of the server's data, regardless of the server's role and epoch.
     Backup {
         /// The node that is rebuilt.
         node: NodeId,
@@ -268,27 +270,27 @@ pub enum Purpose {
         /// The name in its certificate.
         worker: String,
     },
-    /// A replica that has started wants the rows of the tables that only live in memory.
+    /// A restarted replica requests the rows of the MEMORY tables.
     MemoryTables {
         /// The replica.
         node: NodeId,
     },
-    /// A primary asks for a failsafe lease: [`FailsafeAsk`] and [`FailsafeGrant`] frames follow.
+    /// A primary requests a failsafe lease: [`FailsafeAsk`] and [`FailsafeGrant`] frames follow.
     Failsafe {
         /// The primary.
         node: NodeId,
     },
 }
 
-/// Who logs in at the server over a router's connection.
+/// The kind of client that logs in to the server over a router's connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LoginAs {
-    /// The router itself, for what it must know.
+    /// The router itself, for its own queries.
     Router,
     /// An application.
     Application {
-        /// The router says first, in a PROXY header, from where it comes.
+        /// Whether the router first sends a PROXY header with the client's address.
         announced: bool,
     },
 }
@@ -299,31 +301,31 @@ pub enum LoginAs {
 pub enum DoorWelcome {
     /// Raw bytes (or failsafe frames) follow.
     Admitted {
-        /// The door's epoch.
+        /// The agent's epoch.
         epoch: Epoch,
     },
     /// The peer sends a [`Question`](crate::login::Question).
     Accounts {
-        /// The door's epoch.
+        /// The agent's epoch.
         epoch: Epoch,
     },
     /// The peer sends [`PositionRequest`]s, and gets a [`PositionReply`] to each.
     Positions {
-        /// The door's epoch.
+        /// The agent's epoch.
         epoch: Epoch,
     },
-    /// The peer sends a [`Search`](crate::binlog::Search), and what it may see of the binlog follows.
+    /// The peer sends a [`Search`](crate::binlog::Search), and receives the redacted binlog.
     Searches {
-        /// The door's epoch.
+        /// The agent's epoch.
         epoch: Epoch,
     },
     /// The connection is closed after this frame.
     Refused {
-        /// Why, for programs.
+        /// The machine-readable reason.
         code: RefusalCode,
-        /// The door's epoch.
+        /// The agent's epoch.
         epoch: Epoch,
-        /// Why, for people.
+        /// The reason, for the operator.
         why: String,
     },
 }
@@ -345,24 +347,24 @@ pub struct PositionReply {
     pub sequence: Option<u64>,
 }
 
-/// A primary asks one ack-set member to confirm no revocation for a while.
+/// A primary's request that an ack set member confirm no revocation for a limited time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailsafeAsk {
     /// The primary's epoch.
     pub epoch: Epoch,
-    /// Number of the question; the primary counts the lease from when it sent it.
+    /// The request's number. The primary counts the lease from the time it sent this request.
     pub seq: u64,
-    /// Give back what was granted instead (the primary is fenced).
+    /// Releases the granted lease instead, because the primary is fenced.
     pub release: bool,
 }
 
-/// The member's answer.
+/// The member's reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailsafeGrant {
     /// The primary's epoch.
     pub epoch: Epoch,
-    /// The question that it answers.
+    /// The number of the request that it answers.
     pub seq: u64,
-    /// For how long, in milliseconds; 0 is a refusal.
+    /// The lease duration in milliseconds. 0 is a refusal.
     pub ttl_ms: u64,
 }

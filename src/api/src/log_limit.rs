@@ -1,4 +1,5 @@
-//! Says what strangers can provoke at a limited rate: once for each source in a while, with how much was left out.
+//! Rate-limits log messages that unauthenticated peers can trigger: one per source and interval, with a count of those
+//! suppressed.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -7,10 +8,10 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 
-/// Sources told apart. Further ones are not logged before one of these has been quiet.
+/// The number of tracked sources. Further ones are not logged until one of these has been idle for an interval.
 const SOURCES_MAX: usize = 256;
 
-/// The sources that were logged lately.
+/// The sources that were logged recently.
 #[derive(Debug)]
 pub struct LogLimit<K> {
     every: Duration,
@@ -24,7 +25,7 @@ struct Said {
 }
 
 impl<K: Eq + Hash> LogLimit<K> {
-    /// One line for each source in `every`.
+    /// Allows one message per source in each interval `every`.
     #[must_use]
     pub fn new(every: Duration) -> Self {
         Self {
@@ -33,7 +34,7 @@ impl<K: Eq + Hash> LogLimit<K> {
         }
     }
 
-    /// Whether to log about `source` now; then with how many lines about it were left out before.
+    /// If a message about `source` may be logged, returns how many were suppressed since the last one.
     pub fn due(&self, source: K, now: Moment) -> Option<u64> {
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(before) = said.get_mut(&source) {

@@ -1,10 +1,11 @@
-//! How a router checks its clients' passwords without the server's hashes: it asks an agent (docs/decisions/router-privileges.md).
+//! Lets a router check its clients' passwords without the server's hashes, by querying an agent
+//! (docs/decisions/router-privileges.md).
 //!
 //! ```text
 //!   router: DoorHello { accounts } ──► DoorWelcome::Accounts ── Question::List  ──► Answer::Accounts …, Answer::End
 //!                                                            └─ Question::Check ──► Answer::Right | Wrong | Limited
 //! ```
-//! One question for each connection. [`native`] and [`ed25519`] are the two authentication plugins that a router can carry.
+//! Each connection carries one request. [`native`] and [`ed25519`] are the two authentication plugins that a router supports.
 
 pub mod ed25519;
 pub mod native;
@@ -13,28 +14,28 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What a router asks.
+/// A router's request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Question {
-    /// Which accounts there are.
+    /// Lists the accounts.
     List,
-    /// Whether a client knows the password of an account.
+    /// Checks whether a client knows an account's password.
     Check {
         /// The account's user, as listed.
         user: String,
         /// The account's host, as listed.
         host: String,
-        /// What the client said.
+        /// The client's authentication response.
         proof: Proof,
     },
 }
 
-/// What an agent answers.
+/// An agent's reply.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// Some of the accounts.
+    /// One batch of the accounts.
     Accounts(Vec<Listed>),
     /// There are no more accounts.
     End,
@@ -53,11 +54,12 @@ pub enum Answer {
 pub struct Listed {
     /// Empty for the anonymous user.
     pub user: String,
-    /// As the server writes it.
+    /// The host pattern, as stored.
     pub host: String,
     /// The JSON of `mysql.global_priv`, with a placeholder for each hash.
     pub privileges: String,
-    /// Changes with the account's passwords. It is keyed by the agents' secrets, so no guess can be tried against it.
+    /// Changes with the account's passwords. It is keyed with the agents' secrets, so it cannot be used to test
+    /// password guesses.
     pub version: u64,
 }
 
@@ -70,7 +72,8 @@ pub struct Proof {
     pub answer: Vec<u8>,
 }
 
-/// What a right proof yields. It lets the router log in as this client, or check the password in its `credentials_file`.
+/// The credential that a valid proof yields. It lets the router log in as this client, or check the password in its
+/// `credentials_file`.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Proven {

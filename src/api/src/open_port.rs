@@ -1,5 +1,5 @@
-//! Ports without credentials: health and metrics, in plain HTTP. Whoever reaches one can read there, and must not be able to hold
-//! the process's files.
+//! A listener for the unauthenticated plain-HTTP ports (health and metrics). It limits the number and idle time of
+//! connections, so that clients cannot exhaust the process's file descriptors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,17 +14,17 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use crate::strangers::{Evictable, Places, Stranger, Strangers};
 
-/// Probes and monitoring systems are few. The newest takes the place of the oldest.
+/// Probes and monitoring systems need few connections. At the limit, a new connection evicts the oldest.
 const PLACES: Places = Places {
     total: 64,
     per_address: 32,
 };
-/// Longer than between two looks of a monitoring system that keeps its connection.
+/// Longer than the scrape interval of a monitoring system that keeps its connection open.
 const IDLE_MAX: Duration = Duration::from_secs(150);
-/// After a failure to accept, for instance because of too many open files.
+/// The pause after a failed accept, for example because of too many open files.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Accepts connections, up to a limit and as long as they are used.
+/// A listener with a connection limit and an idle timeout.
 #[derive(Debug)]
 pub struct OpenPort {
     listener: TcpListener,
@@ -33,7 +33,7 @@ pub struct OpenPort {
 }
 
 impl OpenPort {
-    /// All places free.
+    /// Wraps a listener.
     #[must_use]
     pub fn new(listener: TcpListener) -> Self {
         Self {
@@ -54,7 +54,7 @@ impl axum::serve::Listener for OpenPort {
                 sleep(PAUSE).await;
                 continue;
             };
-            // Nobody is known here, so there is always somebody who can go.
+            // No connection here is ever authenticated, so one can always be evicted.
             if let Some(place) = self.visitors.admit(from.ip()) {
                 let visit = Visit {
                     stream: Evictable::new(stream, &place),
@@ -72,7 +72,7 @@ impl axum::serve::Listener for OpenPort {
     }
 }
 
-/// A connection that breaks when its place is wanted, or when nothing moves on it for long.
+/// A connection that fails when it is evicted or has been idle for too long.
 #[derive(Debug)]
 pub struct Visit {
     stream: Evictable<TcpStream>,
@@ -82,7 +82,7 @@ pub struct Visit {
 }
 
 impl Visit {
-    /// Notes that something moved, or breaks if nothing has for too long.
+    /// Resets the idle timer if the I/O is ready, and fails once the timer expires.
     fn watched<T>(&mut self, context: &mut Context<'_>, moved: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if moved.is_ready() {
             let until = Instant::now() + self.idle_max;

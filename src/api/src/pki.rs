@@ -1,10 +1,10 @@
-//! A small certificate authority for air-gapped sites: one root, one certificate per role and name.
+//! A small certificate authority for air-gapped sites: one root, and one certificate per role and name.
 //!
 //! ```text
-//!   ca.crt ca.key     the root; the key belongs on no server, unless supervisors shall renew certificates
-//!   ca.crl            what was revoked, signed by the root; goes wherever ca.crt is
-//!   m1.crt m1.key     the newest pair of each part
-//!   issued/           a copy of every certificate by its number, so that all of a name can be revoked
+//!   ca.crt ca.key     the root; keep the key off the servers, unless the supervisors are to renew certificates
+//!   ca.crl            the revocation list, signed by the root; distribute it with ca.crt
+//!   m1.crt m1.key     the newest pair of each component
+//!   issued/           a copy of every certificate by serial number, so that all of one name can be revoked
 //! ```
 
 use std::fs;
@@ -44,60 +44,61 @@ pub const CA_CRL: &str = "ca.crl";
 /// Folder with a copy of every certificate that was issued.
 const ISSUED: &str = "issued";
 
-/// Days that a certificate lasts. Redis and SeaweedFS reject expired ones, their clients' too, and a site may be unattended.
+/// The default lifetime of a certificate, in days. It is long because Redis and SeaweedFS reject expired certificates,
+/// including their clients', and a site may be unattended.
 pub const DAYS: u32 = AUTHORITY_DAYS;
-/// What earlier releases issued by default.
+/// The default lifetime in earlier releases.
 const FORMER_DAYS: u64 = 730;
-/// Days that an authority lasts.
+/// The lifetime of an authority, in days.
 pub const AUTHORITY_DAYS: u32 = 7300;
-/// More would be taken for no end at all.
+/// The longest lifetime. A longer one would be interpreted as having no expiry.
 pub const DAYS_MAX: u32 = 36_000;
 
-/// Hosts that every certificate is for.
+/// The hosts that every certificate includes.
 const LOOPBACK: [&str; 2] = ["localhost", "127.0.0.1"];
 const DAY_S: u64 = 86_400;
 
-/// Why a certificate could not be made or stored.
+/// Why a certificate could not be created or stored.
 #[derive(Debug, Error)]
 pub enum PkiError {
     /// A file could not be read or written.
     #[error("cannot access `{}`", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
     /// The folder holds an authority already.
     #[error("`{}` exists: an authority is never overwritten; use another folder, or issue from this one", path.display())]
     Exists {
-        /// Which.
+        /// The existing key file.
         path: PathBuf,
     },
     /// A key, certificate or name is unusable.
     #[error("cannot make a certificate for `{subject}`")]
     Certificate {
-        /// For whom.
+        /// The certificate's subject.
         subject: String,
-        /// Why.
+        /// The underlying error.
         #[source]
         source: rcgen::Error,
     },
     /// A certificate or list in the folder cannot be read.
     #[error("`{}` is unusable: {why}", path.display())]
     Unusable {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Nothing of that name or number was issued here.
+    /// No certificate with that name or serial number was issued here.
     #[error("no certificate of `{0}` was issued from this folder")]
     NotIssued(String),
 }
 
-/// A certificate authority in a folder, and what its next certificates have in common.
+/// A certificate authority in a directory, with the settings for the certificates that it issues next.
 #[derive(Debug)]
 pub struct Authority {
     dir: PathBuf,
@@ -108,10 +109,10 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Makes a new root in `dir`, which lasts for [`AUTHORITY_DAYS`].
+    /// Creates a root in `dir`, valid for [`AUTHORITY_DAYS`].
     ///
     /// # Errors
-    /// If an authority is there already, or the files cannot be written.
+    /// If the directory already has an authority, or the files cannot be written.
     pub fn create(dir: &Path, name: &str) -> Result<Self, PkiError> {
         let path = dir.join(CA_KEY);
         if path.exists() {
@@ -161,20 +162,20 @@ impl Authority {
         }
     }
 
-    /// The cluster that the next certificates name: its parts accept nobody of another one.
+    /// Sets the cluster that the next certificates name. A component rejects peers of another cluster.
     #[must_use]
     pub fn naming(self, cluster: &str) -> Self {
         self.naming_all([cluster])
     }
 
-    /// The clusters that the next certificates name. Supervisors may look after several.
+    /// Sets the clusters that the next certificates name. Supervisors may manage several.
     #[must_use]
     pub fn naming_all(mut self, clusters: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.clusters = clusters.into_iter().map(Into::into).collect();
         self
     }
 
-    /// How many days the next certificates last; never longer than the root.
+    /// Sets the lifetime of the next certificates in days. They never outlive the root.
     #[must_use]
     pub const fn lasting(mut self, days: u32) -> Self {
         self.days = days;
@@ -217,14 +218,14 @@ impl Authority {
     }
 }
 
-/// Whether a certificate should be issued again: it is due, never ends, or has the former default lifetime.
+/// Whether a certificate should be reissued: it is due for renewal, has no expiry, or has the former default lifetime.
 #[must_use]
 pub fn is_outdated(life: Life, now: UnixMillis) -> bool {
-    // It began at the start of the day before it was issued.
+    // Validity starts at the beginning of the day before issuance.
     life.age(now) != Age::Young || (life.ends.saturating_sub(life.begins) + 1) / DAY_S == FORMER_DAYS + 1
 }
 
-/// The names and uses in the certificate of a part.
+/// The names and key usages of a component's certificate.
 fn leaf(role: Role, name: &str, clusters: &[String], hosts: &[String]) -> Result<CertificateParams, rcgen::Error> {
     let subject = role.dns_name(name);
     let [localhost, loopback] = LOOPBACK;
@@ -241,10 +242,10 @@ fn leaf(role: Role, name: &str, clusters: &[String], hosts: &[String]) -> Result
     Ok(params)
 }
 
-/// What every root certificate has, and how long it lasts.
+/// The parameters and validity period of a root certificate.
 fn root(name: &str, key: &KeyPair) -> (CertificateParams, Life) {
     let mut params = CertificateParams::default();
-    // Two authorities of one name could not be told apart by whoever reads their lists of revoked certificates.
+    // The key ID makes the name unique, because revocation lists are matched to their authority by name.
     let id = params.key_identifier(key);
     let id: String = id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
     params
@@ -257,7 +258,8 @@ fn root(name: &str, key: &KeyPair) -> (CertificateParams, Life) {
     (params, life)
 }
 
-/// From the beginning of yesterday, since clocks differ, for so many days from now. After none it has ended, for trials.
+/// A validity period from the start of yesterday, to tolerate clock skew, until `days` from now. With 0 days it is
+/// already expired, for tests.
 fn life(days: u32, ends_max: u64) -> Life {
     let UnixMillis(now) = Clock.unix();
     let now = now / 1000;
@@ -281,7 +283,7 @@ fn make_folder(path: &Path) -> Result<(), PkiError> {
     })
 }
 
-/// Writes a file that only its owner can read, and that readers see whole or not at all.
+/// Atomically writes a file that only its owner can read.
 pub(crate) fn write_private(path: &Path, text: &str) -> Result<(), PkiError> {
     let failed = |source| PkiError::File {
         path: path.to_owned(),

@@ -17,7 +17,8 @@ pub struct RedisTls {
     /// PEM of its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<PathBuf>,
-    /// A name that the certificate of every node has. Unless set, each must have the address at which it is called.
+    /// A name that every node's certificate contains. If unset, each certificate must contain the address at which its
+    /// node is dialled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }

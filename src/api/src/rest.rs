@@ -1,7 +1,7 @@
-//! The REST API's types: what an operator reads and asks for.
+//! The request and response types of the REST API.
 //!
-//! These are the wire's own types. They change only in ways that old clients survive (fields are added, never renamed), whatever
-//! happens to the model. [`ErrorCode`] is the closed set of reasons for a refusal. The OpenAPI document at `/openapi.json` is
+//! They are separate from the model's types, and change only in backward-compatible ways: fields are added, never
+//! renamed. [`ErrorCode`] is the closed set of reasons for a refusal. The OpenAPI document at `/openapi.json` is
 //! generated from them.
 
 mod action;

@@ -1,9 +1,9 @@
-//! Connections that have not proven who they are: a limited number, shared fairly, and the newest wins.
+//! Limits the connections that have not authenticated yet.
 //!
-//! Whoever reaches a port can open connections and then say nothing. A mere limit would make that an outage, since the silent
-//! ones would hold every place. So a newcomer takes the place of the one that has waited longest, among those of the address
-//! that holds most. An honest peer needs its place for milliseconds. Addresses from which a peer has proven itself lose no
-//! place to addresses from which none has.
+//! Any client that reaches a port can open connections and stay silent. With a plain limit, those would take every slot
+//! and cause an outage. Rule: at the limit, a new connection evicts the oldest one of the address that holds the most
+//! slots. A legitimate peer needs its slot for only milliseconds. Invariant: an address from which a peer has
+//! authenticated never loses a slot to an address from which none has.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -15,19 +15,19 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// Addresses remembered as those of peers. A deployment has fewer; beyond it all are learned anew.
+/// The number of remembered peer addresses, which is more than any deployment has. At the limit, the set is cleared.
 const KNOWN_MAX: usize = 4096;
 
-/// How many places there are.
+/// The limits on unauthenticated connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Places {
-    /// Together.
+    /// The limit for all addresses together.
     pub total: usize,
-    /// For one address (of IPv6: one network of 64 bits, which one host can use up).
+    /// The limit for one address. For IPv6 it applies to a /64 network, all of which one host can use.
     pub per_address: usize,
 }
 
-/// The places of one listener.
+/// The unauthenticated connections of one listener.
 #[derive(Debug)]
 pub struct Strangers {
     places: Places,
@@ -37,7 +37,7 @@ pub struct Strangers {
 #[derive(Debug, Default)]
 struct Inner {
     next: u64,
-    /// By age.
+    /// Oldest first.
     waiting: BTreeMap<u64, Waiting>,
     known: HashSet<IpAddr>,
 }
@@ -49,7 +49,7 @@ struct Waiting {
 }
 
 impl Strangers {
-    /// All places free.
+    /// Creates a limiter with no connections.
     #[must_use]
     pub fn new(places: Places) -> Arc<Self> {
         Arc::new(Self {
@@ -58,7 +58,8 @@ impl Strangers {
         })
     }
 
-    /// A place for a new connection. None if all are held by known addresses and this is not one.
+    /// Admits a new connection, evicting another if necessary. `None` if known addresses hold all slots and this
+    /// address is unknown.
     pub fn admit(self: &Arc<Self>, from: IpAddr) -> Option<Stranger> {
         let from = host(from);
         let mut inner = self.lock();
@@ -82,14 +83,15 @@ impl Strangers {
         })
     }
 
-    /// A panic under the lock leaves a place taken at worst.
+    /// Poisoning is ignored: at worst, a panic under the lock leaks a slot.
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Inner {
-    /// Who has to go for somebody from `from`, if anybody has to; none if nobody can be sent away for it.
+    /// The connection to evict for a new one from `from`. `Some(None)` if a slot is free, and `None` if the new one
+    /// must be refused.
     fn victim(&self, from: IpAddr, places: Places) -> Option<Option<u64>> {
         let of = |address: IpAddr| self.waiting.iter().filter(move |(_, it)| it.from == address);
         if of(from).count() >= places.per_address {
@@ -113,7 +115,7 @@ impl Inner {
     }
 }
 
-/// What counts as one host.
+/// The address under which a client is counted.
 fn host(from: IpAddr) -> IpAddr {
     match from.to_canonical() {
         IpAddr::V6(address) if !address.is_loopback() => {
@@ -124,7 +126,7 @@ fn host(from: IpAddr) -> IpAddr {
     }
 }
 
-/// A connection's place, given back when dropped.
+/// A connection's slot, released on drop.
 #[derive(Debug)]
 pub struct Stranger {
     all: Arc<Strangers>,
@@ -134,12 +136,12 @@ pub struct Stranger {
 }
 
 impl Stranger {
-    /// Resolves when the place was given to somebody else: the connection must end. Never after [`Stranger::proven`].
+    /// Resolves when the connection is evicted and must be closed. Never resolves after [`Stranger::proven`].
     pub async fn evicted(&self) {
         self.evicted.cancelled().await;
     }
 
-    /// The peer has shown who it is: it holds no place any more, and its address is known from now on.
+    /// Marks the peer as authenticated: releases its slot and remembers its address.
     pub fn proven(&self) {
         let mut inner = self.all.lock();
         if inner.waiting.remove(&self.id).is_none() {
@@ -158,7 +160,7 @@ impl Drop for Stranger {
     }
 }
 
-/// A stream that breaks when its place is given to somebody else.
+/// A stream whose reads fail once its connection is evicted.
 #[derive(Debug)]
 pub struct Evictable<S> {
     stream: S,
@@ -166,7 +168,7 @@ pub struct Evictable<S> {
 }
 
 impl<S> Evictable<S> {
-    /// `stream`, for as long as `stranger` may stay.
+    /// Wraps `stream`, which is usable until `stranger` is evicted.
     pub fn new(stream: S, stranger: &Stranger) -> Self {
         Self {
             stream,
@@ -176,7 +178,7 @@ impl<S> Evictable<S> {
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Evictable<S> {
-    /// Whoever is silent is being read from.
+    /// Only reads check for eviction, because a silent connection is always waiting in a read.
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.evicted.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));

@@ -39,7 +39,7 @@ use reload::{CurrentClientVerifier, CurrentKey, CurrentServerVerifier};
 use tickets::{CurrentPurse, CurrentTicketer};
 pub use upkeep::keep_fresh;
 
-/// Where the certificates of one process are.
+/// The certificate files of one process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TlsFiles {
@@ -49,8 +49,8 @@ pub struct TlsFiles {
     pub cert: PathBuf,
     /// PEM of its key.
     pub key: PathBuf,
-    /// PEM of the authority's list of revoked certificates, as `quorate pki revoke` writes it. Unless set, the file beside `ca` that
-    /// ends in `.crl`, once there is one.
+    /// PEM of the authority's revocation list, as `quorate pki revoke` writes it. The default is the file beside `ca`
+    /// with the extension `.crl`, if it exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crl: Option<PathBuf>,
     /// Refuse peers whose certificate names no cluster. Enable it once all certificates name one.
@@ -59,7 +59,7 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
-    /// These three files, and nothing else.
+    /// Uses these three files and the defaults.
     #[must_use]
     pub const fn new(ca: PathBuf, cert: PathBuf, key: PathBuf) -> Self {
         Self {
@@ -72,7 +72,7 @@ impl TlsFiles {
     }
 }
 
-/// What a peer is.
+/// The role of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -82,9 +82,9 @@ pub enum Role {
     Agent,
     /// A router.
     Router,
-    /// A Redis server. It is spoken to, and speaks to none of the others.
+    /// A Redis server. It accepts connections from Quorate's components but dials none of them.
     Redis,
-    /// A master, volume server, filer or S3 gateway of SeaweedFS. These speak to each other only.
+    /// A master, volume server, filer or S3 gateway of SeaweedFS. These dial only each other.
     Seaweedfs,
     /// The backup worker. Agents let it read all MariaDB data.
     Backup,
@@ -114,7 +114,7 @@ impl Role {
 /// A peer's authenticated name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerName {
-    /// What it is.
+    /// Its role.
     pub role: Role,
     /// Its id.
     pub name: String,
@@ -126,29 +126,29 @@ impl fmt::Display for PeerName {
     }
 }
 
-/// Why TLS could not be set up, or whose certificate is unusable.
+/// Why TLS could not be set up, or a certificate is unusable.
 #[derive(Debug, Error)]
 pub enum TlsError {
     /// A file is missing or not PEM.
     #[error("cannot read `{}`: {why}; make certificates with `quorate pki init`", path.display())]
     File {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// Key and certificate do not belong together, or the root is unusable.
     #[error("`{}` is unusable: {why}", path.display())]
     Unusable {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A peer's certificate carries no name of ours.
+    /// A peer's certificate has no Quorate name.
     #[error("the peer's certificate names no supervisor, agent or router of Quorate; issue it with `quorate pki`")]
     NamelessPeer,
-    /// The operating system gives no random numbers.
+    /// The operating system provided no random numbers for the session ticket keys.
     #[error("no keys for session tickets could be made: {0}")]
     Tickets(rustls::Error),
     /// A host name is not a DNS name or address.
@@ -190,14 +190,15 @@ impl Tls {
         }))
     }
 
-    /// Loads the files again, and tells whether a certificate in them has changed, or what is revoked. Of the connections that stand only
-    /// those end whose peer's certificate was revoked; no session from before a change is resumed; the old material stays on an error.
+    /// Reloads the files, and returns whether a certificate or the revocation list changed. An established connection
+    /// ends only if its peer's certificate was revoked. Sessions from before a change are not resumed. On an error, the
+    /// old certificates stay in use.
     ///
     /// # Errors
     /// As [`Tls::load`].
     pub fn reload(&self) -> Result<bool, TlsError> {
         let mut material = Material::read(&self.files, &self.provider, &self.chain())?;
-        // Not held while a disk may stall, so a renewal may have come meanwhile.
+        // The lock is not held during the read, which may stall, so a renewal may have arrived meanwhile.
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         material.renew(&self.chain());
         let changed = !material.is(&self.current.load());
@@ -208,13 +209,13 @@ impl Tls {
         Ok(changed)
     }
 
-    /// Tells of every reload that changed something.
+    /// Subscribes to changes of the certificates.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Resolves when the certificate that a peer has shown is revoked: its connection must end.
+    /// Resolves when the certificate that a peer presented is revoked. Its connection must then be closed.
     pub async fn revoked(&self, chain: &[CertificateDer<'_>]) {
         let mut changes = self.changes();
         let Some(shown) = chain.first() else {
@@ -235,13 +236,14 @@ impl Tls {
             .is_some_and(|own| self.current.load().trust.is_revoked(own))
     }
 
-    /// Revoked certificates with which somebody has dialled this process in the last seconds.
+    /// The revoked certificates with which peers have dialled this process in the last few seconds.
     #[must_use]
     pub fn revoked_callers(&self) -> Vec<Certificate> {
         self.current.load().trust.revoked_callers()
     }
 
-    /// For dialling peers: shows our certificate, verifies theirs. No ALPN; clone and set it for HTTP/2.
+    /// The configuration for dialling peers, with mutual authentication. It has no ALPN; clone it and set that for
+    /// HTTP/2.
     #[must_use]
     pub fn client(&self) -> Arc<ClientConfig> {
         let builder = ClientConfig::builder_with_provider(self.provider.clone()).with_safe_default_protocol_versions();
@@ -254,7 +256,8 @@ impl Tls {
         Arc::new(config)
     }
 
-    /// For links to supervisors. No session is resumed: its ticket may be from before a renewal, and would show the old certificate.
+    /// The configuration for links to supervisors. Resumption is disabled, because a ticket from before a renewal would
+    /// present the old certificate.
     #[must_use]
     pub fn link_client(&self) -> Arc<ClientConfig> {
         let mut config = Arc::unwrap_or_clone(self.client());
@@ -297,10 +300,10 @@ impl Tls {
         Arc::new(config)
     }
 
-    /// Who this process is, by its own certificate.
+    /// This process's name, from its own certificate.
     ///
     /// # Errors
-    /// If the certificate carries no name of ours.
+    /// If the certificate has no Quorate name.
     pub fn own_name(&self) -> Result<PeerName, TlsError> {
         self.own().map(|own| own.holder)
     }
@@ -308,19 +311,19 @@ impl Tls {
     /// This process's own certificate.
     ///
     /// # Errors
-    /// If the certificate carries no name of ours.
+    /// If the certificate has no Quorate name.
     pub fn own(&self) -> Result<Certificate, TlsError> {
         Certificate::read(&self.current.load().key.cert)
     }
 
-    /// How long the authorities last that sign our peers.
+    /// The validity periods of the trusted roots.
     #[must_use]
     pub fn authorities(&self) -> Vec<Life> {
         self.current.load().roots.iter().filter_map(Life::read).collect()
     }
 }
 
-/// The provider supports TLS 1.2 and 1.3, the only error of choosing the default versions is that it did not.
+/// Unwraps the choice of default protocol versions, which fails only if the provider lacks TLS 1.2 and 1.3.
 fn infallible<T>(built: Result<T, rustls::Error>) -> T {
     #[expect(
         clippy::expect_used,
@@ -332,7 +335,7 @@ fn infallible<T>(built: Result<T, rustls::Error>) -> T {
 /// The name in a peer's certificate.
 ///
 /// # Errors
-/// [`TlsError::NamelessPeer`] if none of its DNS names is one of ours.
+/// [`TlsError::NamelessPeer`] if none of its DNS names is a Quorate name.
 pub fn peer_name(certs: &[CertificateDer<'_>]) -> Result<PeerName, TlsError> {
     Certificate::read(certs).map(|certificate| certificate.holder)
 }

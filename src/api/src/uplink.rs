@@ -1,4 +1,5 @@
-//! Links to the supervisors: reports out, orders and leases in. One connection to each, kept, dialled again when it ends.
+//! The links to the supervisors, which carry reports out and orders and leases in. There is one persistent connection
+//! to each, redialled when it ends.
 
 use std::io;
 use std::sync::Arc;
@@ -20,11 +21,11 @@ use crate::chain;
 use crate::link::{FromSupervisor, Hello, LinkError, Welcome, receive, receive_known, send};
 use crate::tls::{Role, Tls, server_name};
 
-/// An encoded report; the newest replaces one that was not sent yet, since each says everything.
+/// An encoded report. Each is complete, so a newer one replaces one that has not been sent yet.
 pub type Frame = Arc<Vec<u8>>;
 
 const GREETING_MAX: Duration = Duration::from_secs(3);
-/// A supervisor that takes in nothing for this long is dialled anew.
+/// A connection whose data stays unacknowledged for this long is redialled.
 const STALLED_MS: u32 = 2_000;
 
 /// One link of an agent or a backup worker. `E` is what it receives.
@@ -43,11 +44,11 @@ pub struct Link<E> {
     pub events: mpsc::Sender<E>,
     /// Counts the agent's links that are up.
     pub linked: Arc<AtomicU64>,
-    /// Our certificate was replaced: supervisors shall see the new one.
+    /// Signals that this process's certificate was replaced, so that the link reconnects and presents the new one.
     pub renewed: watch::Receiver<()>,
 }
 
-/// Why nothing more is said on a connection that works.
+/// Why the exchange on a working connection ended.
 #[derive(Debug, PartialEq, Eq)]
 enum Talk {
     Over,
@@ -94,14 +95,16 @@ impl<E> Link<E> {
         }
     }
 
-    /// One connection, until it ends; tells since when it was up. Done only when the agent stops.
+    /// Runs one connection until it fails, and records in `up` when it was established. Returns `Ok` only when the
+    /// agent stops.
     async fn once(&mut self, up: &mut Option<Instant>) -> Result<(), LinkError> {
         let mut link = self.greet_in_time().await?;
         *up = Some(Instant::now());
         self.linked.fetch_add(1, Ordering::Relaxed);
         tracing::info!(supervisor = self.address, "linked");
         while self.talk(&mut link).await? == Talk::Renewed {
-            // The old one stands until the new one does: nobody shall take this for a lost node.
+            // The old connection stays open until the new one is up, so that the supervisor does not consider the node
+            // lost.
             link = self.greet_in_time().await?;
             tracing::info!(supervisor = self.address, "reconnected with the new certificate");
         }

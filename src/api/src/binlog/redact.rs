@@ -1,41 +1,43 @@
-//! One event after the other: as it is, without what is nobody else's business, or not at all. Pure.
+//! Decides for each binlog event whether a router receives it unchanged, redacted or not at all. It does no I/O.
 //!
-//! What is left out is what a router's search does not look at for a statement without one of its markers.
+//! Rule: a statement with one of the requested markers passes whole. Of any other, only the parts that the router's
+//! search reads are kept: GTIDs, the presence of a marker, table names and statement boundaries. Its text and rows are
+//! never sent.
 
 use std::collections::BTreeSet;
 
 use super::leading_marker;
 
-/// Time, kind, server, size, end, flags.
+/// The event header: timestamp, type, server ID, size, end position and flags.
 const HEADER_BYTES: usize = 19;
-/// CRC32 at the end of each event, if the format description says so.
+/// The CRC32 at the end of each event, if the format description declares one.
 const CHECKSUM_BYTES: usize = 4;
-/// Body of a format description before the lengths of the other events' fixed parts.
+/// The part of a format description before its table of post-header lengths.
 const FORMAT_FIXED_BYTES: usize = 57;
-/// Number of the table, flags.
+/// The table ID and flags.
 const TABLE_FIXED_BYTES: usize = 8;
-/// Thread, time, length of the schema's name, error, length of the variables.
+/// The thread ID, execution time, schema length, error code and status variable length.
 const QUERY_FIXED_BYTES: usize = 13;
 /// Sequence number, domain, flags.
 const GTID_FIXED_BYTES: usize = 13;
-/// Stands for anybody's marker.
+/// The placeholder for a marker that was not requested.
 const SOMEBODY: &[u8] = b"/*q:0000000000000000*/";
 
-/// What a router sees of an event.
+/// The form in which a router receives an event.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum View {
     Whole,
-    /// This in its place.
+    /// A redacted replacement.
     Only(Vec<u8>),
     Nothing,
 }
 
-/// Remembers whose statement it is.
+/// Tracks whether the current statement is a requested one.
 #[derive(Debug)]
 pub(super) struct Redactor {
     wanted: BTreeSet<u64>,
     checksums: bool,
-    /// The present statement is one that is looked for.
+    /// Whether the current statement has a requested marker.
     is_wanted: bool,
 }
 
@@ -48,7 +50,7 @@ impl Redactor {
         }
     }
 
-    /// The next event, or the beginning of one that is too long to be anything but rows and texts.
+    /// Redacts the next event. If `is_whole` is false, `event` is only the start of a long row or statement event.
     pub(super) fn view(&mut self, event: &[u8], is_whole: bool) -> View {
         let (Some(header), Some(body)) = (event.get(..HEADER_BYTES), event.get(HEADER_BYTES..)) else {
             return View::Nothing;
@@ -60,51 +62,56 @@ impl Redactor {
             View::Only([header, body, checksum].concat())
         };
         match header.get(4).copied().unwrap_or_default() {
+            // FORMAT_DESCRIPTION_EVENT.
             15 => {
                 let algorithm = body.len().checked_sub(CHECKSUM_BYTES + 1).and_then(|at| body.get(at));
                 self.checksums = body.len() > FORMAT_FIXED_BYTES && algorithm == Some(&1);
                 View::Whole
             }
+            // GTID_EVENT.
             162 => {
                 let view = only(inner.get(..GTID_FIXED_BYTES).unwrap_or(inner));
                 self.is_wanted = false;
                 view
             }
+            // ANNOTATE_ROWS_EVENT.
             160 => {
                 let marker = leading_marker(inner);
                 let view = only(if marker.is_some() { SOMEBODY } else { b"" });
                 self.is_wanted = marker.is_some_and(|marker| self.wanted.contains(&marker));
                 if self.is_wanted { View::Whole } else { view }
             }
+            // TABLE_MAP_EVENT.
             19 if !self.is_wanted => only(&table(inner)),
-            // Rows of all forms, compressed ones too. The last ones of a statement say so.
+            // Row events of all versions, including compressed ones. A flag marks the last one of a statement.
             23..=25 | 30..=32 | 166..=171 => {
                 let fixed = inner.get(..TABLE_FIXED_BYTES).unwrap_or(inner);
                 let view = if self.is_wanted { View::Whole } else { only(fixed) };
                 self.is_wanted &= fixed.get(6).is_none_or(|flags| flags & 1 == 0);
                 view
             }
+            // QUERY_EVENT.
             2 => match text(inner) {
                 Some(text) if leading_marker(text).is_some_and(|marker| self.wanted.contains(&marker)) => View::Whole,
                 Some(text @ (b"COMMIT" | b"ROLLBACK")) if is_whole => only(&query(text)),
                 _ => only(&query(b"")),
             },
             19 => View::Whole,
-            // A commit, a hole, a compressed text.
+            // XID_EVENT, INCIDENT_EVENT and QUERY_COMPRESSED_EVENT.
             16 | 26 | 165 => only(b""),
             _ => View::Nothing,
         }
     }
 }
 
-/// A table's name, without its schema and its columns.
+/// A table map event with only the table's name, without its schema and columns.
 fn table(body: &[u8]) -> Vec<u8> {
     let fixed = body.get(..TABLE_FIXED_BYTES).unwrap_or(body);
     let name = || {
         let schema = usize::from(*body.get(TABLE_FIXED_BYTES)?);
         let at = TABLE_FIXED_BYTES + 1 + schema + 1;
         let len = usize::from(*body.get(at)?);
-        // With its length before it.
+        // Includes the length prefix.
         body.get(at..=at + len)
     };
     [fixed, &[0, 0], name().unwrap_or(&[0]), &[0, 0, 0]].concat()

@@ -1,4 +1,9 @@
-//! Which supervisor is asked, and whose answer counts.
+//! Chooses the supervisor for a request, and decides when to retry.
+//!
+//! Rule: try each supervisor in turn, a hinted leader first, and repeat for up to ten seconds while they report
+//! `not_leader` or `no_quorum`. A possibly stale read is replaced by a more current reply from another supervisor.
+//!
+//! Invariant: a mutating request that may have arrived is never resent here; it fails as uncertain.
 
 use std::time::Duration;
 
@@ -11,9 +16,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{CONNECT_TIMEOUT, Client, ClientError, error};
 use crate::rest::{ErrorBody, ErrorCode, FROM_FOLLOWER, IDEMPOTENCY_KEY, LEADERLESS};
 
-/// How long an answer may take.
+/// The timeout of one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for an operation, which the leader may have to plan by polling the servers.
+/// The timeout of an operation, which the leader may have to plan by polling the servers.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a leader to be elected.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
@@ -49,7 +54,7 @@ impl Client {
         self.call(&Method::GET, path, None::<&()>).await
     }
 
-    /// Goes round the supervisors until one answers for good.
+    /// Tries the supervisors in turn until one returns a result or a permanent error.
     pub(super) async fn call<T: DeserializeOwned>(
         &self,
         method: &Method,
@@ -150,7 +155,7 @@ impl Client {
             request = request.json(body);
         }
         request.send().await.map_err(|error| {
-            // What changes nothing may be asked again elsewhere; what changes something only if it never arrived.
+            // A read can always be retried elsewhere. A mutation can be retried only if it never arrived.
             if *method == Method::GET || error.is_connect() || error.is_builder() {
                 ClientError::Unreachable {
                     tried: vec![(base.to_owned(), error::chain(&error))],
@@ -175,7 +180,7 @@ async fn decode<T: DeserializeOwned>(base: &str, answer: Response) -> Result<T, 
     })
 }
 
-/// Whether another supervisor, or this one after an election, would answer otherwise.
+/// Whether another supervisor, or this one after an election, may accept the request.
 fn is_passing(body: &ErrorBody) -> bool {
     matches!(body.code, ErrorCode::NotLeader | ErrorCode::NoQuorum)
 }

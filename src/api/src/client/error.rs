@@ -19,10 +19,10 @@ pub enum ClientError {
     /// The roots are unusable.
     #[error("the CA certificate is unusable: {0}")]
     Roots(String),
-    /// The HTTP client could not be made.
+    /// The HTTP client could not be built.
     #[error("cannot set up the HTTP client")]
     Setup(#[source] reqwest::Error),
-    /// Nobody answered.
+    /// No supervisor responded.
     #[error("no supervisor answers; {}", list(tried))]
     Unreachable {
         /// Each one that was tried, and why it failed.
@@ -33,9 +33,9 @@ pub enum ClientError {
         "the connection to {base} was lost; the change may or may not have been made: check `quorate events` before you retry"
     )]
     Uncertain {
-        /// Who.
+        /// The supervisor's base URL.
         base: String,
-        /// Why.
+        /// The transport error.
         #[source]
         source: reqwest::Error,
     },
@@ -45,9 +45,9 @@ pub enum ClientError {
     /// The answer is not what this version expects.
     #[error("cannot parse the response of {base}; check that it is a supervisor of a compatible version")]
     Answer {
-        /// Who.
+        /// The supervisor's base URL.
         base: String,
-        /// Why.
+        /// The decoding error.
         #[source]
         source: reqwest::Error,
     },
@@ -79,7 +79,7 @@ fn list(tried: &[(String, String)]) -> String {
     parts.join("; ")
 }
 
-/// An error and its causes in one line; the causes of an HTTP client's errors are the part that matters.
+/// The innermost cause of an HTTP client error, which is the informative part.
 pub(super) fn chain(error: &reqwest::Error) -> String {
     let mut cause = error.source();
     let mut text = if error.is_timeout() {

@@ -1,4 +1,4 @@
-//! Everything at a glance, from whoever sees most.
+//! Reads the status from the supervisor with the most current view.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::rest::{EngineView, ErrorBody, ErrorCode, Overview, PhaseView, StatusV
 const SECOND_OPINION: Duration = Duration::from_secs(2);
 
 impl Client {
-    /// Every cluster at a glance, from the leader if there is one.
+    /// The status of every cluster, from the leader if there is one.
     ///
     /// # Errors
     /// If no supervisor answers, or there is no such cluster.
@@ -40,7 +40,7 @@ impl Client {
             return Ok(first);
         }
         if !first.has_quorum() {
-            // Perhaps only this one is cut off, and the others have a leader.
+            // This supervisor may be partitioned from others that have a leader.
             let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
             let others = join_all(asked).await.into_iter().flatten();
             let rank = |view: &StatusView| (decides(view), knowledge(view), view.from_leader);
@@ -49,7 +49,7 @@ impl Client {
                 |best, other| if rank(&other) > rank(&best) { other } else { best },
             ));
         }
-        // The leader sees more; without one, a follower's view is what there is.
+        // Prefer the leader's view, which is more complete, and fall back to the follower's.
         let leader = first.supervisors().iter();
         let leader = leader
             .filter(|supervisor| supervisor.role == crate::rest::MemberRole::Leader)
@@ -61,14 +61,14 @@ impl Client {
         }
     }
 
-    /// There is an answer already, so a supervisor that hangs is not waited for long.
+    /// Requests the status from one more supervisor. The timeout is short because a reply is already available.
     async fn second_opinion(&self, base: &str) -> Option<StatusView> {
         let asked = self.once(base, &Method::GET, "/v1/status", None::<&()>);
         tokio::time::timeout(SECOND_OPINION, asked).await.ok()?.ok()
     }
 
-    /// The same as each supervisor that answers shows it, the leader's first: of Redis and SeaweedFS each remembers only what it mended
-    /// itself.
+    /// The status as each responding supervisor reports it, the leader's first. For Redis and SeaweedFS, each
+    /// supervisor remembers only the repairs that it performed itself.
     ///
     /// # Errors
     /// As [`Client::status`].
@@ -102,7 +102,7 @@ fn select(view: &mut StatusView, selector: &str) {
     });
 }
 
-/// Orders the answers of supervisors that do not decide: the later log first, then the one that knows whether writes go on.
+/// Ranks the replies of non-leaders: higher epochs first, then more clusters with a known phase.
 fn knowledge(view: &StatusView) -> (u64, usize) {
     let epochs = view.clusters.iter().map(|cluster| cluster.epoch);
     let known = view.clusters.iter().filter(|it| it.phase != PhaseView::Unknown);

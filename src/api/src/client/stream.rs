@@ -6,10 +6,10 @@ use crate::rest::EventView;
 
 use super::ClientError;
 
-/// Longest line of a stream that is kept; a longer one is no event of ours.
+/// The longest buffered line. A longer one cannot be a valid event and is dropped.
 const LINE_MAX: usize = 64 * 1024;
 
-/// Committed decisions as they come.
+/// A stream of committed decisions.
 #[derive(Debug)]
 pub struct EventStream {
     answer: reqwest::Response,

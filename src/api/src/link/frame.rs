@@ -13,10 +13,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::clock::Clock;
 use crate::log_limit::LogLimit;
 
-/// Longest frame in bytes. The largest honest frame (a report with every finding) is below 64 KiB.
+/// The maximum frame length in bytes. The largest legitimate frame, a report with every finding, is below 64 KiB.
 pub const FRAME_MAX: usize = 1024 * 1024;
 
-/// How often it is logged that frames are not understood.
+/// The minimum interval between warnings about unknown frames.
 const NOT_UNDERSTOOD_EVERY: Duration = Duration::from_secs(60);
 
 /// Why a frame could not be sent or received.
@@ -25,7 +25,7 @@ pub enum LinkError {
     /// The connection broke or ended.
     #[error("the link broke")]
     Io(#[source] io::Error),
-    /// The peer announced or we built a frame over the limit.
+    /// An incoming or outgoing frame exceeds the limit.
     #[error("frame of {len} bytes is over the limit of {FRAME_MAX}")]
     TooLong {
         /// Its length.
@@ -72,7 +72,7 @@ pub async fn send<T: Serialize>(to: &mut (impl AsyncWrite + Unpin), message: &T)
     send_frame(to, &encode(message)?).await
 }
 
-/// Sends what [`encode`] has made; otherwise as [`send`].
+/// Like [`send`], for a frame from [`encode`].
 ///
 /// # Errors
 /// If the link breaks.
@@ -96,8 +96,9 @@ pub async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -
     serde_json::from_slice(&frame).map_err(|error| LinkError::Malformed(error.to_string()))
 }
 
-/// As [`receive`], on a link that stands: a frame that is not understood is passed over. A peer of a newer version may say more than this
-/// one knows, and the rest of what it says must not be lost with the link. What has to be understood raises [`PROTOCOL`](super::PROTOCOL).
+/// Like [`receive`], but skips frames that cannot be decoded. Use it on an established link: a newer peer may send
+/// unknown frames, and dropping the link would lose the known ones too. A frame that must be understood requires a new
+/// [`PROTOCOL`](super::PROTOCOL).
 ///
 /// # Errors
 /// If the link breaks or a frame is too long.

@@ -1,7 +1,7 @@
-//! `ed25519` of MariaDB: the answer is a signature of the scramble, the server keeps the public key.
+//! MariaDB's `ed25519` plugin: the client signs the scramble, and the server stores the public key.
 //!
-//! It differs from RFC 8032 only in the seed: the whole password is hashed, whatever its length. A signature yields
-//! nothing that could sign another scramble, so the router must be told the passwords of such users.
+//! It differs from RFC 8032 only in the seed: the whole password is hashed, whatever its length. A signature reveals
+//! nothing that could sign another scramble, so the router must be configured with the passwords of such users.
 
 use ed25519_dalek::hazmat::{ExpandedSecretKey, raw_sign};
 use ed25519_dalek::{Signature, VerifyingKey};
@@ -11,16 +11,16 @@ use zeroize::Zeroizing;
 /// The plugin's name towards clients; the server's side is `ed25519`.
 pub const PLUGIN: &str = "client_ed25519";
 
-/// Bytes of a scramble.
+/// The length of a scramble.
 pub const SCRAMBLE_LEN: usize = 32;
 
-/// Bytes of an answer.
+/// The length of a response.
 pub const ANSWER_LEN: usize = 64;
 
-/// What the server keeps.
+/// The public key that the server stores.
 pub type PublicKey = [u8; 32];
 
-/// The answer to a scramble.
+/// The response to a scramble.
 #[must_use]
 pub fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
     let secret = expand(password);
@@ -28,14 +28,14 @@ pub fn answer(password: &[u8], scramble: &[u8]) -> [u8; ANSWER_LEN] {
     raw_sign::<Sha512>(&secret, scramble, &public).to_bytes()
 }
 
-/// Whether an answer is right.
+/// Whether a response is valid.
 #[must_use]
 pub fn verify(answer: &[u8; ANSWER_LEN], scramble: &[u8], public: &PublicKey) -> bool {
     VerifyingKey::from_bytes(public)
         .is_ok_and(|key| key.verify_strict(scramble, &Signature::from_bytes(answer)).is_ok())
 }
 
-/// What the server would keep for a password.
+/// The public key that the server would store for a password.
 #[must_use]
 pub fn public_key(password: &[u8]) -> PublicKey {
     VerifyingKey::from(&expand(password)).to_bytes()
@@ -46,7 +46,7 @@ fn expand(password: &[u8]) -> ExpandedSecretKey {
     ExpandedSecretKey::from_bytes(&hash)
 }
 
-/// Reads the 43 characters of Base64 without padding that the server keeps.
+/// Parses the server's stored form: 43 characters of unpadded Base64.
 #[must_use]
 pub fn parse_public_key(text: &str) -> Option<PublicKey> {
     let mut key = [0; 32];

@@ -1,7 +1,7 @@
-//! `mysql_native_password`: answer = SHA1(password) xor SHA1(scramble + SHA1(SHA1(password))).
+//! `mysql_native_password`: response = SHA1(password) XOR SHA1(scramble + SHA1(SHA1(password))).
 //!
-//! The server keeps SHA1(SHA1(password)) ("stage 2"). Whoever has it can take the answer apart into SHA1(password)
-//! ("stage 1"), check it, and answer any other scramble: this is what lets a router log in as its client.
+//! The server stores SHA1(SHA1(password)) ("stage 2"). With that, a response can be decoded into SHA1(password) ("stage
+//! 1"), which verifies it and can answer any other scramble. This is how a router logs in as its client.
 
 use sha1::{Digest as _, Sha1};
 use subtle::ConstantTimeEq as _;
@@ -10,7 +10,7 @@ use zeroize::{Zeroize as _, Zeroizing};
 /// The plugin's name.
 pub const PLUGIN: &str = "mysql_native_password";
 
-/// What servers and clients throw in.
+/// The server's random challenge.
 pub type Scramble = [u8; 20];
 
 /// SHA1(SHA1(password)), as in `*HEX`.
@@ -19,8 +19,8 @@ pub type Stage2 = [u8; 20];
 /// SHA1(password). As good as the password itself, so wiped when dropped.
 pub type Stage1 = Zeroizing<[u8; 20]>;
 
-/// A client's answer checked against what the server keeps; yields SHA1(password) if it is right.
-/// Takes the same time for right and wrong answers.
+/// Checks a client's response against the stored hash, and returns SHA1(password) if it is valid. The comparison is
+/// constant-time.
 #[must_use]
 pub fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option<Stage1> {
     let mask = Sha1::new().chain_update(scramble).chain_update(stage2).finalize();
@@ -29,7 +29,7 @@ pub fn verify(answer: &[u8; 20], scramble: &Scramble, stage2: &Stage2) -> Option
     bool::from(found.ct_eq(stage2)).then_some(stage1)
 }
 
-/// The answer to a server's scramble.
+/// The response to a server's scramble.
 #[must_use]
 pub fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
     let stage2 = Sha1::digest(stage1.as_slice());
@@ -43,13 +43,13 @@ pub fn answer(stage1: &Stage1, scramble: &[u8]) -> [u8; 20] {
     answer
 }
 
-/// SHA1(password), for passwords that the router is told: its own, and those of the credentials file.
+/// SHA1(password), for the passwords that the router is configured with: its own, and those of the credentials file.
 #[must_use]
 pub fn stage1(password: &[u8]) -> Stage1 {
     Zeroizing::new(Sha1::digest(password).into())
 }
 
-/// What the server keeps of the password whose SHA1 this is.
+/// The hash that the server stores, computed from SHA1(password).
 #[must_use]
 pub fn stage2(stage1: &Stage1) -> Stage2 {
     Sha1::digest(stage1.as_slice()).into()

@@ -1,4 +1,4 @@
-//! New certificates in time.
+//! Reissues the certificates in an authority's directory before they expire.
 
 use std::fs;
 
@@ -9,32 +9,33 @@ use super::{Authority, LOOPBACK, PkiError, is_outdated};
 use crate::clock::Clock;
 use crate::tls::{Certificate, TlsFiles};
 
-/// What became of one certificate in the folder.
+/// The result of renewal for one certificate.
 #[derive(Debug)]
 pub struct Renewal {
-    /// The certificate that was there.
+    /// The previous certificate.
     pub old: Certificate,
-    /// What there is now.
+    /// The outcome.
     pub now: Renewed,
 }
 
 /// Whether a certificate was replaced.
 #[derive(Debug)]
 pub enum Renewed {
-    /// By this pair.
+    /// It was replaced by this pair.
     New(TlsFiles),
-    /// It is good for a while.
+    /// It does not need renewal yet.
     Good,
-    /// It was revoked: who still needs one gets it by [`Authority::issue`].
+    /// It is revoked. Use [`Authority::issue`] if a new one is needed.
     Revoked,
 }
 
 impl Authority {
-    /// Makes a new pair, with the same names, for each in the folder whose certificate [is outdated](is_outdated) or is not for the
-    /// clusters that this authority was told to name; for `all` whatever their age. Never for one that was revoked.
+    /// Issues a new pair with the same names for each certificate in the directory that [is outdated](is_outdated) or
+    /// does not name this authority's configured clusters. With `all`, age is ignored. A revoked certificate is never
+    /// renewed.
     ///
     /// # Errors
-    /// If the folder cannot be read or written.
+    /// If the directory cannot be read or written.
     pub fn renew(self, all: bool) -> Result<Vec<Renewal>, PkiError> {
         let revoked = self.revoked()?;
         let today = Clock.unix();

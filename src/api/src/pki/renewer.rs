@@ -11,7 +11,7 @@ use super::{DAY_S, LOOPBACK, PkiError, leaf, life, limit};
 use crate::clock::Clock;
 use crate::tls::{Certificate, Life, renewal_name};
 
-/// Shortest life of a renewal.
+/// The minimum lifetime of a renewed certificate.
 const DAYS_MIN: u32 = 30;
 
 /// An authority that renews the certificates which it has issued, and does nothing else.
@@ -65,7 +65,7 @@ impl Renewer {
         ) else {
             return Ok(None);
         };
-        // As long as the old one, which began on the day before it was issued.
+        // The same lifetime as the old certificate, whose validity began the day before it was issued.
         let days = (old.life.ends.saturating_sub(old.life.begins) / DAY_S).saturating_sub(1);
         let life = life(u32::try_from(days).unwrap_or(u32::MAX).max(DAYS_MIN), self.ends);
         if parsed.issuer().as_raw() != self.name || !old.life.is_due(Clock.unix()) || life.ends <= old.life.ends {

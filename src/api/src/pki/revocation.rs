@@ -20,12 +20,12 @@ use super::{AUTHORITY_DAYS, Authority, CA_CRL, DAY_S, ISSUED, PkiError, write_pr
 use crate::clock::Clock;
 use crate::tls::{Certificate, PeerName};
 
-/// What shall be revoked.
+/// The certificates to revoke.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Which {
-    /// Every certificate that was ever issued for this name; one that is issued later is good again.
+    /// Every certificate issued for this name so far. One that is issued later is valid.
     Name(PeerName),
-    /// The certificate with this number, in hexadecimal.
+    /// The certificate with this serial number, in hexadecimal.
     Serial(String),
 }
 
@@ -39,11 +39,11 @@ impl fmt::Display for Which {
 }
 
 impl Authority {
-    /// Adds certificates to the list in `ca.crl` and tells their numbers. Nothing ever leaves the list: a certificate that has
-    /// ended would be accepted again.
+    /// Adds certificates to `ca.crl` and returns their serial numbers. Entries are never removed, because the expired
+    /// certificate would be accepted again.
     ///
     /// # Errors
-    /// If none was issued from here, or the list cannot be read or written.
+    /// If no such certificate was issued here, or the list cannot be read or written.
     pub fn revoke(&self, which: &Which) -> Result<Vec<String>, PkiError> {
         let found: Vec<String> = match which {
             Which::Serial(serial) => vec![normal(serial).ok_or_else(|| PkiError::NotIssued(serial.clone()))?],
@@ -64,19 +64,19 @@ impl Authority {
         Ok(found)
     }
 
-    /// Whether a certificate with this number is kept in the folder. Copies of the oldest ones are not.
+    /// Whether the directory has a certificate with this serial number. Early releases kept no copies.
     ///
     /// # Errors
-    /// If the folder cannot be read.
+    /// If the directory cannot be read.
     pub fn knows(&self, serial: &str) -> Result<bool, PkiError> {
         let wanted = normal(serial);
         Ok(self.issued()?.iter().any(|it| Some(&it.serial) == wanted.as_ref()))
     }
 
-    /// What is revoked, by number, and since when (in seconds since 1970).
+    /// The revoked serial numbers, with the time of revocation in Unix seconds.
     ///
     /// # Errors
-    /// If the list is there and cannot be read.
+    /// If the list exists but cannot be read.
     pub fn revoked(&self) -> Result<BTreeMap<String, u64>, PkiError> {
         let path = self.dir.join(CA_CRL);
         if !path.exists() {
@@ -95,7 +95,7 @@ impl Authority {
             .collect())
     }
 
-    /// Every certificate that was issued from this folder. Of those from before copies were kept, the newest of each name.
+    /// Every certificate issued from this directory. For those that predate `issued/`, only the newest of each name.
     pub(super) fn issued(&self) -> Result<Vec<Certificate>, PkiError> {
         let mut all = read_all(&self.dir.join(ISSUED))?;
         for certificate in read_all(&self.dir)? {
@@ -131,7 +131,7 @@ impl Authority {
     }
 }
 
-/// The certificates in a folder that carry a name of ours.
+/// The certificates in a directory that have a Quorate name.
 fn read_all(dir: &Path) -> Result<Vec<Certificate>, PkiError> {
     if !dir.exists() {
         return Ok(Vec::new());
@@ -152,7 +152,7 @@ fn read_all(dir: &Path) -> Result<Vec<Certificate>, PkiError> {
         .collect())
 }
 
-/// A number as we write it: `0A:1b` and `a1b` are `0a1b`. None if it is not hexadecimal.
+/// Normalises a serial number: `0A:1b` and `a1b` become `0a1b`. `None` if it is not hexadecimal.
 fn normal(serial: &str) -> Option<String> {
     let digits: String = serial.chars().filter(|it| *it != ':').collect();
     let digits = digits.trim_start_matches('0').to_ascii_lowercase();

@@ -1,7 +1,7 @@
 //! Certificates for routers in pods, signed by the supervisors.
 //!
-//! The site's root key stays offline. The supervisors hold the key of a second root, which can sign routers' certificates and nothing
-//! else: X.509 name constraints limit it, and every peer enforces them. Its certificate is added to everybody's `ca.crt`.
+//! The site's root key stays offline. The supervisors hold the key of a second root, which X.509 name constraints limit
+//! to routers' certificates; every peer enforces them. Its certificate is added to every component's `ca.crt`.
 
 use std::fs;
 use std::path::Path;
@@ -80,8 +80,8 @@ impl RouterAuthority {
         Ok(Self { issuer, ends })
     }
 
-    /// Signs the key in a certificate signing request (PEM) for the router `name` of one cluster. Whatever names the request asks for are
-    /// ignored. Returns the certificate as PEM.
+    /// Signs the key of a certificate signing request (PEM) for the router `name` of one cluster, and returns the
+    /// certificate as PEM. The names in the request are ignored.
     ///
     /// # Errors
     /// If the request or the name is unusable.
@@ -107,7 +107,7 @@ impl RouterAuthority {
     }
 }
 
-/// Whether two thirds of a certificate's life are over, or the file holds none.
+/// Whether two thirds of a certificate's lifetime have passed, or the file has no certificate.
 #[must_use]
 pub fn is_due(cert: &Path) -> bool {
     let read = CertificateDer::from_pem_file(cert).ok();

@@ -1,4 +1,4 @@
-//! What an operator can ask for.
+//! Operator requests and their replies.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -7,19 +7,19 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SwitchoverRequest {
-    /// The cluster's name; may be left out while there is one.
+    /// The cluster's name; optional if there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Who shall take over; the best replica if left out.
+    /// The node to promote; by default the best replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Why; kept in the audit trail. Not blank.
+    /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
-    /// Only if this is still the epoch: protects against acting on an old picture.
+    /// Proceed only if this is still the current epoch. Protects against acting on outdated status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
-    /// Only say what would happen.
+    /// Return the plan and change nothing.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -28,27 +28,28 @@ pub struct SwitchoverRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RebuildRequest {
-    /// The cluster's name; may be left out while there is one.
+    /// The cluster's name; optional if there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// The node whose data directory is replaced.
     pub node: String,
-    /// The node to copy from; the replica that serves least if left out.
+    /// The node to copy from; by default the least busy replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Let the primary go on without a replica that acknowledges until the node is back, if there is no other.
+    /// If no other replica can acknowledge, let the primary commit without acknowledgements until the node is back.
     #[serde(default)]
     pub unprotected: bool,
-    /// The node is lost for good while nobody leads: the others go on, and acknowledged writes that only it had are lost.
+    /// Declare the node permanently lost while there is no primary. The others continue, and acknowledged writes that
+    /// only it had are lost.
     #[serde(default)]
     pub accept_loss: bool,
-    /// Why; kept in the audit trail. Not blank.
+    /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
-    /// Only say what would happen.
+    /// Return the plan and change nothing.
     #[serde(default)]
     pub dry_run: bool,
-    /// Call the rebuild off, as long as nothing was replaced.
+    /// Cancel the rebuild. Possible until the data directory has been replaced.
     #[serde(default)]
     pub cancel: bool,
 }
@@ -57,13 +58,13 @@ pub struct RebuildRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PauseRequest {
-    /// The cluster's name; may be left out while there is one.
+    /// The cluster's name; optional if there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Why; kept in the audit trail. Not blank.
+    /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
-    /// After how many milliseconds it ends by itself; without it `POST /v1/resume` ends it.
+    /// The duration of the pause, in milliseconds. Without it, the pause lasts until `POST /v1/resume`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_ms: Option<u64>,
     /// Check the request and change nothing.
@@ -76,10 +77,10 @@ pub struct PauseRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReasonRequest {
-    /// The cluster's name; may be left out while there is one.
+    /// The cluster's name; optional if there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Why; kept in the audit trail. Not blank.
+    /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
     /// Check the request and change nothing.
@@ -92,27 +93,27 @@ pub struct ReasonRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferRequest {
-    /// The supervisor that shall lead.
+    /// The supervisor that becomes the leader.
     pub to: String,
-    /// Why; kept in the audit trail. Not blank.
+    /// The reason, for the audit event. Not blank.
     #[schema(min_length = 1, max_length = 500)]
     pub why: String,
 }
 
-/// A request was carried out, or would be.
+/// The result of a request or of its dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ActionReply {
-    /// Whether anything was changed; not by a dry run.
+    /// Whether anything was changed. False after a dry run.
     pub committed: bool,
     /// The operation's key in the events.
     pub operation: Option<String>,
-    /// The epoch after it. A switchover is done when this epoch is open. 0 for Redis and SeaweedFS.
+    /// The resulting epoch. A switchover is complete when this epoch is open. 0 for Redis and SeaweedFS.
     pub epoch: u64,
-    /// Its log index.
+    /// The log index of the change.
     pub index: Option<u64>,
-    /// What a switchover does.
+    /// The plan of a switchover.
     pub plan: Option<SwitchoverPlan>,
-    /// What a rebuild does.
+    /// The plan of a rebuild.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildPlan>,
     /// The effect of a pause, resume or removal.
@@ -120,12 +121,12 @@ pub struct ActionReply {
     pub effect: Option<String>,
 }
 
-/// What a switchover does.
+/// The plan of a switchover.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SwitchoverPlan {
-    /// Who leads.
+    /// The current primary.
     pub from: String,
-    /// Who would.
+    /// The new primary.
     pub to: String,
     /// Transactions that the successor has received and not applied.
     pub backlog: u64,
@@ -133,18 +134,18 @@ pub struct SwitchoverPlan {
     pub freeze_limit_ms: u64,
 }
 
-/// What a rebuild does.
+/// The plan of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RebuildPlan {
     /// The node whose data directory is replaced.
     pub node: String,
-    /// The node that the copy comes from, if it began now.
+    /// The node that would be copied if the rebuild started now.
     pub from: String,
     /// Size of that node's data directory; none until it was measured.
     pub bytes: Option<u64>,
-    /// How long the copying takes, in milliseconds, at 64 MiB a second; none while the size is not known.
+    /// The estimated copy time in milliseconds, at 64 MiB per second; none while the size is unknown.
     pub copying_ms: Option<u64>,
-    /// If the node is given up: how many transactions are known to be lost with it. There may be more.
+    /// If the node is declared lost, the number of transactions known to be lost with it. There may be more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/doctor`: which guarantee is weaker than declared, in words.
+//! `GET /v1/doctor`: the findings that weaken a guarantee.
 
 use quorate_model::Finding;
 use serde::{Deserialize, Serialize};
@@ -9,11 +9,11 @@ use super::{ForecastView, SeverityView};
 /// Findings of every node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DoctorView {
-    /// The worst severity found; none means all is well.
+    /// The worst severity found; none if there are no findings.
     pub worst: Option<SeverityView>,
     /// Findings about the cluster as a whole.
     pub cluster: Vec<FindingView>,
-    /// By node.
+    /// The findings of each node.
     pub nodes: Vec<NodeFindings>,
     /// What would happen if the primary's machine were lost now.
     pub forecast: ForecastView,
@@ -24,24 +24,24 @@ pub struct DoctorView {
 pub struct NodeFindings {
     /// The node.
     pub node: String,
-    /// Milliseconds since it was last heard of; none if never.
+    /// Milliseconds since its last report; none if it never reported.
     pub heard_ms: Option<u64>,
-    /// What was found, worst first.
+    /// Its findings, worst first.
     pub findings: Vec<FindingView>,
 }
 
-/// One deviation from what the promise rests on.
+/// One problem that affects a guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FindingView {
     /// Stable code.
     pub code: String,
-    /// How bad.
+    /// The severity.
     pub severity: SeverityView,
     /// What was found and what was expected.
     pub problem: String,
     /// The guarantee that is lost.
     pub lost_guarantee: String,
-    /// What to do.
+    /// The recommended action.
     pub remedy: String,
 }
 

@@ -5,29 +5,29 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The last epochs.
+/// The recent epochs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EpochList {
     /// Oldest first.
     pub epochs: Vec<EpochView>,
 }
 
-/// One primary term, with everything that it rests on.
+/// One primary's term, with the evidence for its decisions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EpochView {
     /// Its number.
     pub epoch: u64,
-    /// Why it began, in words.
+    /// Why it began.
     pub cause: String,
-    /// Who asked for it: `planner` or an operator.
+    /// Its initiator: `planner` or an operator.
     pub by: String,
-    /// Who led before.
+    /// The previous primary.
     pub deposed: Option<String>,
-    /// Who leads it.
+    /// The primary of this epoch.
     pub primary: Option<String>,
     /// Log index of the election: the fencing token.
     pub token: Option<u64>,
-    /// What the primary held when it was elected.
+    /// The GTID position that the primary had to hold when it was elected.
     pub required: String,
     /// The positions that were compared.
     pub positions: BTreeMap<String, String>,
@@ -37,15 +37,15 @@ pub struct EpochView {
     pub elected_after_ms: Option<u64>,
     /// Milliseconds from its beginning until clients were served.
     pub opened_after_ms: Option<u64>,
-    /// What was seen, in the order of the decisions.
+    /// The observations, in the order of the decisions.
     pub evidence: Vec<EvidenceView>,
 }
 
-/// One observation that a decision rests on.
+/// One observation on which a decision is based.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EvidenceView {
-    /// Who saw it.
+    /// The observer.
     pub source: String,
-    /// What was seen.
+    /// The observation.
     pub fact: String,
 }

@@ -8,13 +8,13 @@ use utoipa::ToSchema;
 /// Body of every answer with a status of 400 or above.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ErrorBody {
-    /// Why, for programs.
+    /// The machine-readable reason.
     pub code: ErrorCode,
-    /// Why, for people.
+    /// The human-readable reason.
     pub message: String,
-    /// What to do.
+    /// The recommended action.
     pub hint: String,
-    /// When trying again makes sense, in milliseconds; none means not without a change.
+    /// How long to wait before a retry, in milliseconds; none if retrying the same request cannot succeed.
     pub retry_after_ms: Option<u64>,
     /// Base URL of the leader's API, with [`ErrorCode::NotLeader`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,7 +45,7 @@ pub enum ErrorCode {
     MethodNotAllowed,
     /// 408: the request did not arrive, or was not answered, in time.
     Timeout,
-    /// 409: the epoch named in the request is not the present one.
+    /// 409: the epoch named in the request is not the current one.
     StaleEpoch,
     /// 409: the phase does not allow it.
     WrongPhase,
@@ -53,7 +53,7 @@ pub enum ErrorCode {
     Paused,
     /// 409: the node cannot take over now.
     Unfit,
-    /// 409: already so, or refused by the state machine.
+    /// 409: the change is already in effect, or the state machine refused it.
     Refused,
     /// 409: the operation needs a log format that the supervisors do not write yet. Nothing was changed.
     FormatPending,
@@ -63,19 +63,19 @@ pub enum ErrorCode {
     TooLarge,
     /// 415: the body is not `application/json`.
     UnsupportedMedia,
-    /// 421: ask the leader.
+    /// 421: send the request to the leader.
     NotLeader,
     /// 422: a field is missing, unknown or wrong.
     Invalid,
-    /// 429: too many requests are under way.
+    /// 429: too many requests are in progress.
     Busy,
-    /// 500: a defect of the program.
+    /// 500: an internal error.
     Internal,
     /// 503: no quorum of supervisors; nothing can be decided.
     NoQuorum,
     /// 503: another service that the request needs, such as the Kubernetes API, does not answer.
     Unavailable,
-    /// 504: it may or may not have been committed; the events tell.
+    /// 504: the change may or may not have been committed; check the events.
     Uncertain,
 }
 
@@ -105,7 +105,7 @@ impl ErrorCode {
         }
     }
 
-    /// When trying again makes sense without a change, in milliseconds.
+    /// How long to wait before retrying the same request, in milliseconds.
     #[must_use]
     pub const fn retry_after_ms(self) -> Option<u64> {
         match self {

@@ -5,7 +5,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::EngineView;
 
-/// Which events.
+/// Selects events.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -13,11 +13,12 @@ pub struct EventQuery {
     /// A cluster's name. The default is all clusters that the token may read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// Only those after this log index; none means the newest ones. At most 2^53 - 1. One that the log has not reached yet
-    /// gives no events: the supervisor that answers may lag behind the one that was asked before.
+    /// Return only events after this log index; by default the newest ones. At most 2^53 - 1. An index beyond the end
+    /// of the log returns no events, because the responding supervisor may lag behind the one that served the previous
+    /// page.
     #[param(maximum = 9007199254740991_u64)]
     pub after: Option<u64>,
-    /// How many at most: 1 to 1000, 100 if not given.
+    /// The maximum number of events: 1 to 1000, by default 100.
     #[param(minimum = 1, maximum = 1000)]
     pub limit: Option<u16>,
 }
@@ -43,7 +44,7 @@ impl EventQuery {
     }
 }
 
-/// Some events.
+/// One page of events.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EventPage {
     /// Oldest first.
@@ -72,7 +73,7 @@ pub struct EventView {
     pub epoch: u64,
     /// Stable kind, for example `begin`.
     pub kind: String,
-    /// What happened.
+    /// A description of the event.
     pub what: String,
     /// The cluster's engine. None for the supervisors' own events, and from supervisors older than 0.2.0.
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! `GET /v1/explain`: the plan, and what it holds back.
+//! `GET /v1/explain`: the leader's plan and its deferred actions.
 
 use std::collections::BTreeMap;
 
@@ -7,31 +7,31 @@ use utoipa::ToSchema;
 
 use super::{ForecastView, HeldBackView};
 
-/// What the leader does now and what it does not do, with reasons.
+/// The actions that the leader is taking or deferring, with reasons.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExplainView {
     /// The epoch; 0 without a MariaDB cluster.
     pub epoch: u64,
-    /// Whether a quorum acknowledged the leader lately enough for it to act.
+    /// Whether a quorum has acknowledged the leader recently enough for it to act.
     pub may_act: bool,
-    /// What is about to be committed, in words.
+    /// Descriptions of the changes that are about to be committed.
     pub changes: Vec<String>,
-    /// What each node shall be, in words.
+    /// A description of each node's order.
     pub orders: BTreeMap<String, String>,
-    /// Whose door may be leased.
+    /// The node that may be granted the lease.
     pub leased: Option<String>,
-    /// Why.
+    /// The reasons for the plan.
     pub reasons: Vec<ReasonView>,
-    /// What is not done, what it waits for and until when.
+    /// The deferred actions, with what each waits for and until when.
     pub held_back: Vec<HeldBackView>,
-    /// What the audit found: while there is anything, nothing is done.
+    /// The audit's objections. While there are any, the plan is not executed.
     pub violations: Vec<ViolationView>,
     /// What would happen if the primary's machine were lost now.
     pub forecast: ForecastView,
-    /// The Redis Clusters, with their repairs and who would take over.
+    /// The Redis Clusters, with their repairs and takeover candidates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub redis: Vec<super::RedisStatus>,
-    /// SeaweedFS clusters: what is wrong, and which repairs wait.
+    /// The SeaweedFS clusters, with their findings and pending repairs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seaweedfs: Vec<super::SeaweedfsStatus>,
 }
@@ -41,11 +41,11 @@ pub struct ExplainView {
 pub struct ReasonView {
     /// A node, a router or the cluster.
     pub about: String,
-    /// What was seen and what follows.
+    /// The observation and its consequence.
     pub because: String,
 }
 
-/// An invariant that the plan would break: a defect of the program.
+/// An invariant that the plan would break. This indicates a bug.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ViolationView {
     /// What is wrong, with the invariant's number.

@@ -6,15 +6,15 @@ use utoipa::ToSchema;
 /// The supervisors as a Raft group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RaftView {
-    /// Who answers.
+    /// The responding supervisor.
     pub answered_by: String,
     /// Its term.
     pub term: u64,
-    /// Who leads, as far as it knows.
+    /// The leader, as far as it knows.
     pub leader: Option<String>,
     /// Milliseconds since a quorum acknowledged the leader; only the leader knows.
     pub quorum_ms: Option<u64>,
-    /// Whether a majority of the voters is there and has a leader, as seen by who answers.
+    /// Whether a majority of the voters is reachable and has a leader, as seen by the responding supervisor.
     #[serde(default)]
     pub quorum: bool,
     /// Index of the last command applied here.
@@ -28,9 +28,9 @@ pub struct RaftView {
 pub struct MemberView {
     /// Its name.
     pub id: String,
-    /// Its place, or that it is not there.
+    /// Its role, or that it is absent or unreachable.
     pub role: MemberRole,
-    /// Milliseconds since it was last heard of by who answers; none if it never was.
+    /// Milliseconds since the responding supervisor last received a message from it; none if it never has.
     #[serde(default)]
     pub silent_ms: Option<u64>,
     /// `host:port` of its Raft listener.
@@ -39,19 +39,20 @@ pub struct MemberView {
     pub api: String,
 }
 
-/// A supervisor's place in Raft.
+/// A supervisor's role in Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {
-    /// Leads.
+    /// The leader.
     Leader,
-    /// Votes.
+    /// A voter that is not the leader.
     Follower,
-    /// Is being brought up to date and does not vote yet.
+    /// A member that is catching up and does not vote yet.
     Learner,
     /// Configured, but not a member (yet).
     Absent,
-    /// A member that was not heard of for two seconds by who answers, or that the leader's log has not reached for three.
+    /// A member that has sent nothing to the responding supervisor for two seconds, or that the leader's log has not
+    /// reached for three.
     Unreachable,
 }
 
@@ -63,7 +64,8 @@ impl MemberRole {
     }
 }
 
-/// Header of every answer of a supervisor that is not in touch with a majority: another one may know more.
+/// The header on every reply of a supervisor that has no contact with a majority. Another supervisor may have newer
+/// state.
 pub const LEADERLESS: &str = "quorate-leaderless";
 
 /// Header of a reply that a follower read from its own copy of the log, which may lag behind the leader's.

@@ -5,12 +5,12 @@ use utoipa::ToSchema;
 
 use super::{HeldBackView, ServerView, SeverityView, VitalsView};
 
-/// A Redis Cluster, as the answering supervisor sees it through all its nodes.
+/// A Redis Cluster, as the responding supervisor observes it through all its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RedisStatus {
     /// Its name in the supervisors' configuration.
     pub name: String,
-    /// Slots whose master serves clients; 16,384 if all is well.
+    /// The number of slots whose master serves clients; 16,384 when healthy.
     pub served: u32,
     /// Masters with their replicas, in the order of their slots.
     pub shards: Vec<RedisShardView>,
@@ -20,14 +20,14 @@ pub struct RedisStatus {
     /// Figures for the whole cluster.
     #[serde(default)]
     pub vitals: VitalsView,
-    /// What is wrong, worst first.
+    /// The findings, worst first.
     pub troubles: Vec<TroubleView>,
-    /// Whether it is mended without being asked.
+    /// Whether repairs run automatically.
     pub automatic: bool,
     /// Whether the policy is `cache`: the data of a lost shard is given up, so that its slots are served.
     #[serde(default)]
     pub cache: bool,
-    /// Repairs that are not carried out yet, and what they wait for.
+    /// Pending repairs, and what they wait for.
     #[serde(default)]
     pub held_back: Vec<HeldBackView>,
     /// Counts the committed changes of nodes, roles and slots; none before the first map is committed.
@@ -35,49 +35,49 @@ pub struct RedisStatus {
     pub generation: Option<u64>,
     /// The last fifty repairs and takeovers, newest last.
     pub repairs: Vec<RepairView>,
-    /// When it was looked at, in milliseconds since 1970.
+    /// When it was observed, in milliseconds since 1970.
     pub at_unix_ms: u64,
 }
 
-/// A master and those that follow it.
+/// A master and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RedisShardView {
-    /// `host:port` of the master; none if nobody knows.
+    /// `host:port` of the master; none if it is unknown.
     pub master: Option<String>,
     /// Whether it serves clients.
     pub serves: bool,
-    /// Its slots, as Redis writes them.
+    /// Its slot ranges, in Redis notation.
     pub slots: String,
-    /// `host:port` of its replicas that answer.
+    /// `host:port` of its reachable replicas.
     pub replicas: Vec<String>,
-    /// `host:port` of the replica that would take over if the master died now; none means nobody.
+    /// `host:port` of the replica that would take over if the master failed now; none if no replica could.
     #[serde(default)]
     pub successor: Option<String>,
 }
 
-/// One thing that is wrong.
+/// One finding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TroubleView {
     /// Stable code, for example `master.dead`.
     pub code: String,
-    /// How bad it is.
+    /// The severity.
     pub severity: SeverityView,
     /// What was found.
     pub problem: String,
-    /// What mends it, or what a person has to do.
+    /// The automatic repair, or the action that an operator must take.
     pub repair: String,
 }
 
-/// Something that was mended.
+/// A past repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RepairView {
     /// When, in milliseconds since 1970.
     pub at_unix_ms: u64,
-    /// What was wrong.
+    /// The finding that was repaired.
     pub problem: String,
-    /// What was done.
+    /// The steps that were performed.
     pub steps: Vec<String>,
-    /// Why the rest was not done.
+    /// Why the remaining steps were not performed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed: Option<String>,
 }

@@ -3,18 +3,18 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What routers follow.
+/// The route table that routers follow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RouteView {
     /// The epoch.
     pub epoch: u64,
-    /// Log index of the state behind it.
+    /// The log index of the state from which it is derived.
     pub index: u64,
-    /// Grows between two log entries.
+    /// Increases with each change between two log entries.
     pub revision: u64,
     /// The primary, if its epoch is open.
     pub writable: Option<EndpointView>,
-    /// Where reads may go, best first.
+    /// The nodes that may serve reads, best first.
     pub readable: Vec<EndpointView>,
 }
 
@@ -23,6 +23,6 @@ pub struct RouteView {
 pub struct EndpointView {
     /// The node.
     pub node: String,
-    /// `host:port` of its door.
+    /// `host:port` of its agent's proxy.
     pub door: String,
 }

@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What a router in a pod asks for. The bearer token is that of the pod's service account.
+/// The certificate request of a router in a pod. The bearer token is that of the pod's service account.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RouterCertificateRequest {
     /// The cluster's id, as in the router's configuration.
     pub cluster: String,
-    /// Certificate signing request (PEM). Only its key counts.
+    /// The certificate signing request (PEM). Only its key is used.
     pub request: String,
 }
 

@@ -5,31 +5,32 @@ use utoipa::ToSchema;
 
 use super::{HeldBackView, RepairView, ServerView, TroubleView, VitalsView};
 
-/// A SeaweedFS cluster, as its masters' leader told the answering supervisor.
+/// A SeaweedFS cluster, as the leading master reported it to the responding supervisor.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SeaweedfsStatus {
     /// Its name in the supervisors' configuration.
     pub name: String,
-    /// Volume servers that the masters hear.
+    /// The number of volume servers that are connected to the masters.
     pub servers: u32,
     /// Volumes, and those of them that have all their copies. None while no master leads or answers.
     pub volumes: Option<[u32; 2]>,
-    /// Each volume server that the masters hear.
+    /// The volume servers that are connected to the masters.
     #[serde(default)]
     pub volume_servers: Vec<VolumeServerView>,
-    /// Repairs that wait, and for what.
+    /// Pending repairs, and what they wait for.
     #[serde(default)]
     pub held_back: Vec<HeldBackView>,
     /// Repairs that the answering supervisor is carrying out.
     #[serde(default)]
     pub running: Vec<RunningView>,
-    /// What is wrong, worst first.
+    /// The findings, worst first.
     pub troubles: Vec<TroubleView>,
-    /// Whether it is mended without being asked.
+    /// Whether repairs run automatically.
     pub automatic: bool,
-    /// What the answering supervisor has mended since it started, newest last.
+    /// The repairs that the responding supervisor has performed since it started, newest last.
     pub repairs: Vec<RepairView>,
-    /// Servers that went, hung, were fenced or came back while the answering supervisor led; the last fifty, newest last.
+    /// Servers that disappeared, hung, were fenced or returned while the responding supervisor was the leader; the last
+    /// fifty, newest last.
     #[serde(default)]
     pub incidents: Vec<RepairView>,
     /// Masters, volume servers, filers and gateways, including dead ones.
@@ -51,14 +52,14 @@ pub struct SeaweedfsStatus {
     pub at_unix_ms: u64,
 }
 
-/// A step of a repair that has begun.
+/// A repair step in progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RunningView {
-    /// What.
+    /// A description of the step.
     pub what: String,
-    /// For how many milliseconds.
+    /// Its elapsed time, in milliseconds.
     pub running_ms: u64,
-    /// How many it takes altogether at the rate that is set. None without a rate.
+    /// Its expected total time in milliseconds, at the configured rate. None without a rate limit.
     pub expected_ms: Option<u64>,
 }
 
@@ -71,11 +72,11 @@ pub struct VolumeServerView {
     pub rack: String,
     /// False while it hangs.
     pub answers: bool,
-    /// Volumes of which it has a copy.
+    /// The number of volumes of which it has a copy.
     pub volumes: u32,
-    /// Those of them that no other server has: they could not be read without it.
+    /// The number of those that no other server has, and that would be unreadable without it.
     pub only_copies: u32,
-    /// Further volumes that it could take.
+    /// The number of further volumes that it has room for.
     pub free: u64,
 }
 

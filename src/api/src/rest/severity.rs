@@ -1,10 +1,10 @@
-//! How bad something is, wherever it is told.
+//! The severity of findings, shared by all endpoints.
 
 use quorate_model::Severity;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SeverityView {

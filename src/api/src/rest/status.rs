@@ -7,7 +7,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::{BackupStatus, InferenceStatus, Overview, RedisStatus, SeaweedfsStatus};
 use crate::BuildInfo;
 
-/// Which cluster.
+/// Selects a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -17,10 +17,10 @@ pub struct ClusterQuery {
     pub cluster: Option<String>,
 }
 
-/// Every cluster at a glance.
+/// The status of every cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StatusView {
-    /// Who answers.
+    /// The responding supervisor.
     pub answered_by: String,
     /// Whether the answer is the leader's. A follower answers from its own observations.
     pub from_leader: bool,
@@ -46,63 +46,66 @@ pub struct StatusView {
     pub routers: Vec<RouterStatus>,
 }
 
-/// One cluster.
+/// The status of one MariaDB cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ClusterStatus {
-    /// Its name for people.
+    /// Its display name.
     pub name: String,
     /// The deployment's id.
     pub cluster: String,
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: u64,
-    /// How far it is.
+    /// The epoch's phase.
     pub phase: PhaseView,
-    /// For how long, in milliseconds.
+    /// The time spent in that phase, in milliseconds.
     pub phase_ms: u64,
-    /// Who leads, or is elected to.
+    /// The primary, or the node elected to become it.
     pub primary: Option<String>,
     /// Its nodes, by id.
     pub nodes: Vec<NodeStatus>,
-    /// Who may acknowledge a commit.
+    /// The replicas that may acknowledge a commit.
     pub ack_set: Vec<String>,
-    /// Whether enough supervisors are there to decide anything. Without them writes go on, and no failover is possible.
+    /// Whether the supervisors have a quorum. Without one, writes continue but no failover is possible.
     #[serde(default = "there_was_one")]
     pub quorum: bool,
     /// The supervisors, by id.
     pub supervisors: Vec<SupervisorStatus>,
-    /// The routers, by id. Of many only those that are furthest behind, or that clients wait at.
+    /// The routers, by id. If there are many, only those that are furthest behind or have waiting clients.
     pub routers: Vec<RouterStatus>,
-    /// How many routers there are.
+    /// The total number of routers.
     #[serde(default)]
     pub router_count: u64,
     /// What would happen if the primary's machine were lost now.
     pub forecast: ForecastView,
     /// Set while automatic action is paused.
     pub paused: Option<PauseView>,
-    /// What is not done yet, and what it waits for.
+    /// Deferred actions, and what they wait for.
     pub held_back: Vec<HeldBackView>,
-    /// Why no write is acknowledged, defects that stop the planner, and warnings about nodes. Empty when all is well.
+    /// Why no write is acknowledged, bugs that stop the planner, and warnings about nodes. Empty when the cluster is
+    /// healthy.
     pub alarms: Vec<String>,
 }
 
-/// Supervisors of before the field said nothing of it.
+/// The default of `quorum`, which older supervisors omit.
 const fn there_was_one() -> bool {
     true
 }
 
-/// How far an epoch is.
+/// The phase of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PhaseView {
-    /// No primary yet, ever.
+    /// The cluster has never had a primary.
     Forming,
     /// The old term is over; its ack set is being revoked.
     Revoking,
-    /// No write is acknowledged, for longer than the moment that a change takes: see the alarms, and what is held back.
+    /// No write is being acknowledged, for longer than a normal change of primary takes. See the alarms and the
+    /// deferred actions.
     Blocked,
-    /// The epoch is open, and neither its primary nor all who may acknowledge are heard. If only the supervisors are cut off, writes go on.
+    /// The epoch is open, but the supervisors have contact with neither its primary nor the whole ack set. If only the
+    /// supervisors are partitioned, writes continue.
     Unknown,
-    /// The primary is chosen and prepares.
+    /// The primary is elected and is preparing to open.
     Elected,
     /// Clients are served.
     Open,
@@ -113,20 +116,20 @@ pub enum PhaseView {
 pub struct NodeStatus {
     /// Its id.
     pub id: String,
-    /// Its place in the present epoch.
+    /// Its role in the current epoch.
     pub role: NodeRoleView,
     /// Its condition.
     pub state: NodeStateView,
-    /// What it has applied.
+    /// Its applied GTID position.
     pub gtid: String,
-    /// How far behind, in milliseconds, where known lately.
+    /// Its replication lag in milliseconds, if it was measured recently.
     pub lag_ms: Option<u64>,
-    /// How old all this is: milliseconds since its server last answered. None while it does not run.
+    /// The age of these values: milliseconds since its server last responded. None while the server is not running.
     #[serde(default)]
     pub age_ms: Option<u64>,
-    /// Why it is judged so.
+    /// The reason for its state.
     pub note: String,
-    /// `host:port` of its door.
+    /// `host:port` of its agent's proxy.
     pub door: String,
     /// The size of its data directory's file system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -140,7 +143,7 @@ pub struct NodeStatus {
     /// Set while it is in maintenance mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<PauseView>,
-    /// What its agent runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    /// Its agent's build; none if the agent is older than 0.2.0, or not connected to the responding supervisor.
     #[serde(default)]
     pub build: Option<BuildInfo>,
 }
@@ -150,15 +153,15 @@ pub struct NodeStatus {
 pub struct RebuildView {
     /// Its key in the events.
     pub operation: String,
-    /// Who asked: `planner` or an operator.
+    /// Its initiator: `planner` or an operator.
     pub by: String,
-    /// Why.
+    /// The reason.
     pub why: String,
     /// When it was decided, in milliseconds since 1970.
     pub at_unix_ms: u64,
     /// The node that the copy comes from, once it has begun.
     pub from: Option<String>,
-    /// How far it is.
+    /// The current step.
     pub step: RebuildStepView,
     /// Bytes received, before compression.
     pub copied: u64,
@@ -168,31 +171,31 @@ pub struct RebuildView {
     pub rate: u64,
     /// How long the copying will still take at that rate, in milliseconds.
     pub remaining_ms: Option<u64>,
-    /// Why the last attempt failed, or what it waits for.
+    /// Why the last attempt failed, or what the rebuild is waiting for.
     pub trouble: Option<String>,
 }
 
-/// How far a rebuild is.
+/// The step of a rebuild.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RebuildStepView {
-    /// Decided; the node or its agent is not ready yet: see what is held back.
+    /// The rebuild is decided, but the node or its agent is not ready yet. See the deferred actions.
     Waiting,
-    /// The data comes in.
+    /// The data is being copied.
     Copying,
     /// The copy is made consistent.
     Preparing,
-    /// The copy takes the place of the old directory.
+    /// The copy is replacing the old directory.
     Placing,
 }
 
-/// A node's place.
+/// A node's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRoleView {
-    /// Holds or takes the primary term.
+    /// The primary, or the node that is becoming it.
     Primary,
-    /// Replicates.
+    /// A replica.
     Replica,
     /// Neither.
     None,
@@ -202,23 +205,24 @@ pub enum NodeRoleView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeStateView {
-    /// Does what it shall.
+    /// It fulfils its role.
     Healthy,
-    /// On its way.
+    /// It is taking up its role.
     Joining,
-    /// Too far behind.
+    /// It is too far behind the primary.
     Lagging,
-    /// Its server does not answer, its disk takes no writes, or it cannot go on by itself: see the note.
+    /// Its server does not respond, its disk accepts no writes, or it cannot continue without intervention. See the
+    /// note.
     Stuck,
-    /// Server not running.
+    /// Its server is not running.
     Down,
-    /// Agent not heard of.
+    /// Its agent is not reporting.
     Silent,
-    /// Needs a rebuild.
+    /// It needs a rebuild.
     Diverged,
     /// Its data directory is being replaced.
     Rebuilding,
-    /// Not seen yet.
+    /// It has not reported yet.
     Unknown,
 }
 
@@ -227,16 +231,16 @@ pub enum NodeStateView {
 pub struct SupervisorStatus {
     /// Its id.
     pub id: String,
-    /// Its place in Raft, or that it is not there.
+    /// Its role in Raft, or that it is absent or unreachable.
     pub role: super::MemberRole,
-    /// Milliseconds since it was last heard of by who answers; none if it never was.
+    /// Milliseconds since the responding supervisor last received a message from it; none if it never has.
     #[serde(default)]
     pub silent_ms: Option<u64>,
-    /// Its term; known of the one who answers, and of the leader through it.
+    /// Its Raft term. Known only for the responding supervisor and, through it, for the leader.
     pub term: u64,
     /// Base URL of its REST API.
     pub api: String,
-    /// What it runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    /// Its build; none if it is older than 0.2.0, or not connected to the responding supervisor.
     #[serde(default)]
     pub build: Option<BuildInfo>,
 }
@@ -246,15 +250,15 @@ pub struct SupervisorStatus {
 pub struct RouterStatus {
     /// Its id.
     pub id: String,
-    /// It has no connection of an epoch below this one; none if it was not heard of here.
+    /// It has no connections from epochs below this one; none if it has not reported to the responding supervisor.
     pub confirmed: Option<u64>,
     /// Client connections open.
     pub connections: Option<u64>,
     /// Client connections waiting for a primary.
     pub held: Option<u64>,
-    /// Milliseconds since it was last heard of here.
+    /// Milliseconds since its last report to the responding supervisor.
     pub silent_ms: Option<u64>,
-    /// What it runs; none if it is older than 0.2.0, or not connected to the supervisor that answers.
+    /// Its build; none if it is older than 0.2.0, or not connected to the responding supervisor.
     #[serde(default)]
     pub build: Option<BuildInfo>,
 }
@@ -262,7 +266,7 @@ pub struct RouterStatus {
 /// What would happen if the primary's machine were lost now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ForecastView {
-    /// Who would take over; none means nobody.
+    /// The node that would be promoted; none if no node could be.
     pub successor: Option<String>,
     /// No successor is named only because the supervisors' disks may not take the entries of a failover, or because the others
     /// decide without the supervisor that answers.
@@ -270,12 +274,12 @@ pub struct ForecastView {
     pub uncertain: bool,
     /// Transactions that it would have to apply first.
     pub backlog: u64,
-    /// How long it would need for them, in milliseconds, as far as can be told.
+    /// The estimated time to apply them, in milliseconds.
     #[serde(default)]
     pub applying_ms: u64,
-    /// Why so, or why nobody could.
+    /// The reason for this choice, or why no node could be promoted.
     pub note: String,
-    /// How long a silence would be taken for a death, in milliseconds; none while there is no primary.
+    /// How long the primary must be silent to be considered dead, in milliseconds; none while there is no primary.
     pub silence_threshold_ms: Option<u64>,
 }
 
@@ -290,13 +294,13 @@ impl ForecastView {
 /// Automatic action is paused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PauseView {
-    /// By whom.
+    /// The operator who set it.
     pub by: String,
-    /// Why.
+    /// The reason.
     pub why: String,
     /// When, in milliseconds since 1970.
     pub at_unix_ms: u64,
-    /// When it ends by itself, in milliseconds since 1970; none waits for somebody to resume.
+    /// When it expires, in milliseconds since 1970; none if it lasts until an operator ends it.
     #[serde(default)]
     pub until_unix_ms: Option<u64>,
 }
@@ -312,13 +316,13 @@ impl From<&Pause> for PauseView {
     }
 }
 
-/// Something that is not done yet.
+/// A deferred action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HeldBackView {
-    /// What.
+    /// A description of the action.
     pub what: String,
     /// What it waits for.
     pub waiting_for: String,
-    /// In how many milliseconds it gives up or goes on without, if ever.
+    /// Milliseconds until it is abandoned or proceeds anyway; none if it waits indefinitely.
     pub until_ms: Option<u64>,
 }

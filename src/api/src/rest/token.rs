@@ -22,7 +22,7 @@ pub enum AccessRole {
     Admin,
 }
 
-/// `GET /v1/whoami`: whose token it is.
+/// `GET /v1/whoami`: the caller's token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CallerView {
     /// The token's name, as in the audit trail.
@@ -38,11 +38,11 @@ pub struct CallerView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenRecord {
-    /// Whose token; stands in the audit trail.
+    /// The token's name, as shown in the audit trail.
     pub name: String,
     /// What it allows.
     pub role: AccessRole,
-    /// The names of the clusters for which it does; none means all.
+    /// The clusters that it is restricted to; none means all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clusters: Option<BTreeSet<String>>,
     /// [`token_hash`] of the token.
@@ -52,32 +52,32 @@ pub struct TokenRecord {
 /// Why the tokens file is unusable.
 #[derive(Debug, Error)]
 pub enum TokenError {
-    /// Not readable.
+    /// The file cannot be read.
     #[error("cannot read the tokens file `{}`; it is a JSON list of {{name, role, sha256}}", path.display())]
     Read {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// Not understood.
+    /// The file cannot be parsed.
     #[error("the tokens file `{}` is not a JSON list of {{name, role, sha256}}", path.display())]
     Parse {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The parse error.
         #[source]
         source: serde_json::Error,
     },
-    /// A record is wrong.
+    /// A record is invalid.
     #[error("the tokens file `{}` has a wrong record `{name}`: {why}", path.display())]
     Record {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Which record.
+        /// The record's name.
         name: String,
-        /// Why.
+        /// The reason.
         why: &'static str,
     },
 }
@@ -133,7 +133,8 @@ impl Tokens {
         Ok(Self(records))
     }
 
-    /// Whose token it is. Every record is compared in constant time, so the time taken says nothing about the hashes.
+    /// Finds the record of a token. Every record is compared in constant time, so timing reveals nothing about the
+    /// hashes.
     #[must_use]
     pub fn find(&self, token: &str) -> Option<&TokenRecord> {
         let hash = token_hash(token);

@@ -1,4 +1,4 @@
-//! What a certificate says: whose it is, for which clusters, and how long it lasts.
+//! Parses a certificate's holder, clusters and validity period.
 
 use std::fmt::Write as _;
 
@@ -9,11 +9,11 @@ use x509_parser::extensions::GeneralName;
 
 use super::{PeerName, Role, TlsError};
 
-/// Ends the DNS name by which a certificate names a cluster, for example `prod.cluster.quorate`.
+/// The suffix of the DNS name that encodes a cluster, for example `prod.cluster.quorate`.
 const CLUSTER_SUFFIX: &str = ".cluster.quorate";
-/// Ends the DNS name by which a renewed certificate names the serial number of the one that was issued.
+/// The suffix of the DNS name in which a renewed certificate encodes the serial number of the original.
 const RENEWAL_SUFFIX: &str = ".renews.quorate";
-/// Whoever gives a certificate longer than this means that it never ends.
+/// A longer lifetime is treated as having no expiry.
 const ENDLESS_S: u64 = 100 * 365 * 86_400;
 
 const ROLES: [Role; 6] = [
@@ -25,7 +25,7 @@ const ROLES: [Role; 6] = [
     Role::Backup,
 ];
 
-/// DNS name of a cluster in the certificates of its parts.
+/// The DNS name that encodes a cluster in its components' certificates.
 #[must_use]
 pub fn cluster_name(cluster: &str) -> String {
     format!("{cluster}{CLUSTER_SUFFIX}")
@@ -36,28 +36,28 @@ pub(crate) fn renewal_name(serial: &str) -> String {
     format!("{serial}{RENEWAL_SUFFIX}")
 }
 
-/// What a peer's certificate says.
+/// The content of a peer's certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    /// Whose it is.
+    /// The peer that it was issued to.
     pub holder: PeerName,
     /// The clusters that it is for. Empty in those that were issued before certificates named any.
     pub clusters: Vec<String>,
-    /// Every other name and address in it, by which people reach its holder.
+    /// Its other host names and addresses, by which clients reach the holder.
     pub hosts: Vec<String>,
-    /// Its number at its authority, in hexadecimal.
+    /// Its serial number, in hexadecimal.
     pub serial: String,
-    /// In an automatic renewal: the number of the certificate that was issued. Revoking that one revokes this one.
+    /// For an automatic renewal, the serial number of the original certificate. Revoking the original revokes this one.
     pub renews: Option<String>,
-    /// How long it lasts.
+    /// Its validity period.
     pub life: Life,
 }
 
 impl Certificate {
-    /// Reads the first of a chain.
+    /// Parses the first certificate of a chain.
     ///
     /// # Errors
-    /// [`TlsError::NamelessPeer`] if none of its DNS names is one of ours.
+    /// [`TlsError::NamelessPeer`] if none of its DNS names is a Quorate name.
     pub fn read(chain: &[CertificateDer<'_>]) -> Result<Self, TlsError> {
         let first = chain.first().ok_or(TlsError::NamelessPeer)?;
         let (_, parsed) = x509_parser::parse_x509_certificate(first).map_err(|_| TlsError::NamelessPeer)?;
@@ -92,19 +92,19 @@ impl Certificate {
         })
     }
 
-    /// The number under which it was issued, before any automatic renewal.
+    /// The serial number of the original certificate, before any automatic renewal.
     pub(crate) fn first_serial(&self) -> &str {
         self.renews.as_deref().unwrap_or(&self.serial)
     }
 
-    /// Whether a part of this cluster may use it.
+    /// Whether a component of this cluster may use it.
     #[must_use]
     pub fn is_for(&self, cluster: &str) -> bool {
         self.clusters.is_empty() || self.clusters.iter().any(|it| it == cluster)
     }
 }
 
-/// From when to when a certificate is valid, in seconds since 1970.
+/// A certificate's validity period, in Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Life {
     /// The first second.
@@ -113,21 +113,21 @@ pub struct Life {
     pub ends: u64,
 }
 
-/// How much of a certificate's life is over.
+/// How much of a certificate's lifetime has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Age {
     /// Less than two thirds.
     Young,
-    /// It must be renewed.
+    /// At least two thirds, so it must be renewed.
     Due,
-    /// All of it.
+    /// It has expired.
     Ended,
-    /// Nobody alive will see its end.
+    /// It effectively has no expiry.
     Endless,
 }
 
 impl Life {
-    /// That of an authority's certificate; none if it cannot be parsed.
+    /// The validity period of any certificate, including an authority's. `None` if it cannot be parsed.
     #[must_use]
     pub fn read(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
@@ -158,19 +158,19 @@ impl Life {
         }
     }
 
-    /// Whether two thirds of it are over, or all.
+    /// Whether at least two thirds of the lifetime have passed.
     #[must_use]
     pub const fn is_due(self, now: UnixMillis) -> bool {
         matches!(self.age(now), Age::Due | Age::Ended)
     }
 
-    /// The day of its beginning, for people, in UTC.
+    /// The first day of validity, formatted in UTC.
     #[must_use]
     pub fn first_day(self) -> String {
         day(self.begins)
     }
 
-    /// The day of its end, for people, in UTC.
+    /// The day of expiry, formatted in UTC.
     #[must_use]
     pub fn last_day(self) -> String {
         day(self.ends)
@@ -198,7 +198,7 @@ fn address(bytes: &[u8]) -> Option<String> {
     v4.or_else(|_| v6()).ok().map(|address| address.to_string())
 }
 
-/// Without the zero that keeps a number positive: lists of revoked certificates may lack it.
+/// Formats a serial number without the leading zero that keeps it positive, which revocation lists may omit.
 pub(super) fn hex(serial: &[u8]) -> String {
     let digits = serial.iter().skip_while(|byte| **byte == 0);
     digits.fold(String::new(), |mut text, byte| {

@@ -1,4 +1,4 @@
-//! Whether certificate files will do, before anything is started with them.
+//! Validates certificate files before a component is started with them.
 
 use std::path::Path;
 
@@ -10,20 +10,20 @@ use rustls_pki_types::ServerName;
 use super::{Certificate, Role, Tls, TlsError, TlsFiles};
 use crate::clock::Clock;
 
-/// Whose certificate it must be.
+/// The identity that a certificate must have.
 #[derive(Debug, Clone)]
 pub struct Expected<'a> {
-    /// What its holder is.
+    /// The holder's role.
     pub role: Role,
     /// The holder's id.
     pub name: &'a str,
     /// Its clusters; only a supervisor has several.
     pub clusters: Vec<&'a str>,
-    /// The host by which people reach it, if they do.
+    /// The host name by which clients reach it, if any.
     pub host: Option<&'a str>,
 }
 
-/// What is wrong with the files, each beginning with the field: `tls.key: …`. Ends at the first file that cannot be used.
+/// The problems with the files, each prefixed with its field, as in `tls.key: …`. Stops at the first unusable file.
 #[must_use]
 pub fn inspect(files: &TlsFiles, expected: &Expected<'_>) -> Vec<String> {
     let tls = match Tls::load(files) {

@@ -1,4 +1,4 @@
-//! What the certificate files hold.
+//! Loads the certificate files.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::tickets::Purse;
 use super::trust::{Trust, now};
 use super::{TlsError, TlsFiles};
 
-/// What the files held at the last load.
+/// The content of the certificate files at the last load, with the session state that depends on it.
 #[derive(Debug)]
 pub(super) struct Material {
     pub(super) key: Arc<CertifiedKey>,
@@ -28,12 +28,12 @@ pub(super) struct Material {
 }
 
 impl Material {
-    /// Whether the files held the same.
+    /// Whether both have the same certificates and revocation lists.
     pub(super) fn is(&self, other: &Self) -> bool {
         self.key.cert == other.key.cert && self.roots == other.roots && self.revocations == other.revocations
     }
 
-    /// `shown` is the chain in use: it stays if it is a renewal of the file's.
+    /// Reads the files. `shown` is the chain in use, which is kept if it is a renewal of the file's certificate.
     pub(super) fn read(
         files: &TlsFiles,
         provider: &Arc<CryptoProvider>,
@@ -58,7 +58,7 @@ impl Material {
         })?;
         let list = files.revocations();
         let revocations = list.as_deref().map(all).transpose()?.unwrap_or_default();
-        // A torn file must not make everybody welcome again.
+        // A truncated file must not make revoked certificates valid again.
         if let Some(list) = list.as_deref().filter(|_| revocations.is_empty()) {
             return Err(unusable(list, &"no list of revoked certificates in it"));
         }
@@ -75,13 +75,14 @@ impl Material {
         };
         material.renew(shown);
         match (&list, material.verify_own()) {
-            // With a list that its authority did not sign every peer would be refused.
+            // A list that its authority did not sign would cause every peer to be refused.
             (Some(list), Err(error @ Error::InvalidCertRevocationList(_))) => Err(unusable(list, &error)),
             _ => Ok(material),
         }
     }
 
-    /// The same with new session tickets: a resumed session would go on under the certificate that began it.
+    /// A copy with new session ticket state, because a resumed session would continue under the certificate that began
+    /// it.
     pub(super) fn without_sessions(&self) -> Option<Self> {
         Some(Self {
             key: self.key.clone(),
@@ -93,7 +94,8 @@ impl Material {
         })
     }
 
-    /// Shows `renewal` instead of the file's certificate, if it is a valid renewal of that one. Says whether it is.
+    /// Presents `renewal` instead of the file's certificate, if it is a valid renewal of that one. Returns whether it
+    /// is.
     pub(super) fn renew(&mut self, renewal: &[CertificateDer<'static>]) -> bool {
         let (Ok(old), Ok(new), Some(first)) = (
             Certificate::read(&self.key.cert),

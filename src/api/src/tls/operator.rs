@@ -1,4 +1,4 @@
-//! TLS of operators' programs, which have a token and no certificate.
+//! TLS for operators' clients, which have a token and no certificate.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::trust::Trust;
 
-/// Trusts supervisors with a certificate of these roots. One that has ended is accepted here too: `quorate status` and `doctor` must
-/// work above all when something is wrong.
+/// Trusts supervisors with a certificate from these roots. Expired ones are accepted here too, because `quorate status`
+/// and `doctor` are needed most when something is wrong.
 pub(crate) fn operator(roots: RootCertStore) -> Result<ClientConfig, String> {
     let provider = Arc::new(default_provider());
     let trust = Trust::new(roots, Vec::new(), &provider, (Vec::new(), false))?;

@@ -1,4 +1,4 @@
-//! Resolvers and verifiers that look at the present material at each handshake.
+//! Resolvers and verifiers that use the currently loaded certificates at each handshake.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ impl ResolvesClientCert for CurrentKey {
     }
 }
 
-/// Verifies whom we dial.
+/// Verifies the servers that this process dials.
 #[derive(Debug)]
 pub(super) struct CurrentServerVerifier(pub(super) Arc<ArcSwap<Material>>);
 
@@ -74,7 +74,7 @@ impl ServerCertVerifier for CurrentServerVerifier {
     }
 }
 
-/// Verifies who dials us.
+/// Verifies the clients that dial this process.
 #[derive(Debug)]
 pub(super) struct CurrentClientVerifier(Arc<ArcSwap<Material>>);
 

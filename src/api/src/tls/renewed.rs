@@ -1,6 +1,7 @@
-//! Taking an automatically renewed certificate into use.
+//! Installs an automatically renewed certificate.
 //!
-//! It is kept in memory only: the files may be read-only, and peers accept the old one until it is renewed again after a restart.
+//! It is kept only in memory, because the files may be read-only. After a restart, peers accept the old certificate
+//! until it is renewed again.
 
 use std::sync::{Arc, PoisonError};
 
@@ -11,13 +12,14 @@ use super::{Life, Tls};
 use crate::clock::Clock;
 
 impl Tls {
-    /// The certificates that this process shows, its own first.
+    /// The certificate chain that this process presents, its own first.
     #[must_use]
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {
         self.current.load().key.cert.clone()
     }
 
-    /// Shows this renewal (PEM) from now on, if the present certificate is due. One that does not fit is logged and changes nothing.
+    /// Starts presenting this renewal (PEM), if the current certificate is due. An invalid renewal is logged and
+    /// ignored.
     pub fn adopt(&self, pem: &str) {
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Clock.unix();
@@ -25,7 +27,8 @@ impl Tls {
         if !self.own().is_ok_and(|own| own.life.is_due(now)) {
             return;
         }
-        // With a wrong clock on either side, each renewal would be followed by the next.
+        // The renewal must be valid and not yet due. Otherwise a wrong clock on either side would cause endless
+        // renewals.
         if let Ok(renewal) = CertificateDer::from_pem_slice(pem.as_bytes())
             && let Some(life) = Life::read(&renewal).filter(|life| !life.is_due(now) && life.begins <= now.0 / 1000)
             && let Some(mut material) = self.current.load().without_sessions()

@@ -1,9 +1,9 @@
-//! Session tickets: who was here a moment ago need not prove again who it is, and a dial costs a third.
+//! TLS session resumption, which cuts the cost of a connection to a third.
 //!
-//! Many sessions of a router dial the same few doors, all at once when a primary has been lost. So a server gives several
-//! tickets, which carry the session themselves: a store on its side would be full after some dozen dials. Whoever dials
-//! keeps as many as one failover may need. Both forget everything with a reload that changes something: a ticket must not
-//! let in a peer whose authority is no longer trusted.
+//! After a primary fails, many sessions of a router dial the same few agents at once. A server therefore issues several
+//! stateless tickets per handshake; a server-side session store would fill up after a few dozen connections. A client
+//! keeps as many as one failover may need. Both sides discard their state when a reload changes anything, so that a
+//! ticket cannot admit a peer whose authority is no longer trusted.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -17,18 +17,18 @@ use rustls_pki_types::ServerName;
 
 use super::Material;
 
-/// Tickets with each handshake. One is used up by the next dial, so that eight full handshakes save the following 24.
+/// The tickets issued per handshake. Each dial uses one, so eight full handshakes save the following 24.
 pub(super) const PER_HANDSHAKE: usize = 4;
-/// Tickets kept for each server, of about 2 KiB; a router dials no more than 64 times at once.
+/// The tickets kept per server, about 2 KiB each. A router makes at most 64 dials at once.
 const KEPT: usize = 128;
-/// Servers of which something is kept: three doors and three supervisors, and some that went.
+/// The number of servers with cached tickets: three agents, three supervisors, and some former ones.
 const SERVERS: usize = 16;
 
 /// Tickets of the servers that this process dials.
 #[derive(Default)]
 pub(super) struct Purse(Mutex<HashMap<ServerName<'static>, Kept>>);
 
-/// Of one server.
+/// The cached session state of one server.
 #[derive(Default)]
 struct Kept {
     group: Option<NamedGroup>,
@@ -53,7 +53,7 @@ impl fmt::Debug for Purse {
     }
 }
 
-/// The present purse.
+/// The ticket cache of the currently loaded certificates.
 #[derive(Debug)]
 pub(super) struct CurrentPurse(pub(super) Arc<ArcSwap<Material>>);
 
@@ -68,7 +68,7 @@ impl ClientSessionStore for CurrentPurse {
         servers.get(&server_name.to_owned()).and_then(|kept| kept.group)
     }
 
-    /// Our own servers speak TLS 1.3.
+    /// Not stored, because Quorate's servers use TLS 1.3.
     fn set_tls12_session(&self, _server_name: ServerName<'static>, _value: Tls12ClientSessionValue) {}
 
     fn tls12_session(&self, _server_name: &ServerName<'_>) -> Option<Tls12ClientSessionValue> {
@@ -93,7 +93,7 @@ impl ClientSessionStore for CurrentPurse {
     }
 }
 
-/// Makes tickets and reads them, with keys that live as long as the present material and no longer than twelve hours.
+/// Encrypts and decrypts tickets, with keys that last until the certificates change and at most twelve hours.
 #[derive(Debug)]
 pub(super) struct CurrentTicketer(pub(super) Arc<ArcSwap<Material>>);
 

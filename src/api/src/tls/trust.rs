@@ -1,6 +1,9 @@
-//! Whose certificate is accepted: one that rustls accepts, of a cluster of ours. That it has ended, or has not begun, is said, and
-//! forgiven: between peers that know each other a date is no attack, and a site that nobody reaches must not stop at night because of one,
-//! or of a clock that a power cut has set back (docs/decisions/mutual-tls.md).
+//! Decides which peer certificates are accepted.
+//!
+//! Rule: rustls must accept the certificate, it must not be revoked, and if it names clusters, one of them must be
+//! ours. A certificate that is expired or not yet valid is logged but accepted. Between known peers a wrong date is not
+//! an attack, and an unattended site must not stop because of one, or because a power failure reset a clock
+//! (docs/decisions/mutual-tls.md).
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -22,24 +25,25 @@ use super::certificate::{Certificate, hex};
 use crate::clock::Clock;
 use crate::log_limit::LogLimit;
 
-/// Certificates of one chain whose dates may be wrong. Ours have one, other authorities' two or three.
+/// The number of verification attempts for a chain with wrong dates. Quorate's chains have one certificate, and other
+/// authorities' two or three.
 const WRONG_DATES_MAX: usize = 4;
-/// How often the log says that the dates of one peer's certificate are wrong.
+/// The interval between log messages about the dates of one peer's certificate.
 const SAY_EVERY: Duration = Duration::from_secs(3600);
-/// Peers that run dial every second.
+/// A revoked caller is forgotten after this long. Running peers redial every second.
 const CALLER_GONE_AFTER: Duration = Duration::from_secs(10);
 
-/// What peers' certificates are judged by.
+/// The roots, revocations and cluster names against which peer certificates are verified.
 pub(super) struct Trust {
     pub(super) servers: Arc<WebPkiServerVerifier>,
     pub(super) clients: Arc<dyn ClientCertVerifier>,
-    /// The clusters in our own certificate; without any, a peer's are not asked for.
+    /// The clusters in this process's own certificate. If there are none, a peer's clusters are not checked.
     clusters: Vec<String>,
-    /// Whether a peer must name one.
+    /// Whether a peer must name a cluster.
     strict: bool,
-    /// Issuer and number of every certificate that was revoked.
+    /// The issuer and serial number of every revoked certificate.
     revoked: HashSet<(Vec<u8>, String)>,
-    /// Who has dialled with one of them, and when last; by the holder's name.
+    /// The peers that dialled with a revoked certificate, and when they last did, by name.
     callers: Mutex<BTreeMap<String, (Moment, Certificate)>>,
     said: LogLimit<String>,
 }
@@ -71,7 +75,8 @@ impl Trust {
     ) -> Result<Self, String> {
         let roots = Arc::new(roots);
         let revoked = revocations.iter().flat_map(|list| numbers(list)).collect();
-        // Of an authority that has no list nothing is revoked. Lists never end: nobody may be there to make the next one.
+        // An authority without a list has revoked nothing. Lists never expire, because an unattended site cannot issue
+        // the next one.
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
             .with_crls(revocations.clone())
             .only_check_end_entity_revocation()
@@ -95,7 +100,7 @@ impl Trust {
         })
     }
 
-    /// Whom we dial.
+    /// Verifies a server that this process dials.
     pub(super) fn verify_server(
         &self,
         chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
@@ -110,7 +115,7 @@ impl Trust {
         Ok(verified)
     }
 
-    /// Who dials us.
+    /// Verifies a client that dials this process.
     pub(super) fn verify_client(
         &self,
         chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
@@ -120,7 +125,7 @@ impl Trust {
         let verify = |at| self.clients.verify_client_cert(first, others, at);
         let judged =
             forgiving(now, verify).and_then(|(verified, fits)| self.judge(first, now, fits).map(|()| verified));
-        // Its signature was checked before, so a stranger cannot fill the list.
+        // The signature has been verified by now, so an unauthenticated client cannot fill the list.
         if matches!(judged, Err(Error::InvalidCertificate(CertificateError::Revoked)))
             && let Ok(certificate) = Certificate::read(std::slice::from_ref(first))
         {
@@ -130,7 +135,7 @@ impl Trust {
         judged
     }
 
-    /// Revoked certificates with which somebody has dialled lately.
+    /// The revoked certificates with which peers have dialled recently.
     pub(super) fn revoked_callers(&self) -> Vec<Certificate> {
         let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
         callers.retain(|_, (at, _)| Clock.now().since(*at) < CALLER_GONE_AFTER);
@@ -152,13 +157,14 @@ impl Trust {
         })
     }
 
-    /// Of one of our clusters? And says it if the certificate is not valid now, but was or will be when it `fits`.
+    /// Checks a verified certificate's cluster and the revocation of its original. Logs an error if it is valid only at
+    /// `fits` and not `now`.
     fn judge(&self, first: &CertificateDer<'_>, now: UnixTime, fits: UnixTime) -> Result<(), Error> {
-        // Who carries no name of ours is told so by whoever asks for the name.
+        // A certificate without a Quorate name is refused later, by the caller that needs the name.
         let Ok(certificate) = Certificate::read(std::slice::from_ref(first)) else {
             return Ok(());
         };
-        // rustls has looked for its own number only.
+        // rustls checked only the renewal's own serial number, not the original's.
         if certificate.renews.is_some() && self.is_revoked(first) {
             return Err(CertificateError::Revoked.into());
         }
@@ -200,8 +206,8 @@ impl Trust {
     }
 }
 
-/// Verifies at `now`, and if all that is wrong are a certificate's dates, once more as of its first or last moment. So everything else is
-/// checked as ever: signatures, names, purpose, revocation. Tells when all dates fit, too.
+/// Verifies at `now`, and after a date error again at the certificate's first or last valid moment. Signatures, names,
+/// purpose and revocation are thus still checked. Also returns the time at which verification succeeded.
 fn forgiving<T>(now: UnixTime, verify: impl Fn(UnixTime) -> Result<T, Error>) -> Result<(T, UnixTime), Error> {
     use CertificateError::{ExpiredContext, NotValidYetContext};
     let mut at = now;
@@ -224,7 +230,7 @@ fn numbers(list: &CertificateRevocationListDer<'_>) -> Vec<(Vec<u8>, String)> {
     revoked.map(|it| (issuer.to_vec(), hex(it.raw_serial()))).collect()
 }
 
-/// Now, as rustls takes it.
+/// The current time, as rustls's type.
 pub(super) fn now() -> UnixTime {
     let UnixMillis(now) = Clock.unix();
     UnixTime::since_unix_epoch(Duration::from_millis(now))

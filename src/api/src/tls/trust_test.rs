@@ -22,7 +22,7 @@ fn load(authority: &Authority, role: Role, name: &str) -> Arc<Tls> {
     Tls::load(&authority.issue(role, name, &[]).unwrap()).unwrap()
 }
 
-/// A router dials the agent m1 over TCP; each says what it thinks of the other.
+/// A router dials the agent m1 over TCP. Returns each side's verdict on the other.
 async fn meet(router: &Tls, agent: &Tls) -> (io::Result<()>, io::Result<PeerName>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -180,7 +180,7 @@ async fn an_operator_reaches_a_supervisor_whose_certificate_has_ended() {
     served.unwrap();
 }
 
-/// The supervisors hold this key, so whoever breaks into one has it.
+/// The supervisors hold this key, so an attacker who compromises one has it.
 #[tokio::test]
 async fn the_authority_of_routers_in_pods_can_sign_routers_only() {
     let dir = tempfile::tempdir().unwrap();
@@ -204,7 +204,7 @@ async fn the_authority_of_routers_in_pods_can_sign_routers_only() {
         ))
         .unwrap()
     };
-    // It asks for more than it gets.
+    // The request names more than the certificate will.
     let asked = CertificateParams::new(vec!["m2.agent.quorate".to_owned()]).unwrap();
     let request = asked.serialize_request(&own).unwrap().pem().unwrap();
     let signer = RouterAuthority::load(&cert, &key).unwrap();

@@ -1,4 +1,4 @@
-//! Replaced files without a restart, and reminders in the log.
+//! Reloads replaced certificate files without a restart, and logs renewal reminders.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,14 @@ use tokio_util::sync::CancellationToken;
 use super::{Age, Tls};
 use crate::clock::Clock;
 
-/// How often the files are read. A few small ones: cheaper than watching them, and right on every file system.
+/// The interval between reloads. Polling a few small files is cheaper than watching them, and works on every file
+/// system.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// How often the log reminds of a renewal.
+/// The interval between renewal reminders.
 const REMIND_EVERY: Duration = Duration::from_secs(24 * 3600);
 
-/// Takes up replaced files until `stop`. Files that cannot be used leave the present certificates in place, and the log says so.
+/// Reloads the files periodically until `stop`. If they are unusable, it logs an error and keeps the current
+/// certificates.
 pub async fn keep_fresh(tls: Arc<Tls>, stop: CancellationToken) {
     let mut said = String::new();
     let mut reminded: Option<Moment> = None;
