@@ -1,8 +1,8 @@
-//! Text to tokens, without allocation and over any bytes.
+//! Splits SQL text into tokens. It accepts any bytes and does not allocate.
 //!
-//! Follows the server's own rules (10.11): what is inside an executable comment (`/*! … */`, `/*!50001 … */`, `/*M! … */`)
-//! is code. A comment with a version that 10.11 does not execute makes the whole text *unsure*: its verdict is then the
-//! primary.
+//! It follows the rules of MariaDB 10.11: the content of an executable comment (`/*! … */`, `/*!50001 … */`,
+//! `/*M! … */`) is code. A comment with a version that 10.11 does not execute marks the whole text as *unsure*, and the
+//! router then sends it to the primary.
 
 mod bytes;
 mod dialect;
@@ -15,7 +15,7 @@ pub use token::{Kind, Token};
 
 use bytes::{is_digit, is_space, is_word};
 
-/// The scanner. Also remembers what it went past besides tokens.
+/// The lexer. It also records the comments and ambiguities that it has passed.
 #[derive(Debug, Clone)]
 pub struct Lexer<'a> {
     text: &'a [u8],
@@ -23,11 +23,11 @@ pub struct Lexer<'a> {
     dialect: Dialect,
     last: Kind,
     executable: bool,
-    /// The inside of the first comment so far.
+    /// The content of the first comment read so far.
     pub comment: Option<&'a [u8]>,
-    /// Something here is read differently by different servers, or does not end.
+    /// Whether the text read so far is lexed differently by different servers, or has an unterminated quote or comment.
     pub unsure: bool,
-    /// An executable comment has begun somewhere before.
+    /// Whether an executable comment has been read.
     pub has_executable_comment: bool,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// What is left to read, white space and comments included.
+    /// The unread text, including white space and comments.
     pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
@@ -57,17 +57,17 @@ impl<'a> Lexer<'a> {
         self.text
     }
 
-    /// How the text is read.
+    /// The dialect in use.
     pub const fn dialect(&self) -> Dialect {
         self.dialect
     }
 
-    /// The next token without going past it.
+    /// The next token, without consuming it.
     pub fn peek(&self) -> Option<Token<'a>> {
         self.clone().next()
     }
 
-    /// Goes past the next token if it is this keyword.
+    /// Consumes the next token if it is this keyword.
     pub fn eat(&mut self, keyword: &str) -> bool {
         let mut ahead = self.clone();
         let found = ahead.next().is_some_and(|token| token.is(keyword));
@@ -77,7 +77,7 @@ impl<'a> Lexer<'a> {
         found
     }
 
-    /// Goes past these keywords if all follow.
+    /// Consumes these keywords if all of them follow.
     pub fn eat_all(&mut self, keywords: &[&str]) -> bool {
         let mut ahead = self.clone();
         let found = keywords.iter().all(|keyword| ahead.eat(keyword));
@@ -117,7 +117,7 @@ impl<'a> Lexer<'a> {
         from.saturating_add(len)
     }
 
-    /// Where a quoted thing whose opening quote is at `open` ends (behind its closing quote).
+    /// The offset after the closing quote of the token whose opening quote is at `open`.
     fn quoted_end(&mut self, open: usize, escapes: bool) -> usize {
         let Some(quote) = self.byte(open) else {
             return self.rest.len();
@@ -194,7 +194,7 @@ impl<'a> Lexer<'a> {
         from.saturating_add(len)
     }
 
-    /// Where a number ends whose digits end at `end`: there, or behind an exponent.
+    /// The end of a number whose digits end at `end`, including any exponent.
     fn exponent(&self, end: usize) -> usize {
         if !matches!(self.byte(end), Some(b'e' | b'E')) {
             return end;
@@ -228,7 +228,7 @@ impl<'a> Lexer<'a> {
         self.token(kind, end)
     }
 
-    /// Notes the inside of a comment, if it is the first.
+    /// Records the content of a comment, if it is the first.
     fn note(&mut self, from: usize, to: usize) {
         if self.comment.is_none() {
             self.comment = self.rest.get(from..to);
@@ -245,7 +245,7 @@ impl<'a> Lexer<'a> {
         self.skip(end);
     }
 
-    /// At `/*`. Goes past a comment; of an executable one only past its opening.
+    /// Called at `/*`. Skips a comment, or only the opening of an executable one.
     fn block_comment(&mut self) {
         let code = match self.rest {
             [_, _, b'!', ..] => Some(3),
@@ -269,7 +269,8 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// The version after `/*!`: five digits, or six. 10.11 executes MySQL's up to 5.6 and its own up to 10.11.
+    /// Skips the five- or six-digit version after `/*!`. MariaDB 10.11 executes MySQL versions up to 5.6 and its own up
+    /// to 10.11.
     fn version(&mut self) {
         let digits = self
             .rest

@@ -1,10 +1,10 @@
-//! Words compared without case, eight bytes at a time.
+//! Case-insensitive comparison of words, eight bytes at a time.
 
-/// The first eight bytes of a word, folded so that case does not matter. Words of up to eight letters have a key of their
-/// own, so `match` on keys replaces a chain of comparisons; longer ones need [`is`] or their length besides.
+/// The first eight bytes of a word, case-folded. Words of up to eight letters have a unique key, so a `match` on keys
+/// replaces a chain of comparisons. Longer ones also need [`is`] or a length check.
 ///
-/// Folding clears one bit, which maps letters on capitals and keeps every other byte that a word may have apart from
-/// letters and from each other, except bytes above 127, which no keyword has.
+/// Folding clears one bit, which maps letters to upper case. The other bytes of a word stay distinct from letters and
+/// from each other, except those above 127, which no keyword has.
 #[inline]
 pub fn key(word: &[u8]) -> u64 {
     if let Some(first) = word.first_chunk::<8>() {

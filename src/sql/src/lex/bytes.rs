@@ -1,4 +1,4 @@
-//! What a byte may be part of, by table.
+//! Classifies bytes with a lookup table.
 
 const SPACE: u8 = 1;
 const DIGIT: u8 = 2;

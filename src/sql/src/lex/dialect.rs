@@ -1,15 +1,15 @@
-//! What the session's variables say about reading a text.
+//! The session settings that affect lexing.
 
 use crate::word::{is, is_any};
 
-/// What the session's variables say about reading a text.
+/// The session settings that affect lexing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Dialect {
     /// `"x"` is a name, not a string.
     pub ansi_quotes: bool,
-    /// A backslash in a string is a backslash.
+    /// A backslash in a string is not an escape character.
     pub no_backslash_escapes: bool,
-    /// How far bytes above 127 can be trusted.
+    /// How bytes above 127 are interpreted.
     pub charset: Charset,
 }
 
@@ -19,14 +19,14 @@ pub enum Charset {
     /// UTF-8 and the like: such bytes are never space, quote or backslash.
     #[default]
     Utf8,
-    /// One byte a character (latin1, …): may be a space outside of quotes.
+    /// One byte per character (latin1, …): such a byte may be a space outside of quotes.
     SingleByte,
-    /// The byte after may look like a backslash or a backtick (big5, cp932, gbk, sjis).
+    /// The following byte may look like a backslash or a backtick (big5, cp932, gbk, sjis).
     MultiByte,
 }
 
 impl Dialect {
-    /// Takes a new value of `sql_mode`.
+    /// Applies a new value of `sql_mode`.
     #[must_use]
     pub fn with_sql_mode(mut self, mode: &[u8]) -> Self {
         let has = |name: &str| mode.split(|byte| *byte == b',').any(|part| is(part.trim_ascii(), name));
@@ -37,21 +37,21 @@ impl Dialect {
         self
     }
 
-    /// Takes the collation that a client has logged in with, by its number.
+    /// Applies the collation ID from a client's handshake.
     #[must_use]
     pub const fn with_collation(mut self, collation: u8) -> Self {
         self.charset = match collation {
             // ascii, utf8mb3, utf8mb4, binary
             11 | 33 | 45 | 46 | 63 | 65 | 83 | 192..=215 | 223..=247 => Charset::Utf8,
-            // big5, ujis, sjis, euckr, gb2312, gbk, cp932, eucjpms;
-            // and what is not of this server, which then takes its own default, whatever that is.
+            // big5, ujis, sjis, euckr, gb2312, gbk, cp932 and eucjpms; and IDs that the server does not know, for which
+            // it uses its own default character set.
             1 | 12 | 13 | 19 | 24 | 28 | 84..=88 | 91 | 95..=98 | 0 | 248.. => Charset::MultiByte,
             _ => Charset::SingleByte,
         };
         self
     }
 
-    /// Takes a new value of `character_set_client`.
+    /// Applies a new value of `character_set_client`.
     #[must_use]
     pub fn with_charset(mut self, name: &[u8]) -> Self {
         self.charset = if is_any(name, &["utf8", "utf8mb3", "utf8mb4", "ascii", "binary"]) {

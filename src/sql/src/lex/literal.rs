@@ -1,10 +1,10 @@
-//! String literals and what they say.
+//! Decodes string literals.
 
 use std::borrow::Cow;
 
 use super::Dialect;
 
-/// What a string literal (as written, quotes included) says.
+/// The value of a string literal, given with its quotes.
 pub fn unquote(literal: &[u8], dialect: Dialect) -> Cow<'_, [u8]> {
     let start = literal
         .iter()
@@ -44,7 +44,7 @@ pub fn unquote(literal: &[u8], dialect: Dialect) -> Cow<'_, [u8]> {
     Cow::Owned(plain)
 }
 
-/// [`unquote`] of a literal; anything else as it is.
+/// Applies [`unquote`] to a literal, and returns any other value unchanged.
 pub fn unquote_or_same(value: &[u8], dialect: Dialect) -> Cow<'_, [u8]> {
     match value.first() {
         Some(b'\'' | b'"') => unquote(value, dialect),

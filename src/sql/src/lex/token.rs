@@ -2,7 +2,7 @@
 
 use crate::word;
 
-/// What a token is.
+/// The kind of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A name or keyword without quotes.
@@ -38,7 +38,7 @@ pub enum Kind {
 /// One token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Token<'a> {
-    /// What it is.
+    /// Its kind.
     pub kind: Kind,
     /// Its bytes as written.
     pub text: &'a [u8],
@@ -55,7 +55,7 @@ impl<'a> Token<'a> {
         self.kind == Kind::Op && self.text == [byte]
     }
 
-    /// The name it stands for, quotes taken off; none for anything but a name.
+    /// The identifier without its quotes. `None` if the token is not an identifier.
     pub fn name(&self) -> Option<&'a [u8]> {
         match self.kind {
             Kind::Word => Some(self.text),
