@@ -156,7 +156,7 @@ fn writes(lab: &Lab) -> Row {
     row
 }
 
-/// CPU time that one of the three nodes takes while nothing is asked of it, in percent of a core.
+/// The CPU time that one of the three nodes uses while idle, in percent of a core.
 fn idle_percent() -> f64 {
     const SPAN: Duration = Duration::from_secs(5);
     let before = cpu_ticks();

@@ -1,8 +1,8 @@
-//! Errors for people: the whole chain in one line.
+//! Formats an error and its sources on one line.
 
 use std::error::Error;
 
-/// An error with its causes.
+/// Joins the messages of an error and all its sources with colons.
 pub(crate) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! How a node is set up.
+//! The configuration of a Raft node.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -12,11 +12,11 @@ use crate::types::{Member, RaftId};
 
 /// Largest encoded command, in bytes. Bounds every request body together with [`APPEND_BYTES_MAX`].
 pub const COMMAND_BYTES_MAX: usize = 1024 * 1024;
-/// Entries of one append request are cut after this many bytes.
+/// An append request is limited to this many bytes of entries.
 pub const APPEND_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Largest snapshot that is accepted from a peer, in bytes.
 pub const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// Most first voters. Ids of later voters start above it.
+/// Maximum number of initial voters. Voters that join later get ids above this value.
 pub const VOTERS_MAX: usize = 9;
 
 /// One node's settings.
@@ -24,7 +24,7 @@ pub const VOTERS_MAX: usize = 9;
 pub struct Config {
     /// This supervisor's name; one of `peers`.
     pub name: String,
-    /// Folder of the log, the snapshot and the identity.
+    /// Directory of the log, the snapshot and the identity file.
     pub data_dir: PathBuf,
     /// Where to listen for peers.
     pub listen: SocketAddr,
@@ -32,21 +32,22 @@ pub struct Config {
     pub peers: Vec<Member>,
     /// DNS name that every supervisor's certificate carries; a certificate of another role is refused on both sides.
     pub tls_server_name: String,
-    /// How fast the loss of the leader is noticed.
+    /// The heartbeat and election timeouts.
     pub profile: Profile,
     /// A snapshot is taken every so many entries; half as many are kept behind it for lagging peers.
     pub snapshot_every: u64,
-    /// The newest [version](crate::COMMAND_VERSION) of commands that is understood; tests lower it to stand for an older build.
+    /// The newest command [version](crate::COMMAND_VERSION) that this node accepts. Tests lower it to simulate an older
+    /// build.
     pub understands: u16,
 }
 
-/// How fast the loss of the leader is noticed, against how long a stall is forgiven.
+/// Heartbeat and election timeouts: a trade-off between detecting a lost leader quickly and tolerating stalls.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
     /// Heartbeat 50 ms, election 150–220 ms: quiet machines with fast disks.
     Fast,
-    /// Heartbeat 80 ms, election 240–310 ms: under 0.7 s to a new leader, forgives a stall of 140 ms.
+    /// Heartbeat 80 ms, election 240–310 ms: elects a new leader in under 0.7 s and tolerates a stall of 140 ms.
     #[default]
     Balanced,
     /// Heartbeat 200 ms, election 800–1200 ms: shared machines and slow disks.
@@ -84,7 +85,7 @@ impl Profile {
         })
     }
 
-    /// Upper bound of one small request: below [`Self::election_min`], or a hung peer costs elections.
+    /// Timeout of one small request. It must be below [`Self::election_min`], or a hung peer would cause elections.
     pub(crate) const fn rpc_timeout(self) -> Duration {
         Duration::from_millis(match self {
             Self::Fast => 110,
@@ -94,25 +95,25 @@ impl Profile {
     }
 }
 
-/// The settings contradict each other.
+/// The Raft settings are invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ConfigError {
-    /// The own name is missing among the peers.
+    /// This supervisor's name is missing from the peer list.
     #[error("`{0}` is not among the supervisors; list every supervisor, this one included")]
     NotAPeer(String),
     /// Two peers share a name or an address.
     #[error("two supervisors share `{0}`; give each its own name and address")]
     Duplicate(String),
-    /// Too few or too many.
+    /// The peer list is empty or too long.
     #[error("{0} supervisors are listed; list 1 to {VOTERS_MAX}, best 3")]
     Count(usize),
     /// An address is unusable.
     #[error("`{0}` is not `host:port`")]
     Address(String),
-    /// Not a DNS name.
+    /// The TLS server name is not a DNS name.
     #[error("`{0}` is not a DNS name; supervisors' certificates must carry one")]
     ServerName(String),
-    /// Too small to make sense.
+    /// The snapshot interval is too small.
     #[error("snapshot_every is {0}; use at least 16")]
     SnapshotEvery(u64),
     /// openraft refused the derived settings.
@@ -157,20 +158,21 @@ impl Config {
         self.peers.iter().find(|peer| peer.name == self.name)
     }
 
-    /// A member as it is configured here. The group remembers where it was when it joined; since then it may have moved.
+    /// Returns `member` with its locally configured addresses. The Raft membership stores the addresses from when it
+    /// joined, which may be out of date.
     pub(crate) fn located(&self, member: &Member) -> Member {
         let configured = self.peers.iter().find(|peer| peer.name == member.name);
         configured.unwrap_or(member).clone()
     }
 
-    /// The first voters with their ids: 1 to n in the order of their names, the same on every peer.
+    /// The initial voters with their ids: 1 to n in name order, which is the same on every peer.
     pub(crate) fn first_voters(&self) -> Vec<(RaftId, Member)> {
         let mut peers = self.peers.clone();
         peers.sort();
         (1..).zip(peers).collect()
     }
 
-    /// A digest of the peer list, by which peers recognise that they were configured alike.
+    /// A digest of the peer list, which peers compare to verify that they have the same configuration.
     pub(crate) fn peers_digest(&self) -> String {
         let mut hash = Sha256::new();
         for (id, peer) in self.first_voters() {
@@ -197,14 +199,14 @@ impl Config {
             notification_channel_size: Some(4096),
             state_machine_channel_size: Some(256),
             removed_leader_step_down: StepDownPolicy::After(150),
-            // A granted pre-vote comes from the peer, never from a default: see `net::network`.
+            // The network layer sends real pre-vote requests instead of granting them by default; see `net::network`.
             enable_pre_vote: Some(true),
-            // The followers' disks work while the leader's does.
+            // Followers write an entry to disk in parallel with the leader.
             broadcast_submitted_on_append: Some(true),
-            // A dead peer is back within a heartbeat or two of its return.
+            // A short backoff reconnects a restarted peer within a heartbeat or two.
             backoff: Some("20ms 40ms 80ms 160ms".to_owned()),
             allow_log_reversion: Some(false),
-            // `committed` is saved lazily, so a restarted leader stands for election like anybody.
+            // `committed` is saved lazily, so a restarted leader must win a new election.
             enable_leader_restore: Some(false),
             ..openraft::Config::default()
         }
@@ -213,7 +215,7 @@ impl Config {
     }
 }
 
-/// Splits `host:port`; IPv6 hosts stand in brackets.
+/// Splits `host:port`. An IPv6 host is written in brackets.
 pub(crate) fn split_addr(addr: &str) -> Result<(&str, u16), ConfigError> {
     let wrong = || ConfigError::Address(addr.to_owned());
     let (host, port) = addr.rsplit_once(':').ok_or_else(wrong)?;

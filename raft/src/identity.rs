@@ -1,4 +1,5 @@
-//! Which log this disk holds: `identity.json`. Written once, before the node takes part in anything.
+//! `identity.json`, which records the cluster and Raft id of this disk. It is written before the node takes part in
+//! Raft.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,11 +18,11 @@ const FORMAT: u16 = 1;
 pub struct Identity {
     /// Format version of the file.
     pub format: u16,
-    /// The cluster; drawn at random when the group forms.
+    /// The cluster id, generated at random when the group forms.
     pub cluster_id: String,
     /// Id of the log on this disk.
     pub node_id: RaftId,
-    /// Whether the log was created. From then on, a missing log is a lost log.
+    /// Whether the log file was created. Once this is set, a missing log file means data loss.
     pub log_created: bool,
 }
 
@@ -33,7 +34,7 @@ pub enum IdentityError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// Writing failed.
@@ -41,7 +42,7 @@ pub enum IdentityError {
     Write {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The content is not an identity.
@@ -52,7 +53,7 @@ pub enum IdentityError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: serde_json::Error,
     },
     /// A newer build wrote it.
@@ -75,10 +76,11 @@ impl Identity {
         }
     }
 
-    /// Reads the identity of a data folder; none on a fresh disk.
+    /// Reads the identity from a data directory. Returns `None` on a fresh disk.
     ///
     /// # Errors
-    /// The file is there and cannot be used.
+    ///
+    /// The file exists but is unreadable, damaged or of an unknown format.
     pub fn load(folder: &Path) -> Result<Option<Self>, IdentityError> {
         let path = folder.join(FILE);
         let bytes = match fsio::read_if_present(&path) {

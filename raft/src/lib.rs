@@ -1,23 +1,23 @@
-//! The agreement between supervisors: a replicated log, and the [model](quorate_model)'s state over it. The only crate
-//! that names openraft.
+//! Consensus between supervisors: a replicated log, and the [model](quorate_model)'s state machine on top of it. This
+//! is the only crate that depends on openraft.
 //!
-//! Three supervisors keep one log. What the leader proposes is committed once a majority has it on disk, and then
-//! applied everywhere in the same order. Everything irreversible goes through here; everything else is computed from it.
+//! Three supervisors replicate one log. A proposal is committed once a majority has it on disk, and is then applied on
+//! every node in the same order. Every irreversible decision goes through the log; everything else is derived from it.
 //!
 //! ```text
-//!   Node ── propose ──► openraft ──► log (redb, one writer thread)           one file, verified whole at start
+//!   Node ── propose ──► openraft ──► log (redb, one writer thread)           one file, fully verified at start
 //!    │                     │  └────► machine (Tier in memory, snapshot file) ──► watch_state
 //!    │                     └───────► net (HTTP/2, mutual TLS) ◄──► peers
 //!    └── formation: by agreement of all peers, or by joining under a new id
 //! ```
 //!
-//! What the rest of Quorate may rely on:
+//! Guarantees and rules for callers:
 //!
-//! - An acknowledged vote or entry survives any crash; a damaged log is refused with its position, never guessed.
-//! - An id is never used with a second disk. A supervisor that lost its disk rejoins under a new id; its name stays.
-//! - Being leader is no right to act: check [`Node::quorum_acked_age`] before each external action, and let the target
-//!   check the token, which is the log index that [`Node::propose`] returns.
-//! - A failed proposal may be committed all the same ([`ProposeError::Unknown`]); commands carry idempotency keys.
+//! - An acknowledged vote or entry survives any crash. A damaged log is refused, with the position of the damage.
+//! - An id is never used with a second disk. A supervisor that lost its disk keeps its name and rejoins under a new id.
+//! - Leadership alone does not permit an external action. Check [`Node::quorum_acked_age`] before each one, and have the
+//!   target check the fencing token, which is the log index that [`Node::propose`] returns.
+//! - A failed proposal may still be committed ([`ProposeError::Unknown`]), so commands carry idempotency keys.
 //!
 //! Start with [`Node`].
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// Version of the command encoding that this build writes. Since 2 a command names its cluster.
 pub const COMMAND_VERSION: u16 = 2;
 
-/// Id of one log: a supervisor that lost its disk comes back under another.
+/// The id of one Raft log. A supervisor that lost its disk rejoins under a new id.
 pub type RaftId = u64;
 
 openraft::declare_raft_types!(
@@ -28,7 +28,7 @@ pub(crate) type Membership = openraft::type_config::alias::StoredMembershipOf<Ty
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 
-/// A supervisor as the group knows it: a stable name for people and where to reach it.
+/// A member of the Raft group: the supervisor's stable name and its addresses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Member {
     /// The supervisor's name, for example `s1`.
@@ -45,10 +45,10 @@ impl fmt::Display for Member {
     }
 }
 
-/// What a log entry carries: a command behind its version.
+/// The payload of a log entry: a command and the version of its encoding.
 ///
-/// It stays JSON until it is applied, so that a voter of an older build can store and pass on a command that it does
-/// not understand: see [`Understanding`](crate::Understanding).
+/// The command stays JSON until it is applied, so a voter of an older build can store and replicate a command that it
+/// does not support; see [`Understanding`](crate::Understanding).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// Version of the command's encoding.
@@ -76,11 +76,11 @@ impl fmt::Display for Proposal {
     }
 }
 
-/// What applying an entry gave.
+/// The result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The machine's answer to a command.
+    /// The state machine's reply to a command.
     Replied(Reply),
-    /// A blank or membership entry: nothing to answer.
+    /// A blank or membership entry, which has no reply.
     Internal,
 }

@@ -1,7 +1,10 @@
-//! What a newer build has written, and this one does not understand.
+//! Detects log entries and snapshots from a newer build that this build cannot apply.
 //!
-//! During an upgrade a supervisor may be sent such an entry. It stores it and passes it on, and otherwise stands still: it applies nothing
-//! from there on, takes no snapshot, never leads, and says so. To go on without the entry would be a second truth.
+//! Input: every appended entry and every snapshot, which during an upgrade may come from a newer leader. Rule: an entry
+//! is unsupported if its version is newer, it does not decode, or decoding it at the current version would drop a
+//! field. The node still stores and replicates it, but applies nothing from there on, takes no snapshot, never leads,
+//! and reports the entry. Invariant: no entry is skipped or partly applied, which would make the state machines
+//! diverge.
 
 use std::fmt;
 
@@ -20,7 +23,7 @@ use crate::types::{COMMAND_VERSION, Entry, Proposal};
 pub struct NotUnderstood {
     /// Its log index.
     pub index: u64,
-    /// What is new in it.
+    /// The part that this build does not support.
     pub why: String,
 }
 
@@ -30,7 +33,7 @@ impl fmt::Display for NotUnderstood {
     }
 }
 
-/// Reads commands and states, and remembers where this build stopped to understand them. Shared by log and machine.
+/// Decodes commands and tracks the first unsupported entry. Shared by the log and the state machine.
 #[derive(Debug, Clone)]
 pub struct Understanding {
     version: u16,
@@ -45,7 +48,7 @@ impl Default for Understanding {
 }
 
 impl Understanding {
-    /// Of commands up to `version`. Whoever stands still does so until `stop`.
+    /// Supports commands up to `version`. A halted state machine waits until `stop` is cancelled.
     pub(crate) fn new(version: u16, stop: CancellationToken) -> Self {
         Self {
             version,
@@ -59,7 +62,7 @@ impl Understanding {
         self.first.subscribe()
     }
 
-    /// Decodes a command, or says why this build cannot.
+    /// Decodes a command, or returns the reason why this build cannot.
     pub(crate) fn command(&self, proposal: &Proposal) -> Result<Command, String> {
         let (found, known) = (proposal.v, self.version);
         if found > known {
@@ -73,7 +76,7 @@ impl Understanding {
         whole(&proposal.command)
     }
 
-    /// Takes note of an entry that was put into the log.
+    /// Checks an entry that was appended to the log.
     pub(crate) fn appended(&self, entry: &Entry) {
         let EntryPayload::Normal(proposal) = &entry.payload else {
             return;
@@ -83,13 +86,13 @@ impl Understanding {
         }
     }
 
-    /// The log ends before `index` now.
+    /// Records that the entries from `index` on were removed.
     pub(crate) fn truncated(&self, index: u64) {
         self.first
             .send_if_modified(|first| first.take_if(|first| first.index >= index).is_some());
     }
 
-    /// Never goes on, until the node stops: what would come next rests on what is not understood.
+    /// Reports an unsupported entry and blocks until the node stops, because all later entries depend on it.
     pub(crate) async fn stand_still(&self, index: u64, why: String) {
         tracing::error!(index, why, "nothing is applied from here on; upgrade this supervisor");
         self.found(index, why);
@@ -107,17 +110,17 @@ impl Understanding {
     }
 }
 
-/// Decodes a state, or says why this build cannot.
+/// Decodes a state, or returns the reason why this build cannot.
 pub(crate) fn state(bytes: &[u8]) -> Result<Tier, String> {
     let value: Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if value.get("clusters").is_some() {
         return whole(&value);
     }
-    // Of a build from before there were several clusters.
+    // The snapshot is from a build that supported only one cluster.
     whole(&value).map(Tier::of_one)
 }
 
-/// Decodes a value of which nothing may be dropped: serde passes over fields that it does not know.
+/// Decodes a value and fails if a field would be lost. serde by itself ignores unknown fields.
 fn whole<T: DeserializeOwned + Serialize>(written: &Value) -> Result<T, String> {
     let read = T::deserialize(written).map_err(|error| error.to_string())?;
     let kept = serde_json::to_value(&read).map_err(|error| error.to_string())?;

@@ -1,4 +1,7 @@
-//! The leader's side of joining: a new id for a supervisor that lost its disk, then its place among the voters.
+//! The leader's side of joining: assigns a new id to a supervisor that lost its disk, then makes it a voter.
+//!
+//! Rule: the name must be configured, and no live member at another address may hold it. The new id is derived from a
+//! committed log index. Invariant: no id is assigned twice, even by different leaders.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,12 +13,12 @@ use crate::net::{AdmitRequest, ErrorCode, JoinAnswer, JoinRequest, WireError};
 use crate::node::{Inner, MemberError};
 use crate::types::{Member, RaftId};
 
-/// A blank entry is committed in milliseconds or there is no quorum.
+/// Timeout for committing a blank entry, which takes milliseconds when there is a quorum.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A member that answered so recently, in election timeouts, is alive.
+/// A member counts as alive if it responded within this many election timeouts.
 const ALIVE_ELECTIONS: u32 = 2;
 
-/// Gives out an id that was never used: above the first voters' ids by the index of a committed blank entry.
+/// Assigns an id that was never used: `VOTERS_MAX` plus the index of a newly committed blank entry.
 pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinAnswer, WireError> {
     let raft = inner.leading().map_err(refusal)?;
     let identity = inner.identity().ok_or_else(|| refusal(MemberError::NotReady))?;
@@ -30,7 +33,7 @@ pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinAnsw
     })
 }
 
-/// Makes a joined supervisor a voter in place of its former self. Repeating it does no harm.
+/// Makes a joined supervisor a voter and removes its previous ids. Idempotent.
 pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), WireError> {
     inner.leading().map_err(refusal)?;
     let AdmitRequest { node_id, member } = request;
@@ -64,7 +67,7 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
     Ok(())
 }
 
-/// Only a configured name, and only if nobody alive holds it.
+/// Checks that the name is configured and that no live member at another address holds it.
 fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
     let configured = &inner.config.peers;
     if configured.iter().all(|peer| peer.name != member.name) {
@@ -79,7 +82,8 @@ fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
     let me = inner.identity().map(|me| me.node_id);
     let holder = inner.members().into_iter().find(|(id, other)| {
         let alive = Some(*id) == me || answered.get(id).is_some_and(|age| *age < alive_for);
-        // The same address is the same process: a former self that answered a moment ago is dead now.
+        // A member at the same address is this supervisor's previous process, which is dead even if it responded
+        // recently.
         other.name == member.name && alive && other.raft_addr != member.raft_addr
     });
     match holder {

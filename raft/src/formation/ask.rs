@@ -1,10 +1,10 @@
-//! What a peer may want of the formation task.
+//! The message that passes a peer's bootstrap request to the formation task.
 
 use tokio::sync::oneshot;
 
 use crate::net::{FormRequest, WireError};
 
-/// A peer wants to form a group with this node.
+/// A peer's request to form a group with this node, and the channel for the reply.
 #[derive(Debug)]
 pub(crate) struct Ask {
     pub(crate) request: FormRequest,

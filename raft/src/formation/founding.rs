@@ -1,4 +1,9 @@
-//! With an empty disk: a group is formed once all configured peers agree. The lowest name does it.
+//! Bootstraps a new Raft group from empty disks.
+//!
+//! Input: the status of every configured peer. Rule: if any peer already has a log, this node joins that group.
+//! Otherwise all peers must respond with the same peer list; the one with the lowest name then assigns the identities
+//! and initialises Raft. Invariant: a node that has a log never accepts a new identity, so a supervisor that lost its
+//! disk cannot start a second group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +23,10 @@ use crate::net::{CallError, ErrorCode, FormRequest, Phase, WireError, path};
 use crate::node::Inner;
 use crate::types::{Member, RaftId};
 
-/// Naming a peer's disk waits for its fsyncs and for its own survey.
+/// Timeout of a `FormRequest`. The peer must first finish its own status survey and fsync its identity.
 const FORM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// With an empty disk: form a group, or join one.
+/// The formation step of a node without an identity: forms a group or joins a running one.
 pub(super) async fn enter(inner: &Arc<Inner>) -> Formation {
     let survey = probe::survey(inner).await;
     if survey.running().next().is_some() {
@@ -35,7 +40,7 @@ pub(super) async fn enter(inner: &Arc<Inner>) -> Formation {
     form(inner, &survey, hex(&cluster)).await
 }
 
-/// Named, but the group was never initialised.
+/// The formation step of a node that has an identity but whose log was never initialised.
 pub(super) async fn enter_again(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let mine = survey
@@ -60,7 +65,7 @@ pub(super) async fn enter_again(inner: &Arc<Inner>, me: &Identity) -> Formation 
     form(inner, &survey, me.cluster_id.clone()).await
 }
 
-/// Names all disks and initialises, if all agree and this is the lowest.
+/// Assigns every peer its identity and initialises Raft, if all peers agree and this node has the lowest name.
 async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Formation {
     let digest = inner.config.peers_digest();
     let mut waiting_for = survey.obstacles(&digest);
@@ -125,7 +130,7 @@ async fn initialize(
     }
 }
 
-/// The lowest peer asks this one to take an id. Only a disk without a log takes one.
+/// Handles the bootstrapping peer's request to take an identity. Refuses if this node's log is already initialised.
 pub(super) async fn accept(inner: &Arc<Inner>, request: FormRequest) -> Result<(), WireError> {
     if request.peers_digest != inner.config.peers_digest() {
         let message = format!(

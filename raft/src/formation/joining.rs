@@ -1,4 +1,4 @@
-//! Into a group that runs: under a new id, as a learner, then as a voter; and out of it.
+//! Joins a running group under a new id, first as a learner and then as a voter, and detects removal from the group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use crate::identity::Identity;
 use crate::net::{AdmitRequest, JoinAnswer, JoinRequest, Phase, path};
 use crate::node::Inner;
 
-/// The leader commits a blank entry.
+/// Timeout of a join request, for which the leader commits a blank entry.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
-/// The leader waits for this node to catch up and changes the membership.
+/// Timeout of an admission request, for which the leader waits for this node to catch up and changes the membership.
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// With an empty disk, and a group that runs: asks its leader for a new id.
+/// Requests a new id from the leader of a running group, and stores it as this disk's identity.
 pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
     let mut detail = "no leader is known yet".to_owned();
     let Some(member) = inner.config.me().cloned() else {
@@ -52,7 +52,7 @@ pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
     Formation::Joining { id: None, detail }
 }
 
-/// With a new id: asks the leader to make this node a voter.
+/// Requests that the leader make this node, which already has its new id, a voter.
 pub(super) async fn ask_admission(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let joining = |detail: String| Formation::Joining {
         id: Some(me.node_id),
@@ -84,7 +84,8 @@ pub(super) async fn ask_admission(inner: &Arc<Inner>, me: &Identity) -> Formatio
     }
 }
 
-/// No leader is heard: perhaps the group has gone on without this id.
+/// Checks whether the group has removed this id or belongs to another cluster. Called when no leader is in contact or
+/// this id is not a settled voter.
 pub(super) async fn look_for_removal(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let foreign = survey.running().find_map(|(peer, phase)| match phase {

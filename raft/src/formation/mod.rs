@@ -1,15 +1,15 @@
-//! How a node comes into its group: by agreement of all configured peers, or by joining under a new id.
+//! Group formation: a node either bootstraps the group with all configured peers, or joins it under a new id.
 //!
 //! ```text
-//!   empty disk ── ask every peer ──┬─ all empty, same list ──► the lowest name draws a cluster id, hands out ids 1..n,
-//!                                  │                           and initialises
-//!                                  ├─ somebody runs ─────────► ask the leader for a new id ─► learner ─► voter in place
-//!                                  │                           of the one that lost its disk
-//!                                  └─ somebody is silent ────► wait, and say for whom
+//!   empty disk ── query all peers ─┬─ all empty, same list ──► the lowest name generates a cluster id, assigns ids 1..n
+//!                                  │                           and initialises Raft
+//!                                  ├─ a peer has a log ──────► request a new id from the leader ─► learner ─► voter,
+//!                                  │                           replacing the id whose disk was lost
+//!                                  └─ a peer is unreachable ─► wait, and report which peer
 //! ```
 //!
-//! An id is never used with a second disk: its former promises are on the first. One task does all this and is the only
-//! one that names the disk.
+//! Invariant: an id is never used with a second disk, because the votes and entries that it acknowledged are on the first.
+//! A single task runs formation, and only that task assigns the disk's identity.
 
 pub(crate) mod admission;
 mod ask;

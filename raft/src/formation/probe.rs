@@ -1,4 +1,4 @@
-//! Asks every configured peer how far it is.
+//! Queries the formation status of every configured peer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::net::{CallError, Phase, Purpose, StatusAnswer, path};
 use crate::node::Inner;
 use crate::types::Member;
 
-/// A peer that is up answers in milliseconds.
+/// Timeout of a status request. A running peer responds in milliseconds.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl Inner {
-    /// One call to a peer that need not be in the group.
+    /// Sends a control request to a peer, which need not be a member of the group.
     pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(
         &self,
         peer: &Member,
@@ -28,7 +28,7 @@ impl Inner {
     }
 }
 
-/// What the peers said.
+/// Each peer's status, or the error from requesting it.
 #[derive(Debug)]
 pub(super) struct Survey {
     pub(super) answers: Vec<(Member, Result<StatusAnswer, CallError>)>,
@@ -46,7 +46,7 @@ pub(super) async fn survey(inner: &Inner) -> Survey {
 }
 
 impl Survey {
-    /// Peers that hold a log, with what they know.
+    /// The peers that have a log, with the phase that each reported.
     pub(super) fn running(&self) -> impl Iterator<Item = (&Member, &Phase)> {
         self.answers.iter().filter_map(|(peer, answer)| {
             let phase = &answer.as_ref().ok()?.phase;
@@ -54,7 +54,7 @@ impl Survey {
         })
     }
 
-    /// Peers that stand in the way of forming a group, and why.
+    /// The peers that prevent forming a group, with the reason for each.
     pub(super) fn obstacles(&self, digest: &str) -> BTreeMap<String, String> {
         let obstacles = self.answers.iter().filter_map(|(peer, answer)| {
             let why = match answer {

@@ -1,4 +1,4 @@
-//! How far a node is on its way into the group, in words.
+//! A node's progress in forming or joining its group.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -6,33 +6,33 @@ use std::error::Error;
 use crate::causes::chain;
 use crate::types::RaftId;
 
-/// How far a node is on its way into the group.
+/// A node's progress in forming or joining its group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Formation {
-    /// Nothing was tried yet.
+    /// No attempt has been made yet.
     Starting,
     /// The disk is empty; the group forms or is joined once these peers agree.
     Waiting {
-        /// Peer and what it lacks.
+        /// The reason for waiting, by peer name.
         waiting_for: BTreeMap<String, String>,
     },
-    /// The group exists; this node asks for a new id, or has it and catches up.
+    /// The group exists. This node is requesting a new id, or has one and is catching up.
     Joining {
         /// The new id, once it has one.
         id: Option<RaftId>,
-        /// What happens.
+        /// The current step or the last error.
         detail: String,
     },
     /// This node is a member of its group.
     Member,
-    /// The group has removed this id. Move the data folder aside and start with an empty one to join again.
+    /// The group has removed this id. To join again, move the data directory away and start with an empty one.
     Removed {
-        /// The id that is no longer wanted.
+        /// The removed id.
         id: RaftId,
     },
-    /// Something is wrong that waiting does not cure.
+    /// Formation failed and needs an operator.
     Refused {
-        /// What, and what to do.
+        /// The problem and its remedy.
         why: String,
     },
 }

@@ -1,4 +1,5 @@
-//! The formation task: one step at a time until this node is a member, then an eye on being removed.
+//! The formation task. It runs one step at a time until this node is a member, and then checks periodically for
+//! removal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +14,9 @@ use crate::config::VOTERS_MAX;
 use crate::node::Inner;
 use crate::types::RaftId;
 
-/// While something is to be done.
+/// Interval between steps while forming or joining.
 const STEP_INTERVAL: Duration = Duration::from_millis(150);
-/// While this node is a member.
+/// Interval between steps once this node is a member, removed or refused.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
@@ -43,7 +44,7 @@ pub(crate) async fn run(inner: Arc<Inner>, mut asks: mpsc::Receiver<Ask>) {
             ask = asks.recv() => match ask {
                 Some(ask) => {
                     let answer = founding::accept(&inner, ask.request).await;
-                    // A peer that gave up asks again.
+                    // If the peer has timed out, it retries.
                     drop(ask.answer.send(answer));
                 }
                 None => return,
@@ -64,12 +65,13 @@ async fn step(inner: &Arc<Inner>) -> Formation {
         tracing::warn!(%error, "a membership change that a former leader began is not finished yet");
     }
     if inner.is_settled(me.node_id) {
-        // A voter that hears its leader, or whose leader is only just gone, is in good standing.
+        // A voter with recent contact from a leader has not been removed.
         if inner.leader().is_some() {
             return Formation::Member;
         }
         return joining::look_for_removal(inner, &me).await;
     }
+    // Ids above `VOTERS_MAX` were assigned by a leader to a joining node.
     if me.node_id > VOTERS_MAX as RaftId {
         return joining::ask_admission(inner, &me).await;
     }

@@ -1,4 +1,4 @@
-//! What can be wrong with the log file, where, and what to do about it.
+//! Errors of the log file, with the position of the damage and the remedy.
 
 use std::io;
 use std::path::PathBuf;
@@ -8,8 +8,8 @@ use crate::types::RaftId;
 
 /// The log could not be opened or written.
 ///
-/// A log is never repaired by guessing: what this node has promised its peers would be unknown. The remedy is always
-/// to set the folder aside and to rejoin with an empty one, under a new id.
+/// A damaged log is never repaired, because the votes and entries that this node acknowledged would be unknown. The
+/// remedy is to move the data directory away and rejoin with an empty one, under a new id.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// The file cannot be opened.
@@ -17,10 +17,10 @@ pub enum LogError {
     Open {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<redb::Error>,
     },
-    /// The file's pages do not verify.
+    /// A redb page failed its integrity check.
     #[error(
         "the Raft log {} is damaged at {place}; move the data folder aside and start with an empty one: this \
          supervisor rejoins under a new id",
@@ -29,12 +29,12 @@ pub enum LogError {
     Pages {
         /// The file.
         path: PathBuf,
-        /// The first record that does not verify, or that none is affected.
+        /// A description of the first damaged record, or a note that no record is affected.
         place: String,
-        /// Why.
+        /// The cause.
         source: Box<redb::Error>,
     },
-    /// A record does not verify.
+    /// A record failed verification.
     #[error(
         "the Raft log {} is damaged at {position}; move the data folder aside and start with an empty one: this \
          supervisor rejoins under a new id",
@@ -43,9 +43,9 @@ pub enum LogError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Which record.
+        /// The damaged record.
         position: Position,
-        /// What is wrong with it.
+        /// The cause.
         source: RecordError,
     },
     /// Entries are missing in the middle, or in front of the first.
@@ -71,12 +71,12 @@ pub enum LogError {
     Owner {
         /// The file.
         path: PathBuf,
-        /// Whom the identity file names.
+        /// The id in the identity file.
         expected: RaftId,
-        /// Whom the log names.
+        /// The id in the log.
         found: RaftId,
     },
-    /// The identity is there but the log is not.
+    /// The identity file exists but the log file does not.
     #[error(
         "{} is missing although this disk has an identity; put the file back, or move the data folder aside and \
          start with an empty one: this supervisor rejoins under a new id",
@@ -91,7 +91,7 @@ pub enum LogError {
     Write {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: Box<redb::Error>,
     },
     /// The writer thread could not be started.

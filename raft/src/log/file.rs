@@ -1,7 +1,7 @@
-//! The redb file: opening with full verification, and one durable commit per batch.
+//! The redb file: full verification on open, and one durable commit per batch.
 //!
-//! Commits are two-phase: with one phase, redb falls back to the commit before the last if the last does not verify,
-//! and that would be an acknowledged vote or entry forgotten in silence.
+//! Commits are two-phase. With one-phase commits, redb falls back to the previous commit if the last one fails
+//! verification, which would silently lose an acknowledged vote or entry.
 
 use std::path::{Path, PathBuf};
 
@@ -64,7 +64,7 @@ impl LogFile {
         }
     }
 
-    /// Claims a fresh log for `owner`, or checks whom it belongs to; then reads and verifies every record.
+    /// Records `owner` in a new log, or checks the owner of an existing one. Then reads and verifies every record.
     pub(super) fn load(&self, owner: RaftId) -> Result<Mirror, LogError> {
         match self.value::<RaftId>(OWNER)? {
             Some(found) if found != owner => {
@@ -136,7 +136,7 @@ impl LogFile {
             .map_err(|source| self.damaged_record(at, source))
     }
 
-    /// Makes all edits durable, in their order, or none of them.
+    /// Applies the edits in order, in one durable and atomic commit.
     pub(super) fn commit(&self, edits: &[Edit]) -> Result<(), LogError> {
         self.try_commit(edits).map_err(|source| LogError::Write {
             path: self.path.clone(),

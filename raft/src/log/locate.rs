@@ -1,15 +1,16 @@
-//! Where a file that redb refuses is damaged: a search for records that do not verify, over the raw bytes.
+//! Locates the damage in a file that redb refuses to open, by scanning the raw bytes for a record with a bad checksum.
 //!
-//! Only for the error message. redb says that a checksum of one of its pages is wrong, not what was in it.
+//! The result is used only in the error message. redb reports that a page checksum is wrong, but not what the page
+//! contained.
 
 use super::record;
 
-/// How every record's JSON begins.
+/// The first bytes of every record's JSON.
 const MARK: &[u8] = br#"{"v":"#;
-/// Longest record that is looked at.
+/// Maximum length of a record that the scan examines.
 const RECORD_MAX: usize = 2 * crate::config::COMMAND_BYTES_MAX;
 
-/// Describes the first record that does not verify, with its place in the file.
+/// Describes the first record with a bad checksum, including its byte offset.
 pub(super) fn damaged_record(file: &[u8]) -> Option<String> {
     let mut from = 0;
     while let Some(found) = find(&file[from..]) {
@@ -32,7 +33,7 @@ pub(super) fn damaged_record(file: &[u8]) -> Option<String> {
 }
 
 fn find(bytes: &[u8]) -> Option<usize> {
-    // A nested `{"v":` (a command) stands after a colon, a record after the space that ends its checksum.
+    // A record follows the space after its checksum, whereas a nested `{"v":` (a command) follows a colon.
     bytes
         .windows(MARK.len() + 1)
         .position(|window| window[0] == b' ' && &window[1..] == MARK)

@@ -1,4 +1,4 @@
-//! The log in memory: what has been accepted, durable or not yet.
+//! The in-memory copy of the log, including entries that are not yet durable.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
@@ -35,7 +35,7 @@ impl Mirror {
         last.map(|(_, held)| held.entry.log_id).or(self.purged)
     }
 
-    /// The index that the next entry must have; any, if the log is empty.
+    /// The index that the next entry must have. `None` if the log is empty, when any index is allowed.
     pub(super) fn next_index(&self) -> Option<u64> {
         self.last().map(|id| id.index + 1)
     }
@@ -55,7 +55,7 @@ impl Mirror {
         self.purged = self.purged.max(Some(upto));
     }
 
-    /// The entries of a range, cut after `bytes_max` but never empty if the range holds any.
+    /// The entries in `range`, limited to `bytes_max`. The first entry is returned even if it exceeds the limit.
     pub(super) fn read(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<Entry> {
         if is_reversed(&range) {
             return Vec::new();

@@ -1,13 +1,13 @@
-//! The log on disk: one redb file, one writer thread, a mirror in memory for reads.
+//! The Raft log: one redb file, one writer thread, and an in-memory mirror for reads.
 //!
 //! ```text
-//!   append / vote / truncate / purge ──► bounded queue ──► writer thread: drain, one durable commit, then all answers
+//!   append / vote / truncate / purge ──► bounded queue ──► writer thread: drain, one durable commit, then all replies
 //!          │                                                   │
 //!          └──► Mirror (memory) ◄── readers                    └──► raft.redb   "<crc32> {json}" per record
 //! ```
 //!
-//! Nothing is read back from the file while the node runs; it is verified whole when it is opened, and a file that
-//! does not verify is refused with the position of the damage. Start with [`LogStore`].
+//! The file is read only when it is opened. It is fully verified then, and refused with the position of the damage if
+//! verification fails. Start with [`LogStore`].
 
 mod error;
 mod file;

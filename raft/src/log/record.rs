@@ -31,32 +31,32 @@ struct Body<T> {
     body: T,
 }
 
-/// Why a record is refused.
+/// Why a record is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    /// Shorter than its own frame, or the frame is not one.
+    /// The record does not start with a checksum.
     #[error("the record has no checksum at byte 0")]
     Frame,
     /// The checksum does not match.
     #[error("checksum {stored:08x} is stored, {computed:08x} is computed over bytes {PREFIX}..{end}")]
     Checksum {
-        /// As stored.
+        /// The stored checksum.
         stored: u32,
-        /// As computed.
+        /// The computed checksum.
         computed: u32,
         /// Where the record ends.
         end: usize,
     },
-    /// The record says that it belongs elsewhere.
+    /// The position inside the record differs from the key under which it was found.
     #[error("the record identifies itself as `{found}`")]
     Misplaced {
-        /// What it says.
+        /// The position inside the record.
         found: String,
     },
     /// A newer build wrote it.
     #[error("record version {0} is newer than {VERSION}, which this build understands")]
     Version(u16),
-    /// The JSON is not what belongs here.
+    /// The JSON does not decode as the expected type.
     #[error("the record does not decode: {0}")]
     Decode(serde_json::Error),
 }
@@ -108,7 +108,7 @@ fn checked(record: &[u8]) -> Result<&[u8], RecordError> {
     Ok(json)
 }
 
-/// The place of a record.
+/// The key of a record in the log file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Position {
     /// A log entry, by its index.

@@ -1,4 +1,4 @@
-//! The log as openraft uses it.
+//! Implements openraft's log storage traits.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,8 +22,8 @@ use crate::config::APPEND_BYTES_MAX;
 use crate::types::{Entry, LogId, RaftId, TypeConfig, Vote};
 use crate::understood::Understanding;
 
-/// The Raft log: votes, entries, the purge point. Every vote, append, truncation and purge is on disk before it is
-/// answered, in the order in which it was asked for.
+/// The Raft log: the vote, the entries and the purge point. Votes, appends, truncations and purges are written in
+/// request order, and each is durable before it is acknowledged.
 #[derive(Debug)]
 pub struct LogStore {
     mirror: Arc<Mutex<Mirror>>,
@@ -42,15 +42,18 @@ impl LogStore {
     /// Opens the file, or creates it for `owner`, and verifies every record.
     ///
     /// # Errors
-    /// The file is damaged, belongs to another id or is held by another process; the error says where and what to do.
+    ///
+    /// The file is damaged, belongs to another id or is locked by another process. The error gives the position and the
+    /// remedy.
     pub fn open(path: &Path, owner: RaftId) -> Result<Self, LogError> {
         Self::start(LogFile::open(path)?, owner)
     }
 
-    /// As [`LogStore::open`], over another file layer; `name` stands for the path in errors.
+    /// Like [`LogStore::open`], with a custom storage backend. Errors show `name` as the path.
     ///
     /// # Errors
-    /// As [`LogStore::open`].
+    ///
+    /// See [`LogStore::open`].
     pub fn open_backend(backend: impl StorageBackend, name: &Path, owner: RaftId) -> Result<Self, LogError> {
         Self::start(LogFile::open_backend(backend, name)?, owner)
     }
@@ -66,7 +69,8 @@ impl LogStore {
         })
     }
 
-    /// Tells `understanding` of every entry from here on, and of those that are here already and that no snapshot covers.
+    /// Passes `understanding` every stored entry after `covered`, the snapshot's last index, and every entry appended
+    /// later.
     #[must_use]
     pub fn read_by(mut self, understanding: Understanding, covered: Option<u64>) -> Self {
         let from = covered.map_or(0, |index| index + 1);
@@ -83,7 +87,7 @@ impl LogStore {
         self.closed.clone()
     }
 
-    /// Whether nothing was ever stored here: no vote, no entry.
+    /// Whether the log has never stored a vote or an entry.
     #[must_use]
     pub fn is_pristine(&self) -> bool {
         let mirror = lock(&self.mirror);
@@ -144,7 +148,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let record = record::encode(VOTE, vote)?;
-        // Readers learn of it at once, so that a deposed leader's replication stops; only the answer waits for the disk.
+        // Update the mirror first, so that a deposed leader stops replicating immediately. Only the reply waits for the
+        // disk.
         lock(&self.mirror).vote = Some(*vote);
         self.durably(vec![Edit::Put(VOTE, record)]).await
     }
@@ -157,7 +162,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         let mirror = lock(&self.mirror);
-        // openraft applies all of this before it starts, and would wait for ever at an entry that is not understood.
+        // At startup openraft applies everything up to this index, and would block forever at an unsupported entry.
         let not_understood = self.understanding.first().borrow().as_ref().map(|first| first.index);
         Ok(match not_understood {
             Some(index) => mirror.committed.min(mirror.before(index)),

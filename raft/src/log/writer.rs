@@ -1,4 +1,7 @@
-//! The writer thread: the only one that touches the file after it was opened.
+//! The writer thread, which has exclusive access to the log file once it is open.
+//!
+//! It commits queued requests in batches. After one failed commit it fails every later request, so the file has no
+//! gaps.
 
 use std::io;
 use std::sync::Arc;
@@ -13,24 +16,24 @@ use super::file::{COMMITTED, Edit, LogFile};
 use crate::causes::chain;
 use crate::types::TypeConfig;
 
-/// Requests that may wait; beyond it the caller waits.
+/// Capacity of the request queue. Callers wait when it is full.
 const QUEUE_MAX: usize = 1024;
-/// Requests that share one commit.
+/// Maximum number of requests in one commit.
 const BATCH_MAX: usize = 256;
 
-/// One request, in the order in which openraft made it.
+/// A write request. Requests are committed in the order in which openraft made them.
 pub(super) struct Request {
     pub(super) edits: Vec<Edit>,
     pub(super) done: Done,
 }
 
-/// Whom to answer once the edits are durable.
+/// How to notify the caller once the edits are durable.
 pub(super) enum Done {
     /// An append.
     Append(IOFlushed<TypeConfig>),
     /// A vote, truncation or purge.
     Wait(oneshot::Sender<io::Result<()>>),
-    /// Nobody: the edits may wait for the next commit. A crash before it only costs a longer replay.
+    /// No notification: the edits can wait for the next commit. Losing them in a crash only lengthens the replay.
     Lazy,
 }
 
@@ -106,7 +109,7 @@ impl Done {
         };
         match self {
             Self::Append(callback) => callback.io_completed(result),
-            // A caller that is gone needs no answer.
+            // The caller may have been cancelled.
             Self::Wait(sender) => drop(sender.send(result)),
             Self::Lazy => {}
         }

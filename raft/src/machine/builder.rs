@@ -1,4 +1,4 @@
-//! Takes a snapshot of the state as it was when the builder was made, beside the running machine.
+//! Builds a snapshot of the state at the time the builder was created, without blocking the state machine.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::task;
 use super::snapshot::{SnapshotBody, SnapshotStore};
 use crate::types::{SnapshotMeta, TypeConfig};
 
-/// One snapshot about to be taken.
+/// The state and metadata of a snapshot that has yet to be written.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
     pub(super) meta: SnapshotMeta,

@@ -17,7 +17,7 @@ use super::snapshot::{SnapshotBody, SnapshotError, SnapshotStore};
 use crate::types::{LogId, Membership, Outcome, SnapshotMeta, TypeConfig};
 use crate::understood::Understanding;
 
-/// openraft over this state machine.
+/// The openraft instance for this state machine.
 pub(crate) type Raft = openraft::Raft<TypeConfig, MachineHost>;
 
 /// The state after an entry.
@@ -29,7 +29,7 @@ pub struct Applied {
     pub state: Arc<Tier>,
 }
 
-/// The state machine as openraft uses it.
+/// Implements openraft's state machine trait.
 #[derive(Debug)]
 pub struct MachineHost {
     state: Arc<Tier>,
@@ -81,7 +81,8 @@ impl MachineHost {
         self.publish();
     }
 
-    /// Until the node stops. An error at once would end Raft here, and with it a vote and a copy of the log.
+    /// Blocks until the node stops. Returning an error immediately would shut Raft down, and the group would lose this
+    /// node's vote and its copy of the log.
     async fn stand_still(&self, index: u64, why: String) -> io::Result<()> {
         self.understanding.stand_still(index, why).await;
         Err(io::Error::other("stopped at an entry of a newer build"))
@@ -94,11 +95,12 @@ impl MachineHost {
         });
     }
 
-    /// Applies one entry, or says why this build cannot.
+    /// Applies one entry, or returns the reason why this build cannot.
     fn apply_one(&mut self, id: LogId, payload: &EntryPayloadOf) -> Result<Outcome, String> {
         let outcome = match payload {
-            // Each new leader commits one before it acts, so that its orders carry a higher index than its predecessor's, and
-            // a late order of the old leader bounces even when nothing else was committed in between (invariants I3, I16).
+            // Each new leader commits a blank entry before it acts, so its orders carry a higher index than its
+            // predecessor's. Agents then reject a late order of the old leader even if nothing else was committed in
+            // between (I3 and I16 in docs/protocol.md).
             EntryPayload::Blank => {
                 Arc::make_mut(&mut self.state).lead(id.index);
                 Outcome::Internal
@@ -121,7 +123,7 @@ impl MachineHost {
 /// Why a batch was not applied to its end.
 enum End {
     Storage(io::Error),
-    /// The entry at this index is of a newer build.
+    /// The entry at this index was written by a newer build.
     Newer(u64, String),
 }
 
@@ -139,7 +141,7 @@ impl RaftStateMachine<TypeConfig> for MachineHost {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        // Published before anybody is answered: who proposed reads what was written. The stream holds one batch.
+        // Publish the state before replying, so that a proposer reads its own write. The stream contains one batch.
         let mut answers = Vec::new();
         let mut end = Ok(());
         while let Some(item) = entries.next().await {

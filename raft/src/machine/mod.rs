@@ -1,9 +1,9 @@
-//! The replicated state machine: the model's [`Tier`](quorate_model::Tier) in memory, snapshots on disk.
+//! The replicated state machine: the model's [`Tier`](quorate_model::Tier) in memory, and snapshots on disk.
 //!
 //! ```text
-//!   committed entries ──► MachineHost ──► Tier::apply ──► published as (index, Arc<Tier>) ──► answers to proposers
+//!   committed entries ──► MachineHost ──► Tier::apply ──► published as (index, Arc<Tier>) ──► replies to proposers
 //!                             │
-//!                             └─ now and then ─► SnapshotStore: one header line, one JSON body, SHA-256
+//!                             └─ periodically ─► SnapshotStore: one header line, one JSON body, SHA-256
 //! ```
 
 mod builder;

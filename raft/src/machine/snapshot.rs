@@ -1,7 +1,7 @@
-//! The snapshot's format and its file.
+//! The snapshot format and the snapshot file.
 //!
-//! One line of JSON (format, what it covers, length and SHA-256 of what follows), a line feed, then the state as JSON.
-//! The same bytes travel over the network. The file is replaced atomically and never half there.
+//! A snapshot is a JSON header line (format, Raft metadata, and the body's length and SHA-256), followed by the state
+//! as JSON. The network uses the same format. The file is replaced atomically.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,11 +20,11 @@ use crate::understood;
 const FILE: &str = "snapshot";
 const FORMAT: u16 = 1;
 
-/// A state, encoded: what openraft hands around.
+/// The encoded state, used as openraft's snapshot data.
 #[derive(Debug, Clone)]
 pub struct SnapshotBody(pub(crate) Bytes);
 
-/// The first line.
+/// The first line of a snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct SnapshotHeader {
     pub(crate) format: u16,
@@ -44,7 +44,7 @@ pub enum SnapshotError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// Writing failed.
@@ -52,10 +52,10 @@ pub enum SnapshotError {
     Write {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// The content does not verify.
+    /// The content failed verification.
     #[error(
         "the snapshot {} is damaged ({detail}); move the data folder aside and start with an empty one: this \
          supervisor rejoins under a new id",
@@ -67,12 +67,12 @@ pub enum SnapshotError {
         /// What is wrong, and at which byte.
         detail: String,
     },
-    /// The content is whole, and a newer build has written it.
+    /// The content is intact but was written by a newer build.
     #[error("the snapshot {} is of a newer build ({detail}); upgrade this supervisor", path.display())]
     Newer {
         /// The file.
         path: PathBuf,
-        /// What is new in it.
+        /// The part that this build does not support.
         detail: String,
     },
 }
@@ -82,7 +82,7 @@ impl SnapshotBody {
         Ok(Self(serde_json::to_vec(state)?.into()))
     }
 
-    /// Decodes the state, or says why this build cannot.
+    /// Decodes the state, or returns the reason why this build cannot.
     pub(crate) fn decode(&self) -> Result<Tier, String> {
         understood::state(&self.0)
     }
@@ -143,7 +143,8 @@ impl SnapshotHeader {
 #[derive(Debug, Clone)]
 pub(crate) struct SnapshotStore {
     path: PathBuf,
-    /// Index that the file covers; held while the file is replaced, so that an older one never replaces a newer.
+    /// The last log index in the file. The lock is held during replacement, so an older snapshot never overwrites a
+    /// newer one.
     covered: Arc<Mutex<Option<u64>>>,
 }
 
@@ -178,7 +179,7 @@ impl SnapshotStore {
         Ok(Some((header.meta, SnapshotBody(body))))
     }
 
-    /// Replaces the snapshot unless the one there covers more.
+    /// Replaces the snapshot file, unless it already covers a higher index.
     pub(crate) fn save(&self, meta: &SnapshotMeta, body: &SnapshotBody) -> io::Result<()> {
         let line = SnapshotHeader::new(meta.clone(), body, None).to_line()?;
         let index = meta.last_log_id.map(|id| id.index);

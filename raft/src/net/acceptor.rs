@@ -1,5 +1,5 @@
-//! Accepts connections: TLS, then a look at the peer's certificate. One authority signs every role's certificates, so a
-//! valid one is not enough: it must carry the supervisors' DNS name.
+//! Accepts TLS connections and checks the peer's role. One CA signs the certificates of all roles, so a valid
+//! certificate is not enough: it must also carry the supervisors' DNS name.
 
 use std::future::Future;
 use std::io;

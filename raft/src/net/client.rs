@@ -1,4 +1,4 @@
-//! Calls to peers. One connection per peer and purpose, dropped as soon as it looks dead.
+//! The RPC client. It keeps one connection per peer and purpose, and replaces a connection after an error or timeout.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,15 +17,16 @@ use super::wire::{HEADER_CLUSTER, HEADER_PROTOCOL, HEADER_TARGET, PROTOCOL, Wire
 use crate::config::{ConfigError, split_addr};
 use crate::types::RaftId;
 
-/// For a new connection, and for an answer that its caller no longer waits for. Then the connection is replaced.
+/// Timeout for connecting, and for a response whose caller has stopped waiting. The connection is replaced when it
+/// expires.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
-/// Answers are small, all of them.
+/// Maximum size of a response body.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
 /// What a connection is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Purpose {
-    /// Proof of life.
+    /// Heartbeats.
     Heartbeat,
     /// Appends, votes, transfers.
     Log,
@@ -35,10 +36,10 @@ pub(crate) enum Purpose {
     Control,
 }
 
-/// A call that got no answer, or a refusal.
+/// A call failed or was refused.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
-    /// The answer did not come in time.
+    /// The peer did not respond in time.
     #[error("no answer from {addr} within {timeout:?}")]
     Timeout { addr: String, timeout: Duration },
     /// No connection, or it broke.
@@ -47,12 +48,12 @@ pub(crate) enum CallError {
     /// The peer refused.
     #[error("{addr} refused: {error}")]
     Refused { addr: String, error: Box<WireError> },
-    /// The answer is not what belongs there.
+    /// The response could not be decoded.
     #[error("{addr} gave an answer that does not decode: {cause}")]
     Garbled { addr: String, cause: String },
 }
 
-/// Whom a call is meant for, checked by the receiver.
+/// The intended recipient of a call, which the receiver verifies.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
     pub(crate) cluster_id: String,
@@ -69,14 +70,14 @@ pub(crate) struct Peers {
     open: Mutex<HashMap<(String, Purpose), Arc<Peer>>>,
 }
 
-/// One connection, replaced when it looks dead.
+/// One connection to a peer, replaced after an error or timeout.
 #[derive(Debug)]
 pub(crate) struct Peer {
     addr: String,
     base: String,
     client: ArcSwap<Client>,
     build: Build,
-    /// Of requests, which may outlive their callers.
+    /// Tracks request tasks, which may outlive their callers.
     tracker: TaskTracker,
 }
 
@@ -99,7 +100,7 @@ impl Peers {
         }
     }
 
-    /// New certificates: every later call connects anew.
+    /// Installs new certificates. Later calls open new connections.
     pub(crate) fn reload(&self, tls: &Tls) {
         self.tls.store(Arc::clone(&tls.client));
         self.lock().clear();
@@ -162,7 +163,8 @@ impl Build {
     }
 }
 
-/// The URL names the role (for TLS), this says where it is: refreshed at each connect, so a moved peer is found again.
+/// The URL contains the role's DNS name, for TLS. This resolves the peer's real host instead, on every connect, so a
+/// peer that changed its address is found again.
 impl Resolve for Build {
     fn resolve(&self, _name: Name) -> Resolving {
         let (host, port) = (Arc::clone(&self.host), self.port);
@@ -174,10 +176,11 @@ impl Resolve for Build {
 }
 
 impl Peer {
-    /// Calls with a JSON body.
+    /// Sends a request with a JSON body.
     ///
-    /// A short request outlives a caller that gives up, for [`SILENCE_MAX`] at most: a late heartbeat still prevents an election, and a
-    /// handshake that ended with each call would never be completed on a busy machine (docs/decisions/raft.md).
+    /// A short request continues for up to [`SILENCE_MAX`] after its caller times out. A late heartbeat still prevents
+    /// an election, and on a busy machine a handshake that was cancelled with each call would never complete
+    /// (docs/decisions/raft.md).
     pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
         self: &Arc<Self>,
         path: &str,
@@ -199,7 +202,7 @@ impl Peer {
         }
     }
 
-    /// Calls with any body. The request ends with its caller.
+    /// Sends a request with an arbitrary body. Dropping the future cancels the request.
     pub(crate) async fn send<A: DeserializeOwned>(
         &self,
         path: &str,
@@ -232,7 +235,7 @@ impl Peer {
         match tokio::time::timeout(timeout, receive(request)).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => {
-                // A broken connection may linger in the pool; the next call shall not find it.
+                // A broken connection may stay in reqwest's pool, where the next call would reuse it.
                 if !error.is_connect() {
                     self.replace(&client);
                 }
@@ -261,7 +264,8 @@ impl Peer {
         }
     }
 
-    /// Many calls fail with one connection, and only the first replaces it.
+    /// Replaces the client if it is still `failed`. Many calls can fail on one connection, and only the first replaces
+    /// it.
     fn replace(&self, failed: &Arc<Client>) {
         if Arc::ptr_eq(&self.client.load(), failed)
             && let Ok(client) = self.build.client()
@@ -297,7 +301,7 @@ async fn receive(request: reqwest::RequestBuilder) -> Result<(bool, Vec<u8>), re
     Ok((accepted, bytes))
 }
 
-/// reqwest's own text repeats the URL; the cause at the bottom says what happened.
+/// The root cause of the error. reqwest's own message only repeats the URL.
 fn innermost(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {

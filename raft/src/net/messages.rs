@@ -24,7 +24,8 @@ impl From<AppendResult<TypeConfig>> for AppendReply {
 }
 
 impl AppendReply {
-    /// None for a conflict at the start of the log, which no correct follower reports.
+    /// Converts to openraft's result. Returns `None` for a conflict at the start of the log, which no correct follower
+    /// reports.
     pub(super) fn result(self, request: &AppendEntriesRequest<TypeConfig>) -> Option<AppendResult<TypeConfig>> {
         Some(match self {
             Self::Success => Ok(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)),

@@ -1,4 +1,4 @@
-//! How supervisors talk to each other: HTTP/2 over mutual TLS, JSON bodies, on a port of its own.
+//! The Raft transport between supervisors: HTTP/2 over mutual TLS with JSON bodies, on a dedicated port.
 //!
 //! ```text
 //!   Peers (clients)                               Server

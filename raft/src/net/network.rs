@@ -1,4 +1,4 @@
-//! openraft's view of the peers.
+//! Implements openraft's network traits.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -26,20 +26,20 @@ use crate::identity::Identity;
 use crate::machine::{SnapshotBody, SnapshotHeader};
 use crate::types::{Member, RaftId, TypeConfig, Vote};
 
-/// Makes the clients of one node.
+/// Creates this node's RPC clients.
 #[derive(Debug, Clone)]
 pub(crate) struct NetworkFactory {
     pub(crate) me: RaftId,
-    /// Read at each call: until the group is initialised, another formation may still name the cluster anew.
+    /// Read on each call, because another formation attempt can change the cluster id until the group is initialised.
     pub(crate) identity: Arc<ArcSwapOption<Identity>>,
     pub(crate) peers: Arc<Peers>,
-    /// Where the configured supervisors are, by name.
+    /// The configured Raft address of each supervisor, by name.
     pub(crate) addrs: Arc<BTreeMap<String, String>>,
-    /// Bound of one small call; below the election timeout.
+    /// Timeout of one small call; shorter than the election timeout.
     pub(crate) rpc_timeout: Duration,
 }
 
-/// One peer for one purpose.
+/// The RPC client for one peer and one purpose.
 #[derive(Debug)]
 pub(crate) struct Network {
     factory: NetworkFactory,
@@ -127,8 +127,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
-        // openraft's limit is one heartbeat. That is right for a heartbeat; an append ends in the follower's fsync, and
-        // giving up on a slow disk only makes it do the same work again.
+        // openraft's timeout is one heartbeat interval, which suits only heartbeats. An append includes the follower's
+        // fsync, and timing out on a slow disk would only make it repeat the write.
         let timeout = if rpc.entries.is_empty() {
             option.soft_ttl()
         } else {

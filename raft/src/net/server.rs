@@ -1,4 +1,4 @@
-//! The listener: checks whom a call is meant for, then hands it to openraft or to formation.
+//! The Raft listener. It verifies a request's intended recipient and passes the request to openraft or to formation.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -33,7 +33,7 @@ use crate::machine::Raft;
 use crate::node::Inner;
 use crate::types::TypeConfig;
 
-/// Largest body of any call but a snapshot: one append, cut after its first too large entry, and room for its frame.
+/// Maximum body size, except for snapshots: a full append request, plus room for one oversized entry and the framing.
 const BODY_BYTES_MAX: usize = APPEND_BYTES_MAX + 2 * COMMAND_BYTES_MAX;
 /// From the end of the handshake to the end of the first request.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -108,7 +108,7 @@ fn router(inner: Arc<Inner>) -> Router {
         .route(path::TRANSFER, post(transfer))
         .route(
             path::SNAPSHOT,
-            // Bounded while it is read, by its own header.
+            // The handler limits the body to the length in the snapshot header.
             post(install).layer(DefaultBodyLimit::disable()),
         )
         .route_layer(middleware::from_fn_with_state(Arc::clone(&inner), check_target));

@@ -12,7 +12,7 @@ use crate::machine::{SnapshotBody, SnapshotHeader};
 
 /// Bytes per frame.
 const CHUNK_BYTES: usize = 64 * 1024;
-/// Longest first line: it holds the members.
+/// Maximum length of the header line, which includes the membership.
 const LINE_BYTES_MAX: usize = 256 * 1024;
 
 /// The body of a snapshot call.

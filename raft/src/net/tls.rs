@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
 
-/// Bounds how many connections are in their handshake. Called with a caller's address; the handshake must end when the future
-/// does. Dropping the future gives the place back.
+/// Limits the number of concurrent TLS handshakes. The callback takes the client's address and returns a future that
+/// completes when the handshake must be aborted. Dropping the future releases the slot.
 #[derive(Clone)]
 pub struct HandshakeLimit(Arc<Begin>);
 
@@ -16,7 +16,7 @@ type Begin = dyn Fn(IpAddr) -> Pending + Send + Sync;
 type Pending = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl HandshakeLimit {
-    /// By a function that gives places.
+    /// Creates a limit from its callback.
     pub fn new<F>(begin: impl Fn(IpAddr) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -24,13 +24,13 @@ impl HandshakeLimit {
         Self(Arc::new(move |from| Box::pin(begin(from))))
     }
 
-    /// None: for a network without strangers.
+    /// No limit, for a trusted network.
     #[must_use]
     pub fn none() -> Self {
         Self::new(|_| std::future::pending())
     }
 
-    /// Ends when the handshake with `from` must.
+    /// Returns a future that completes when the handshake with `from` must be aborted.
     pub(super) fn begin(&self, from: IpAddr) -> Pending {
         (self.0)(from)
     }
@@ -42,14 +42,15 @@ impl fmt::Debug for HandshakeLimit {
     }
 }
 
-/// Tells when a peer's certificate is revoked. Called with the chain that it has shown; its connection ends when the future does.
+/// Reports the revocation of a peer's certificate. The callback takes the peer's certificate chain and returns a
+/// future; the connection is closed when that completes.
 #[derive(Clone)]
 pub struct Revocations(Arc<Shown>);
 
 type Shown = dyn Fn(Vec<CertificateDer<'static>>) -> Pending + Send + Sync;
 
 impl Revocations {
-    /// By a function that knows.
+    /// Creates the revocation source from its callback.
     pub fn new<F>(revoked: impl Fn(Vec<CertificateDer<'static>>) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -63,7 +64,7 @@ impl Revocations {
         Self::new(|_| std::future::pending())
     }
 
-    /// Ends when the first of `chain` is revoked.
+    /// Returns a future that completes when the leaf certificate of `chain` is revoked.
     pub(super) fn of(&self, chain: Vec<CertificateDer<'static>>) -> Pending {
         (self.0)(chain)
     }
@@ -75,18 +76,18 @@ impl fmt::Debug for Revocations {
     }
 }
 
-/// Both sides of mutual TLS. The server side must demand client certificates of the deployment's authority; that they
-/// are supervisors' certificates is checked here. Certificates that a resolver inside renews need nothing more; new
-/// authorities come with [`Node::reload_tls`](crate::Node::reload_tls).
+/// The client and server configurations for mutual TLS. The server must require client certificates from the
+/// deployment's CA; this crate checks that they have the supervisor role. Certificates renewed through a rustls
+/// resolver take effect automatically, but new CAs need [`Node::reload_tls`](crate::Node::reload_tls).
 #[derive(Debug, Clone)]
 pub struct Tls {
     /// For calls to peers; presents this supervisor's certificate.
     pub client: Arc<rustls::ClientConfig>,
     /// For calls from peers.
     pub server: Arc<rustls::ServerConfig>,
-    /// For calls from whoever has not shown a certificate yet; that of the start stays.
+    /// Limits connections that have not authenticated yet. A reload does not replace it.
     pub handshakes: HandshakeLimit,
-    /// For connections that stand; that of the start stays.
+    /// Closes established connections whose certificate is revoked. A reload does not replace it.
     pub revocations: Revocations,
 }
 

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream, and the end of the trust in its peer.
+/// A stream whose reads fail once `revoked` completes.
 pub(super) struct Trusted<S> {
     stream: S,
     revoked: Pin<Box<dyn Future<Output = ()> + Send>>,
@@ -19,7 +19,7 @@ impl<S> Trusted<S> {
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Trusted<S> {
-    /// Requests are waited for, so there is always somebody who reads.
+    /// Checking on reads is enough, because the server always has a read pending for the next request.
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.revoked.as_mut().poll(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));

@@ -1,4 +1,4 @@
-//! What goes over the wire: paths, headers, the closed set of error codes, and the bodies that are not openraft's.
+//! The wire protocol: paths, headers, error codes, and the message bodies that openraft does not define.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ pub(crate) const PROTOCOL: &str = "1";
 pub(crate) const HEADER_PROTOCOL: &str = "x-quorate-protocol";
 /// Header with the cluster id.
 pub(crate) const HEADER_CLUSTER: &str = "x-quorate-cluster";
-/// Header with the Raft id of the node that is meant.
+/// Header with the Raft id of the intended recipient.
 pub(crate) const HEADER_TARGET: &str = "x-quorate-target";
 
 /// Paths of the calls.
@@ -47,7 +47,7 @@ pub enum ErrorCode {
     TooLarge,
     /// 503: the peer has no log yet, or membership is being changed; try again.
     NotReady,
-    /// 421: only the leader can do that; `leader` says who that is.
+    /// 421: only the leader handles this request; the `leader` field identifies it.
     NotLeader,
     /// 409: the peer's list of supervisors differs.
     PeersDiffer,
@@ -55,18 +55,18 @@ pub enum ErrorCode {
     NameInUse,
     /// 403: no supervisor of that name is configured.
     UnknownName,
-    /// 500: the peer's Raft has stopped; its log says why.
+    /// 500: Raft has stopped on the peer; its log has the cause.
     Stopped,
 }
 
-/// A refusal.
+/// The body of an error response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireError {
-    /// Which.
+    /// The kind of error.
     pub code: ErrorCode,
-    /// For people.
+    /// A human-readable description.
     pub message: String,
-    /// For [`ErrorCode::NotLeader`], who leads, if known.
+    /// For [`ErrorCode::NotLeader`], the current leader, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<Member>,
 }
@@ -112,11 +112,11 @@ impl IntoResponse for WireError {
     }
 }
 
-/// How far a supervisor is.
+/// A supervisor's formation phase, as reported to its peers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "phase")]
 pub(crate) enum Phase {
-    /// Nothing on its disk.
+    /// It has no identity yet.
     Empty,
     /// It has an identity but its log is empty.
     Named { cluster_id: String, node_id: RaftId },
@@ -124,14 +124,14 @@ pub(crate) enum Phase {
     Running {
         cluster_id: String,
         node_id: RaftId,
-        /// Whom it knows in the group.
+        /// The members that it knows of.
         members: Vec<(RaftId, Member)>,
-        /// Whom it follows.
+        /// Its current leader.
         leader: Option<Member>,
     },
 }
 
-/// Answer to a status call.
+/// The response to a status request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatusAnswer {
     pub(crate) name: String,
@@ -140,7 +140,7 @@ pub(crate) struct StatusAnswer {
     pub(crate) phase: Phase,
 }
 
-/// The lowest first voter asks the others to take their ids.
+/// Sent by the initial voter with the lowest name to assign another voter its identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FormRequest {
     pub(crate) cluster_id: String,
@@ -148,20 +148,20 @@ pub(crate) struct FormRequest {
     pub(crate) peers_digest: String,
 }
 
-/// A supervisor with an empty disk asks the leader for an id.
+/// Sent by a supervisor with an empty disk to request an id from the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     pub(crate) member: Member,
 }
 
-/// The new id.
+/// The response to a join request: the new identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinAnswer {
     pub(crate) cluster_id: String,
     pub(crate) node_id: RaftId,
 }
 
-/// A supervisor with a new id asks the leader to make it a voter in place of its former self.
+/// Sent by a supervisor with a new id, so that the leader makes it a voter in place of its previous id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AdmitRequest {
     pub(crate) node_id: RaftId,

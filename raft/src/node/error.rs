@@ -1,4 +1,4 @@
-//! What can go wrong with a node.
+//! The errors of a Raft node.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ pub enum StartError {
     Folder {
         /// The folder.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The identity cannot be used.
@@ -34,7 +34,7 @@ pub enum StartError {
     /// The snapshot cannot be used.
     #[error("the Raft snapshot cannot be used")]
     Snapshot(#[from] SnapshotError),
-    /// There is a log but nothing says whose.
+    /// The data directory has a log but no identity file.
     #[error(
         "{} has a log but no identity; put `identity.json` back, or move the folder aside and start with an empty \
          one: this supervisor rejoins under a new id",
@@ -44,7 +44,7 @@ pub enum StartError {
         /// The folder.
         path: PathBuf,
     },
-    /// The snapshot does not reach the log.
+    /// The log was purged beyond the end of the snapshot, so entries are missing.
     #[error(
         "the log in {} begins after entry {purged}, the snapshot ends at {covered:?}; put the snapshot back, or move \
          the folder aside and start with an empty one: this supervisor rejoins under a new id",
@@ -63,7 +63,7 @@ pub enum StartError {
     Listen {
         /// The address.
         addr: SocketAddr,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// openraft refused to start.
@@ -80,7 +80,7 @@ pub enum ProposeError {
         None => "there is no leader at the moment; try again".to_owned(),
     })]
     NotLeader {
-        /// Who leads, if known.
+        /// The current leader, if known.
         leader: Option<(RaftId, Member)>,
     },
     /// Nothing was proposed: this supervisor is not in a group yet.
@@ -98,10 +98,10 @@ pub enum ProposeError {
     /// Nothing was proposed: it does not encode.
     #[error("the command does not encode: {0}")]
     Encode(String),
-    /// It may be committed, now or later, or never. Ask again with the same idempotency key.
+    /// The command may or may not be committed, now or later. Retry with the same idempotency key.
     #[error("the outcome is unknown ({why}); repeat with the same key")]
     Unknown {
-        /// What happened.
+        /// The cause.
         why: String,
     },
     /// Raft has stopped on this node; restart it.
@@ -109,7 +109,7 @@ pub enum ProposeError {
     Stopped(String),
 }
 
-/// A question to the group got no answer.
+/// A linearizable read failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead, or could not prove it.
@@ -132,7 +132,7 @@ pub enum MemberError {
         None => "there is no leader at the moment; try again".to_owned(),
     })]
     NotLeader {
-        /// Who leads, if known.
+        /// The current leader, if known.
         leader: Option<(RaftId, Member)>,
     },
     /// Not in a group yet.
@@ -141,7 +141,7 @@ pub enum MemberError {
     /// No such id.
     #[error("id {0} is not a member; see the member list")]
     UnknownId(RaftId),
-    /// Nobody could take over.
+    /// No other voter can take over leadership.
     #[error("no other voter has the whole log; try again once one has caught up")]
     NobodyReady,
     /// The change would leave no voter, or another change is under way.

@@ -24,11 +24,11 @@ use crate::net::{Server, Tls};
 use crate::types::{Member, Outcome, Proposal, RaftId};
 use crate::understood::NotUnderstood;
 
-/// A proposal that has no answer by then has an unknown outcome.
+/// A proposal that gets no reply within this time has an unknown outcome.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// A quorum answers in milliseconds or not at all.
+/// Timeout for confirming leadership with a quorum, which normally takes milliseconds.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
-/// For ending Raft, and for closing the log after it.
+/// Timeout of each shutdown stage: stopping Raft, closing the log, and waiting for tasks.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One voter of the group of supervisors. Cheap to clone; lives until [`Node::shutdown`] or the end of its runtime.
@@ -41,11 +41,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node on the current runtime. It returns before the group is formed or joined: watch
-    /// [`Node::formation`] and [`Node::leadership`].
+    /// Starts a node on the current runtime. It returns before the group is formed or joined: watch [`Node::formation`]
+    /// and [`Node::leadership`].
     ///
     /// # Errors
-    /// Settings, disk or listener cannot be used; each error says what to do.
+    ///
+    /// The settings, the data directory or the listen address cannot be used.
     pub fn start(config: Config, tls: Tls) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let (inner, server) = start::start(config, &tls).await?;
@@ -56,10 +57,11 @@ impl Node {
         })
     }
 
-    /// Commits a command and returns its log index and the machine's answer.
+    /// Commits a command and returns its log index and the state machine's reply.
     ///
     /// # Errors
-    /// [`ProposeError::Unknown`] if it may be committed all the same.
+    ///
+    /// After [`ProposeError::Unknown`], the command may still be committed.
     pub async fn propose(&self, command: &Command) -> Result<(u64, Reply), ProposeError> {
         let raft = self.inner.raft().ok_or(ProposeError::NotReady)?;
         let proposal = Proposal::new(command).map_err(|error| ProposeError::Encode(error.to_string()))?;
@@ -77,7 +79,7 @@ impl Node {
                 Outcome::Internal => Err(unknown("a command was answered as none".to_owned())),
             },
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                // A leader that no quorum acknowledges names itself; asking it again helps nobody.
+                // A leader that has lost its quorum names itself. Do not redirect the caller back to it.
                 let leader = to.leader_id.zip(to.leader_node);
                 let leader = leader.filter(|(id, _)| id != raft.node_id());
                 Err(ProposeError::NotLeader { leader })
@@ -93,19 +95,19 @@ impl Node {
         Arc::clone(&self.inner.applied.borrow().state)
     }
 
-    /// Every applied state. A slow reader sees only the latest.
+    /// Subscribes to the applied state. A slow reader sees only the latest.
     #[must_use]
     pub fn watch_state(&self) -> watch::Receiver<Applied> {
         self.inner.applied.subscribe()
     }
 
-    /// Who leads, as this node sees it.
+    /// Subscribes to this node's view of the leadership.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
     }
 
-    /// How far this node is on its way into the group, and what it waits for.
+    /// Subscribes to this node's progress in forming or joining the group.
     #[must_use]
     pub fn formation(&self) -> watch::Receiver<Formation> {
         self.inner.formation.subscribe()
@@ -120,11 +122,12 @@ impl Node {
         Some(acked.elapsed())
     }
 
-    /// Proves with a round trip to a quorum that this node leads, waits until [`Node::state`] holds everything
-    /// committed before, and returns the index of it.
+    /// Confirms leadership with a round trip to a quorum, waits until [`Node::state`] includes everything committed
+    /// earlier, and returns the applied index.
     ///
     /// # Errors
-    /// This node does not lead or cannot prove it.
+    ///
+    /// This node is not the leader or cannot confirm it.
     pub async fn read_index(&self) -> Result<Option<u64>, ReadError> {
         let raft = self.inner.raft().ok_or(ReadError::NotReady)?;
         timeout(READ_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex))
@@ -146,7 +149,8 @@ impl Node {
         self.inner.identity()
     }
 
-    /// Where this build stopped to understand the log, if it did: then this node follows, and neither applies anything nor leads.
+    /// Subscribes to the first log entry that this build does not support. While there is one, this node replicates the
+    /// log but applies nothing from that entry on, and does not stand for election.
     #[must_use]
     pub fn not_understood(&self) -> watch::Receiver<Option<NotUnderstood>> {
         self.inner.understanding.first()
@@ -158,13 +162,13 @@ impl Node {
         self.server.addr
     }
 
-    /// Takes new certificates and authorities into use; established connections stay.
+    /// Installs new certificates and CAs. Established connections stay open.
     pub fn reload_tls(&self, tls: &Tls) {
         self.server.reload(tls);
         self.inner.peers.reload(tls);
     }
 
-    /// Stops the node and closes its files. Hand the leadership on first: [`Node::step_down`].
+    /// Stops the node and closes its files. Call [`Node::step_down`] first to transfer leadership.
     pub async fn shutdown(&self) {
         self.inner.cancel.cancel();
         self.server.shutdown();
@@ -186,7 +190,7 @@ impl Node {
 }
 
 impl Node {
-    /// Waits until this node sees a leader.
+    /// Waits up to `limit` until this node sees `wanted` as the leader.
     pub(super) async fn until_led_by(
         &self,
         wanted: RaftId,

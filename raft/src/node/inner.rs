@@ -1,4 +1,4 @@
-//! What the handle, the listener and formation share.
+//! The state shared by the node handle, the listener and the formation task.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -19,10 +19,10 @@ use crate::net::{ErrorCode, FormRequest, Peers, Phase, StatusAnswer, WireError};
 use crate::types::{Member, RaftId};
 use crate::understood::Understanding;
 
-/// A leader that has been silent for so many election timeouts is not named any more.
+/// A leader that has sent nothing for this many election timeouts is no longer reported as the leader.
 const SILENCE_ELECTIONS: u32 = 2;
 
-/// One node.
+/// The shared state of one Raft node.
 #[derive(Debug)]
 pub(crate) struct Inner {
     pub(crate) config: Config,
@@ -37,11 +37,11 @@ pub(crate) struct Inner {
     pub(super) applied: watch::Sender<Applied>,
     pub(super) leadership: watch::Sender<Leadership>,
     pub(super) asks: mpsc::Sender<Ask>,
-    /// The last leader that sent something, and when.
+    /// The sender and arrival time of the last append request or heartbeat.
     pub(super) heard: Mutex<Option<(RaftId, Instant)>>,
 }
 
-/// openraft, once this node has a log.
+/// The openraft instance, which exists once this node has a log.
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) raft: Raft,
@@ -61,20 +61,20 @@ impl Inner {
         self.config.data_dir.join("log")
     }
 
-    /// Writes who this disk is. Only formation calls it.
+    /// Stores this disk's identity durably. Only formation assigns a new one.
     pub(crate) fn name_disk(&self, identity: Identity) -> Result<(), IdentityError> {
         identity.save(&self.config.data_dir)?;
         self.identity.store(Some(Arc::new(identity)));
         Ok(())
     }
 
-    /// Notes that a leader sent something.
+    /// Records that a message from `leader` has just arrived.
     pub(crate) fn hear(&self, leader: RaftId) {
         *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some((leader, Instant::now()));
     }
 
-    /// Whether `leader` is this node or sent something not long ago. openraft names the leader of the last term that it
-    /// knows even if that one has been silent for hours: with Pre-Vote, silence does not end a term.
+    /// Whether `leader` is this node or has sent a message recently. openraft reports the leader of the last known term
+    /// even after hours without contact, because with pre-vote a lost leader does not end the term.
     pub(super) fn is_heard(&self, leader: RaftId) -> bool {
         if self.identity().is_some_and(|me| me.node_id == leader) {
             return true;
@@ -85,7 +85,7 @@ impl Inner {
         })
     }
 
-    /// The leader that this node knows of and hears.
+    /// The current leader, if this node is in contact with it.
     pub(crate) fn leader(&self) -> Option<(RaftId, Member)> {
         let metrics = self.raft()?.metrics();
         let metrics = metrics.borrow_watched();
@@ -134,7 +134,7 @@ impl Inner {
         }
     }
 
-    /// Hands a peer's wish to form to the formation task, the only one that names this disk.
+    /// Passes a peer's `FormRequest` to the formation task, which alone assigns this disk's identity.
     pub(crate) async fn form(&self, request: FormRequest) -> Result<(), WireError> {
         let gone = || WireError::new(ErrorCode::NotReady, "this supervisor is shutting down");
         let (answer, answered) = oneshot::channel();

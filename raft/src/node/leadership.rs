@@ -1,10 +1,10 @@
-//! Who leads, as this node sees it.
+//! This node's view of the Raft leadership.
 
 use tokio::time::Instant;
 
 use crate::types::RaftId;
 
-/// What this node is in its group.
+/// This node's role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Not in a group yet.
@@ -15,22 +15,23 @@ pub enum Role {
     Follower,
     /// Stands for election.
     Candidate,
-    /// Leads. That alone is no right to act: see [`Node::quorum_acked_age`](crate::Node::quorum_acked_age).
+    /// Is the leader. That alone does not permit external actions: see
+    /// [`Node::quorum_acked_age`](crate::Node::quorum_acked_age).
     Leader,
     /// Raft has stopped; restart the process.
     Stopped,
 }
 
-/// Who leads, as this node sees it.
+/// This node's view of the Raft leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// What this node is.
+    /// This node's role.
     pub role: Role,
     /// The term.
     pub term: u64,
-    /// Who leads the term, if it is this node or is heard.
+    /// The leader of the term, if it is this node or has been in contact recently.
     pub leader: Option<RaftId>,
-    /// Since when role, term and leader are so.
+    /// When the role, term or leader last changed.
     pub since: Instant,
 }
 
@@ -44,7 +45,7 @@ impl Leadership {
         }
     }
 
-    /// Whether role, term and leader are.
+    /// Whether role, term and leader are equal, ignoring `since`.
     pub(super) fn same(&self, other: &Self) -> bool {
         (self.role, self.term, self.leader) == (other.role, other.term, other.leader)
     }

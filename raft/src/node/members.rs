@@ -14,11 +14,11 @@ use super::inner::Inner;
 use crate::machine::Raft;
 use crate::types::{Member, RaftId, TypeConfig};
 
-/// A transfer takes milliseconds; after this the target is not going to lead.
+/// Timeout of a leadership transfer, which normally takes milliseconds.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A membership change waits for a quorum of both the old and the new voters.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often a learner's progress is looked at.
+/// How often a learner's progress is polled.
 const CATCH_UP_POLL: Duration = Duration::from_millis(20);
 
 impl Node {
@@ -40,9 +40,11 @@ impl Node {
             .map_err(|_| MemberError::Timeout(TRANSFER_TIMEOUT))
     }
 
-    /// Hands the leadership to the voter that has most of the log. Does nothing if this node does not lead.
+    /// Transfers leadership to the voter with the highest replicated index. Does nothing if this node is not the
+    /// leader.
     ///
     /// # Errors
+    ///
     /// No other voter could take over.
     pub async fn step_down(&self) -> Result<(), MemberError> {
         let raft = match self.inner.leading() {
@@ -66,7 +68,7 @@ impl Node {
         }
     }
 
-    /// All members that this node knows of: id, who it is, whether it votes.
+    /// All known members: the id, the member, and whether it is a voter.
     #[must_use]
     pub fn members(&self) -> Vec<(RaftId, Member, bool)> {
         let voters: BTreeSet<RaftId> = match self.inner.raft() {
@@ -113,7 +115,7 @@ impl Node {
 }
 
 impl Inner {
-    /// openraft, if this node leads.
+    /// Returns the openraft instance if this node is the leader.
     pub(crate) fn leading(&self) -> Result<&Raft, MemberError> {
         let raft = self.raft().ok_or(MemberError::NotReady)?;
         if raft.is_leader() {
@@ -129,7 +131,7 @@ impl Inner {
             .await
     }
 
-    /// Waits until a learner has what this leader has now.
+    /// Waits until a learner has replicated the log up to this leader's current last index.
     pub(crate) async fn catch_up(&self, id: RaftId) -> Result<(), MemberError> {
         let raft = self.leading()?;
         if self.members().iter().all(|(known, _)| *known != id) {
@@ -160,7 +162,7 @@ impl Inner {
         let mut voters: BTreeSet<RaftId> = raft.voter_ids().filter(|id| !old.contains(id)).collect();
         voters.insert(new);
         self.change(ChangeMembers::ReplaceAllVoters(voters)).await?;
-        // Voters that were replaced are gone by now; learners under the old ids are not.
+        // That change removed the old ids that were voters, but not those that were learners.
         let rest: BTreeSet<RaftId> = self
             .members()
             .into_iter()
@@ -173,10 +175,10 @@ impl Inner {
         self.change(ChangeMembers::RemoveNodes(rest)).await
     }
 
-    /// Whether an id votes, in a configuration that is final, and no former id of the same supervisor is left.
+    /// Whether `id` is a voter in a non-joint configuration that contains no previous id of the same supervisor.
     ///
-    /// A leader may have died between the two halves of a replacement. The group then needs a majority of the old voters
-    /// too, and one of them has lost its disk.
+    /// A leader can die between the two phases of a replacement. The joint configuration then also needs a majority of
+    /// the old voters, one of which has lost its disk.
     pub(crate) fn is_settled(&self, id: RaftId) -> bool {
         let Some(raft) = self.raft() else {
             return false;
@@ -190,7 +192,7 @@ impl Inner {
         final_voter && holders.all(|(holder, _)| *holder == id)
     }
 
-    /// On the leader: finishes a change that a former leader has left half done.
+    /// On the leader, completes a membership change that a previous leader left in a joint configuration.
     pub(crate) async fn finish_change(&self) -> Result<(), MemberError> {
         let Ok(raft) = self.leading() else {
             return Ok(());
@@ -198,7 +200,7 @@ impl Inner {
         let wanted = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
-            // An uncommitted half belongs to a change that is under way.
+            // An uncommitted configuration belongs to a change that is still in progress.
             if metrics.membership_config != metrics.committed_membership_config {
                 return Ok(());
             }
@@ -210,7 +212,8 @@ impl Inner {
         self.change(ChangeMembers::ReplaceAllVoters(wanted)).await
     }
 
-    /// Runs a change to its end even if the caller goes away, so that no joint configuration is left behind.
+    /// Runs a membership change to completion even if the caller is cancelled, so that no joint configuration is left
+    /// behind.
     async fn change(&self, change: ChangeMembers<RaftId, Member>) -> Result<(), MemberError> {
         let raft = self.leading()?.clone();
         let changing = self

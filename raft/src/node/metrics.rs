@@ -1,4 +1,4 @@
-//! Figures of a node, for status pages and exporters.
+//! A node's metrics, for status pages and exporters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,14 @@ use super::handle::Node;
 use crate::types::RaftId;
 use crate::understood::NotUnderstood;
 
-/// Figures of a node at one moment.
+/// A snapshot of a node's metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeMetrics {
     /// This node's id.
     pub id: RaftId,
     /// The term.
     pub term: u64,
-    /// Who leads.
+    /// The current leader.
     pub leader: Option<RaftId>,
     /// Whether Raft has stopped, and why.
     pub stopped: Option<String>,
@@ -34,14 +34,14 @@ pub struct NodeMetrics {
     pub purged: Option<u64>,
     /// On the leader: the last entry that each member is known to hold.
     pub matched: BTreeMap<RaftId, Option<u64>>,
-    /// On the leader: how long ago each member answered, in milliseconds.
+    /// On the leader: the time since each member last responded, in milliseconds.
     pub answered_ms: BTreeMap<RaftId, u64>,
-    /// Where this build stopped to understand the log: upgrade this supervisor.
+    /// The first log entry that this build does not support. If set, this supervisor must be upgraded.
     pub not_understood: Option<NotUnderstood>,
 }
 
 impl Node {
-    /// Figures of this node; none before it has a log.
+    /// This node's metrics, or `None` before it has a log.
     #[must_use]
     pub fn metrics(&self) -> Option<NodeMetrics> {
         let running = self.inner.slot.get()?;
@@ -70,7 +70,7 @@ impl Node {
 }
 
 impl super::Inner {
-    /// On the leader: how long ago each other member answered.
+    /// On the leader: the time since each other member last responded.
     pub(crate) fn answered(&self) -> BTreeMap<RaftId, Duration> {
         let Some(raft) = self.raft() else {
             return BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The running node and what one can ask of it. Start with [`Node`].
+//! The running Raft node and its API. Start with [`Node`].
 
 mod error;
 mod handle;

@@ -1,4 +1,4 @@
-//! Tells whoever waits for it when the leadership changes.
+//! Publishes leadership changes to subscribers.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::machine::Raft;
 /// Publishes every change until the node or its Raft stops.
 pub(super) async fn publish(inner: Arc<Inner>, raft: Raft, changes: watch::Sender<Leadership>) {
     let mut metrics = raft.metrics();
-    // Silence makes no metric change; it is looked for.
+    // Losing contact with the leader changes no metric, so it has to be polled.
     let look_again = inner.config.profile.election_max();
     loop {
         let now = read(&inner, &raft);

@@ -1,4 +1,4 @@
-//! Starting: settings, disk, listener, then formation.
+//! Node startup: validates the settings, opens the data directory, listens, and starts formation.
 
 use std::fs;
 use std::net::TcpListener;
@@ -23,7 +23,7 @@ use crate::machine::{Applied, MachineHost, Raft};
 use crate::net::{self, NetworkFactory, Peers, Server, Tls};
 use crate::understood::{NotUnderstood, Understanding};
 
-/// Wishes to form that may wait; peers ask once per attempt.
+/// Capacity of the queue of `FormRequest`s. A peer sends one per attempt.
 const ASKS_MAX: usize = 8;
 
 pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Server), StartError> {
@@ -90,7 +90,8 @@ impl Inner {
     }
 }
 
-/// Makes the folder, reads its identity and refuses a folder that holds half of something.
+/// Creates the data directory and reads its identity. Refuses a log without an identity, and an identity whose log is
+/// lost.
 fn open_folder(config: &Config) -> Result<Option<Identity>, StartError> {
     let path = config.data_dir.clone();
     if let Err(source) = fs::create_dir_all(&path) {
@@ -138,7 +139,7 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
     };
     let log_closed = log.closed();
     let mut config = (*inner.raft_config).clone();
-    // From the first moment; later `inner` sees to it.
+    // Set the initial value here; `stand_for_election` updates it later.
     config.enable_elect = inner.understanding.first().borrow().is_none();
     let raft = Raft::new(identity.node_id, Arc::new(config), network, log, machine)
         .await
@@ -146,7 +147,7 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
     Ok(Running { raft, log_closed })
 }
 
-/// Keeps a node from leading while its log holds what it does not understand.
+/// Disables elections on this node while its log contains an unsupported entry.
 async fn stand_for_election(raft: Raft, mut first: watch::Receiver<Option<NotUnderstood>>, stop: CancellationToken) {
     loop {
         let understands = first.borrow_and_update().is_none();

@@ -13,7 +13,7 @@ fn writes_survive_the_leader_and_a_restart_of_all() {
         lab.until_applied(host, first);
         assert_eq!(lab.keys(host), ["one"]);
     }
-    // On a busy machine the leadership may move at any time; every question is asked until it is answered.
+    // On a busy machine the leadership can move at any time, so each check is retried until it succeeds.
     lab.until("a follower names the leader", |lab| {
         let follower = (lab.leader() + 1) % 3;
         let refused = lab.on(follower, lab.node(follower).propose(&note("elsewhere")));

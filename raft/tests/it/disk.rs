@@ -1,4 +1,4 @@
-//! A file layer that loses what was not synced, and fails when told to.
+//! A storage backend that loses unsynced writes and can inject failures.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -45,12 +45,13 @@ impl Disk {
         self.0.lock().unwrap().fuse = Some(calls);
     }
 
-    /// What is there after a crash that loses every unsynced write.
+    /// The contents after a crash that loses every unsynced write.
     pub(crate) fn dropped(&self) -> Vec<u8> {
         self.0.lock().unwrap().durable.clone()
     }
 
-    /// What is there after a crash in which any of the unsynced writes, or parts of them, reached the platter.
+    /// The contents after a crash in which an arbitrary subset of the unsynced writes, or parts of them, reached the
+    /// disk.
     pub(crate) fn torn(&self, seed: u64) -> Vec<u8> {
         let mut rng = StdRng::seed_from_u64(seed);
         let inner = self.0.lock().unwrap();

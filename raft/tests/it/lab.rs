@@ -172,7 +172,7 @@ impl Lab {
         }
     }
 
-    /// Commits a note through whoever leads.
+    /// Commits a note through the current leader.
     pub(crate) fn write(&self, key: &str) -> u64 {
         let mut index = 0;
         self.until("a write is committed", |lab| {

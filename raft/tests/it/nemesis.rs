@@ -1,4 +1,5 @@
-//! Faults while others write: what was acknowledged is there, once, in the same order everywhere.
+//! Injects faults during writes, and checks that every acknowledged write is applied once, in the same order on every
+//! node.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -106,7 +107,7 @@ fn acknowledged_writes_survive_crashes_and_lost_disks() {
     }
 }
 
-/// Lets peers reach a host through a relay, and says where the host has to listen.
+/// Routes peers to a host through a proxy, and returns the address on which the host must listen.
 fn behind_a_relay(lab: &mut Lab, host: usize, delay: Duration) -> (Proxy, SocketAddr) {
     let (relay, target) = (reserve(), reserve().local_addr().unwrap());
     lab.peers[host].raft_addr = relay.local_addr().unwrap().to_string();
@@ -159,7 +160,7 @@ fn a_follower_that_hears_nothing_disturbs_nobody() {
     lab.until("s3 hears no leader", |lab| {
         lab.node(2).leadership().borrow().leader.is_none()
     });
-    // Many election timeouts: it asks for pre-votes, and the others, who hear their leader, say no.
+    // Wait many election timeouts. The node requests pre-votes, which the others refuse because they have a leader.
     std::thread::sleep(Duration::from_secs(4));
     let written = lab.write("two");
     let after = *lab.node(leader).leadership().borrow();
