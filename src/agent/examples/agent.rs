@@ -1,5 +1,5 @@
-//! An agent alone, from a JSON file: `agent CONFIG`. For tests that need a process of its own; the product's binary is
-//! `quorate agent`.
+//! Runs a standalone agent from a JSON file: `agent CONFIG`. Tests use it when they need a separate process; the
+//! production command is `quorate agent`.
 
 use std::error::Error;
 

@@ -19,12 +19,12 @@ pub enum Error {
     /// The certificates cannot be used.
     #[error("the agent's certificates cannot be used")]
     Tls(#[source] TlsError),
-    /// The certificate names somebody else.
+    /// The certificate was issued for another identity.
     #[error("the certificate names `{found}`, but this agent is `{wanted}`; issue one with `quorate pki`")]
     WrongCertificate {
-        /// Who the certificate is for.
+        /// The identity in the certificate.
         found: String,
-        /// Who this agent is.
+        /// This agent's identity.
         wanted: String,
     },
     /// A password file is missing.
@@ -42,18 +42,18 @@ pub enum Error {
     /// An address is taken.
     #[error("cannot listen on {address} (`{field}`); stop what uses it, or configure another one")]
     Listen {
-        /// Which setting.
+        /// The name of the setting.
         field: &'static str,
         /// The address.
         address: SocketAddr,
-        /// What the system said.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The agent's memory cannot be used.
+    /// The agent's state file cannot be used.
     #[error("cannot use the agent's state file")]
     Memory(#[source] MemoryError),
-    /// The thread that tries the disk cannot be started.
+    /// The disk probe thread cannot be started.
     #[error("cannot start the disk probe thread")]
     DiskProbe(#[source] io::Error),
     /// The agent was killed while it replaced the data directory, and cannot finish that.
@@ -61,7 +61,7 @@ pub enum Error {
     Rebuild {
         /// The node's home.
         path: PathBuf,
-        /// What the system said.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -71,23 +71,23 @@ pub enum Error {
     /// The home folder cannot be made or written.
     #[error("cannot use `{}`; `server.home` must be a folder that the agent may write", path.display())]
     Home {
-        /// Which.
+        /// The directory.
         path: PathBuf,
-        /// What the system said.
+        /// The cause.
         #[source]
         source: io::Error,
     },
 }
 
-/// Why the agent's memory cannot be read or written.
+/// Why the agent's state file cannot be read or written.
 #[derive(Debug, Error)]
 pub enum MemoryError {
-    /// The file system refused.
+    /// An I/O operation failed.
     #[error("cannot access `{}`", path.display())]
     Access {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -107,12 +107,12 @@ pub enum MemoryError {
     Foreign {
         /// The file.
         path: PathBuf,
-        /// Whose it is.
+        /// The cluster and node in the file.
         found: String,
-        /// Who this agent is.
+        /// This agent's cluster and node.
         wanted: String,
     },
-    /// A data directory without its memory.
+    /// A data directory exists but its state file does not.
     #[error(
         "`{}` is missing although there is a data directory: this node's promised epoch is unknown. Restore the file, \
          or move the data directory away and let the node be rebuilt", path.display()

@@ -1,18 +1,18 @@
 //! The agents: each starts, gates, fences and reports on one server. See [`redis`] and [`seaweedfs`] for those engines.
 //!
-//! The MariaDB agent is the parent process of a `mariadbd`, its only door, its boot gate and its lease.
-//!
-//! Decisions are taken in [`machine`], which does no IO; the rest of the crate carries them out.
+//! The MariaDB agent runs `mariadbd` as a child process, proxies all connections to it, and enforces the boot gate and
+//! the lease. All decisions are made in [`machine`], which does no I/O; the rest of the crate executes them.
 //!
 //! ```text
 //!   supervisors ──orders, leases──►┐                     ┌──► server: start, kill, SQL steps
-//!   server ──exit, facts, probes──►├─► machine::handle ──┼──► door: who is admitted, whose acks pass
-//!   door, relay, failsafe ────────►┘    (event, time in) ├──► relay: which primary the replica is fed from
-//!                                                        ├──► rebuild: the data directory, from another node's
-//!                                                        └──► disk: the promise, before anything else; report
+//!   server ──exit, facts, probes──►├─► machine::handle ──┼──► proxy: admitted connections, forwarded acks
+//!   proxy, relay, failsafe ───────►┘    (event, time in) ├──► relay: the primary to replicate from
+//!                                                        ├──► rebuild: copy another node's data directory
+//!                                                        └──► disk: persist the promise first; then report
 //! ```
 //!
-//! Start with [`machine::Machine`], then `mariadb/shell.rs`, which carries out its effects, and `mariadb/run.rs`, which puts an agent together.
+//! Start with [`machine::Machine`]. Then read `mariadb/shell.rs`, which executes its effects, and `mariadb/run.rs`, which
+//! assembles an agent.
 
 mod error;
 mod host;

@@ -1,4 +1,4 @@
-//! The agent's work on MariaDB: its decisions, the server process, the door, replication and rebuilds.
+//! The MariaDB agent: its state machine, the server process, the proxy, replication and rebuilds.
 
 pub(crate) mod adopt;
 pub(crate) mod config;

@@ -12,7 +12,7 @@ use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-/// The metrics of one scrape. Each has a recorder of its own, so that a value that is no longer known disappears.
+/// The metrics of one scrape. Each scrape has its own recorder, so a value that is no longer known disappears.
 pub(crate) struct Scrape(PrometheusRecorder);
 
 type Labels<'a> = &'a [(&'static str, String)];

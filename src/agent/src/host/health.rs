@@ -1,4 +1,5 @@
-//! Health and metrics of the MariaDB agent. Local facts only: whether replication works is not its liveness.
+//! Health endpoints and metrics of the MariaDB agent. They use only local facts, and liveness does not depend on
+//! replication.
 
 use std::sync::Arc;
 
@@ -36,8 +37,8 @@ pub(crate) async fn serve(
     endpoints::serve(listener, move || readiness(ready.borrow().as_ref()), collect, stop).await;
 }
 
-/// A node counts as ready once it is the primary or can acknowledge: whoever restarts one node after the other waits for it, or the next
-/// restart would stop the writes.
+/// A node is ready once it serves clients or replicates. A rolling restart waits for readiness, because restarting the
+/// next node before this one can acknowledge would stop writes.
 fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
     match report {
         Some(report) if report.is_stuck() => {

@@ -1,8 +1,10 @@
-//! The agent's memory on disk: two copies in one file of fixed size, so that a promise costs one overwrite and one sync.
+//! The MariaDB agent's state file, which holds its promise. It has two fixed-size copies, so an update is durable after
+//! one overwrite and one sync.
 //!
-//! The first copy is written and synced, which is when the memory counts as kept; then the second. A write that was cut
-//! off spoils the first copy and leaves the second, which holds what was kept before; damage that comes later
-//! spoils one of two equal copies. The file itself is made beside and renamed into place.
+//! Rule: an update counts as persisted once the first copy is synced; the second copy is written afterwards. A torn
+//! write of the first copy leaves the previous state in the second, and later corruption affects one of two equal
+//! copies. The file is created under a temporary name and renamed. Invariant: a persisted promise survives a crash (I2
+//! in docs/protocol.md).
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -19,14 +21,14 @@ use tokio_util::sync::CancellationToken;
 use crate::error::MemoryError;
 use crate::mariadb::machine::{Durable, Event};
 
-/// File of the memory in the node's home.
+/// Name of the state file in the node's home directory.
 pub(crate) const MEMORY_FILE: &str = "quorate-agent.json";
-/// Size of one copy; a block of its own, so that a cut-off write touches no other.
+/// Size of one copy. Each fills a disk block, so a torn write cannot affect the other.
 const COPY_BYTES: usize = 4096;
-/// A disk that refuses a write is tried again after this.
+/// Delay before a failed write is retried.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// Where the memory is and whose it is.
+/// The path of the state file, and the node that owns it.
 #[derive(Debug, Clone)]
 pub(crate) struct Memory {
     path: PathBuf,
@@ -41,7 +43,7 @@ struct Content {
     cluster: ClusterId,
     node: NodeId,
     memory: Durable,
-    /// CRC-32 of the file with this field at 0.
+    /// CRC-32 of the other fields.
     checksum: u32,
 }
 
@@ -58,8 +60,8 @@ impl Memory {
         Self { path, cluster, node }
     }
 
-    /// Reads it. A node without a data directory begins with an empty one, which is written before the
-    /// data directory is made; so a data directory without its memory means that the memory was lost.
+    /// Loads the state, or creates an empty one if the node has no data directory. The file is always written before
+    /// the data directory is created, so a data directory without it means that the file was lost.
     pub(crate) fn load_or_begin(&self, has_data: bool) -> Result<Durable, MemoryError> {
         if let Some(memory) = self.load()? {
             return Ok(memory);
@@ -80,7 +82,7 @@ impl Memory {
             Err(source) => return Err(self.access(source)),
         };
         let (first, second) = text.split_at(text.len().min(COPY_BYTES));
-        // Both whole: the first is the newer one.
+        // If both copies are valid, the first is at least as new.
         let content = match (parse(first), parse(second)) {
             (Ok(content), _) | (Err(_), Ok(content)) => content,
             (Err(why), Err(_)) => {
@@ -104,7 +106,7 @@ impl Memory {
             .map_err(|source| self.access(source))
     }
 
-    /// Keeps it: durable on return.
+    /// Writes the first copy. The state is durable on return.
     pub(crate) fn store(&self, memory: &Durable) -> Result<(), MemoryError> {
         self.overwrite(0, memory)
     }
@@ -162,7 +164,7 @@ fn parse(text: &[u8]) -> Result<Content, String> {
     }
 }
 
-/// Writes the newest of what is wanted, one after the other, and tells when it is on disk.
+/// Writes the latest requested state, one write at a time, and sends `Event::Persisted` when it is durable.
 pub(crate) async fn keep(
     memory: Memory,
     mut wanted: watch::Receiver<Option<Durable>>,

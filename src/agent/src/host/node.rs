@@ -1,4 +1,5 @@
-//! The control side of a Redis or SeaweedFS agent: reports out, orders in, health and metrics. The server depends on none of it.
+//! The control plane of a Redis or SeaweedFS agent: it sends reports, receives orders, and serves health and metrics.
+//! The server keeps running without it.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -29,12 +30,12 @@ use super::orders::{Order, Orders};
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// Time for the links to send the last report before the agent exits.
 const LINGER: Duration = Duration::from_millis(20);
-/// Orders that wait to be checked.
+/// Capacity of the queue of received orders.
 const ORDERS_MAX: usize = 16;
-/// Between log lines about stale orders.
+/// Minimum interval between log lines about stale orders.
 const LOG_STALE_EVERY: Duration = Duration::from_secs(60);
 
-/// An engine's report, and its other differences on the link.
+/// An engine's report, and the engine-specific parts of the supervisor link.
 pub(crate) trait Report: Clone + Default + PartialEq + Send + Sync + 'static {
     type Order: Order;
     /// The role in the agent's certificate.
@@ -57,7 +58,7 @@ pub(crate) struct Node<R: Report> {
     options: NodeOptions,
 }
 
-/// What only an agent with supervisors has.
+/// The state that exists only when the agent has supervisors.
 struct Supervision<O> {
     tls: Arc<Tls>,
     /// A renewal exists only in the agent's memory. It would hide the expiry of a certificate that the server reads from disk.
@@ -109,7 +110,7 @@ impl<R: Report> Node<R> {
             .unwrap_or_default()
     }
 
-    /// What forbids automatic action now.
+    /// The pause or other setting that currently forbids automatic action, if any.
     pub(crate) fn hold(&self) -> Option<Hold> {
         self.status.borrow().1.hold(&self.order(), Clock.unix())
     }

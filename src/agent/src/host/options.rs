@@ -35,7 +35,7 @@ pub struct LinkOptions {
     pub host: Option<String>,
     /// Where the last order is stored; by default in the server's data directory.
     pub state_dir: Option<PathBuf>,
-    /// What the agent runs.
+    /// The agent's version and build.
     pub build: BuildInfo,
 }
 

@@ -1,4 +1,5 @@
-//! Tries the other nodes' doors. Replicas do not talk to each other, so a firewall between them would first show in a failover.
+//! Checks connectivity to the other nodes' proxy ports. Replicas do not normally connect to each other, so a firewall
+//! between them would otherwise go unnoticed until a failover.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,21 +15,21 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Between two rounds.
+/// Interval between rounds of checks.
 const EVERY: Duration = Duration::from_secs(2);
-/// For one connection, the name's lookup included.
+/// Timeout of one connection attempt, including DNS resolution.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// The other nodes.
+/// The other nodes' addresses and the results of connecting to them.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
-    /// `host:port` of their doors, as a supervisor has told them last.
+    /// `host:port` of each node's proxy port, as last sent by a supervisor.
     pub(crate) doors: watch::Sender<BTreeMap<NodeId, String>>,
     pub(crate) dials: Dials,
 }
 
 impl Peers {
-    /// Until `stop`.
+    /// Runs checks until `stop` is cancelled.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
         while stop.run_until_cancelled(self.round()).await.is_some() {}
     }

@@ -13,9 +13,9 @@ use tokio::time::timeout;
 
 use super::error::ServeError;
 
-/// Shorter stops are harmless: no client has given up.
+/// How long a process must be stopped to count as frozen. Clients do not time out during shorter stops.
 const FROZEN_MIN: Duration = Duration::from_millis(500);
-/// From SIGTERM to SIGKILL.
+/// Time between SIGTERM and SIGKILL.
 const STOP_MAX: Duration = Duration::from_secs(30);
 
 /// A server's process.
@@ -93,7 +93,7 @@ impl StopSignals {
     }
 }
 
-/// Tells a frozen server from a busy one by its process state.
+/// Distinguishes a frozen server from a busy one by its process state.
 #[derive(Debug)]
 pub(crate) struct FreezeDetector {
     pid: Option<u32>,

@@ -1,4 +1,4 @@
-//! Signals, and the duties of the first process of a container.
+//! Signal handling, and reaping of orphans when the agent is PID 1 of a container.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::mariadb::machine::Event;
 use quorate_api::chain;
 
-/// What the agent listens for.
+/// The signals that the agent handles.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -30,7 +30,7 @@ impl Signals {
         })
     }
 
-    /// A request to stop before there is anything to stop.
+    /// Waits for a stop request. Used during startup, before the state machine runs.
     pub(crate) async fn asked(&mut self, shutdown: &CancellationToken) {
         tokio::select! {
             () = shutdown.cancelled() => {}
@@ -48,7 +48,7 @@ impl Signals {
         stop: CancellationToken,
     ) {
         let mut asked = false;
-        // The signal that made the caller cancel `shutdown` comes here too, and is the same request.
+        // The signal that made the caller cancel `shutdown` also arrives here, and must not count as a second request.
         let mut same = false;
         loop {
             tokio::select! {
@@ -85,8 +85,7 @@ fn reload(tls: &Tls) {
     }
 }
 
-/// Collects processes whose parents are gone. Our own child, the server, is waited for by its own thread, which also copes
-/// with its status having been collected here.
+/// Reaps orphaned processes. This may also reap the server; the thread that waits for it tolerates that.
 fn reap_orphans() {
     while let Ok(Some(_)) = waitid(WaitId::All, WaitIdOptions::EXITED | WaitIdOptions::NOHANG) {}
 }

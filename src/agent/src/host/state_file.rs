@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-/// Between attempts to write.
+/// Delay before a failed write is retried.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// How long an exiting agent waits for its disk.
 const FLUSH_MAX: Duration = Duration::from_secs(2);
@@ -24,7 +24,7 @@ pub(crate) struct StateFile<T> {
     saved: watch::Sender<T>,
 }
 
-/// Returns none if the file does not exist.
+/// Reads a JSON file. Returns `None` if it does not exist.
 pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
@@ -34,7 +34,7 @@ pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 }
 
 impl<T: Clone + PartialEq + Serialize> StateFile<T> {
-    /// `value` counts as saved.
+    /// Creates the handle, assuming that `value` is already saved.
     pub(crate) fn new(path: PathBuf, value: T) -> Self {
         Self {
             path,

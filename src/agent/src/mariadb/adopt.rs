@@ -27,9 +27,9 @@ use crate::mariadb::config::Config;
 use crate::mariadb::prepare::{find_binaries, new_identity};
 use crate::mariadb::tuning;
 
-/// Below the node's home.
+/// Name of the work directory in the node's home.
 const WORK_DIR: &str = "adopting";
-/// Includes crash recovery.
+/// Timeout for starting the server, including crash recovery.
 const START_MAX: Duration = Duration::from_secs(1800);
 /// With these, the server would open the original's files instead of the copy's.
 const PATH_OPTIONS: [&str; 4] = [
@@ -185,7 +185,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
         layout: server.layout.clone(),
         run_as: config.server.run_as.clone(),
     };
-    // Above the ids that rebuilt nodes draw.
+    // The range is above the server ids that rebuilt nodes choose.
     let state: GtidSet = [Gtid::seed(StdRng::from_os_rng().random_range(1 << 31..u32::MAX))]
         .into_iter()
         .collect();

@@ -64,7 +64,8 @@ pub struct Door {
     /// the nodes on which it was used.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unlogged_writes: bool,
-    /// The routers that may connect; unless set, every one with a certificate for this cluster. The supervisors have the same setting.
+    /// The routers that may connect. By default, any router with a certificate for this cluster. The supervisors have
+    /// the same setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<BTreeSet<String>>,
     /// Maximum number of connections of all kinds.
@@ -76,7 +77,7 @@ const fn default_connections() -> u32 {
     4096
 }
 
-/// The relay.
+/// The loopback replication relay.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Relay {
@@ -84,7 +85,7 @@ pub struct Relay {
     pub listen: SocketAddr,
 }
 
-/// The server.
+/// The MariaDB server and its files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Server {
@@ -96,10 +97,10 @@ pub struct Server {
     pub socket: Option<PathBuf>,
     /// `server_id` for a new data directory; unique in the cluster, and never used again after a rebuild.
     pub server_id: u32,
-    /// Path of `mariadbd`; looked for in the usual places unless set.
+    /// Path of `mariadbd`; by default it is searched for in the standard locations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mariadbd: Option<PathBuf>,
-    /// Path of `mariadb-install-db`; looked for in the usual places unless set.
+    /// Path of `mariadb-install-db`; by default it is searched for in the standard locations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub install_db: Option<PathBuf>,
     /// The system user that runs the server; the agent's own unless set.
@@ -174,9 +175,10 @@ pub struct Metrics {
 pub struct Timing {
     /// Longest time between two reports.
     pub report_ms: u64,
-    /// Lease that this node gives to its primary while the supervisors are silent: the policy's `lease_ttl_ms`.
+    /// Duration of the failsafe lease that this node grants its primary while the supervisors are unreachable. Use the
+    /// policy's `lease_ttl_ms`.
     pub failsafe_ttl_ms: u64,
-    /// Silence of the supervisors after which a primary asks its replicas for a lease.
+    /// Time without contact from the supervisors after which a primary requests a failsafe lease from its replicas.
     pub failsafe_after_ms: u64,
     /// How long a planned stop waits for another node to take over.
     pub handover_wait_ms: u64,
@@ -197,7 +199,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// For the machine.
+    /// Converts these values to the state machine's settings.
     #[must_use]
     pub fn settings(&self) -> Settings {
         let failsafe_ttl = Duration::from_millis(self.failsafe_ttl_ms);
@@ -218,7 +220,7 @@ impl Timing {
 }
 
 impl Config {
-    /// What parsing cannot see: each complaint names the field.
+    /// Validates the configuration beyond parsing. Each message names the invalid field.
     #[must_use]
     pub fn complaints(&self) -> Vec<String> {
         let mut found = Vec::new();

@@ -1,4 +1,4 @@
-//! A replica that has started gets the rows of tables with `ENGINE=MEMORY` from the primary's agent.
+//! Copies the rows of `ENGINE=MEMORY` tables from the primary's agent to a replica that has restarted.
 //!
 //! ```text
 //! primary's agent   Held ─ Run … ─ All ────────── StillHeld
@@ -20,32 +20,32 @@ use crate::mariadb::feed::{Caller, DialError, dial};
 use crate::mariadb::machine::Target;
 use quorate_api::chain;
 
-/// For one statement.
+/// Timeout of one statement.
 const LIMIT: Duration = Duration::from_secs(5);
-/// Longest time for which writes to such tables wait.
+/// Maximum time for which writes to these tables are blocked.
 const HELD_MAX: Duration = Duration::from_secs(10);
 
-/// What the primary's agent says.
+/// A message from the primary's agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Said {
-    /// Nobody writes to the tables from now on, and everything before is in the binlog up to here.
+    /// The tables are locked against writes, and all earlier writes are in the binlog up to `position`.
     Held { position: GtidSet, left_out: Vec<String> },
-    /// Part of their rows.
+    /// A statement that transfers some of the rows.
     Run { sql: String },
-    /// That was the last part.
+    /// All statements have been sent.
     All,
-    /// Nobody has written to them until now.
+    /// The lock was held throughout, so the copy is consistent.
     StillHeld,
-    /// They cannot be had now.
+    /// The transfer failed.
     Failed { why: String },
 }
 
-/// What the replica's agent answers to [`Said::All`].
+/// The replica's reply to [`Said::All`].
 #[derive(Debug, Serialize, Deserialize)]
 struct Filled {}
 
-/// Why a replica did not get them.
+/// Why a replica could not fill its MEMORY tables.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FillError {
     #[error("cannot query the primary")]
@@ -60,7 +60,7 @@ pub(crate) enum FillError {
     Sql(#[from] SqlError),
 }
 
-/// Gives them to a replica. Writes to them wait for as long.
+/// Sends the rows of the MEMORY tables to a replica. Writes to the tables are blocked meanwhile.
 pub(crate) async fn give(
     connector: &Connector,
     layout: &Layout,
@@ -94,7 +94,7 @@ pub(crate) async fn give(
     send(&mut to, &last).await
 }
 
-/// Fills them on this replica. Returns those that could not be had, with the reason.
+/// Fills this replica's MEMORY tables. Returns the tables that were left out, each with the reason.
 pub(crate) async fn take(connector: &Connector, caller: &Caller, target: &Target) -> Result<Vec<String>, FillError> {
     let purpose = Purpose::MemoryTables {
         node: caller.node.clone(),

@@ -1,4 +1,4 @@
-//! Checks the server program and the data directory, and makes what is missing.
+//! Checks the server binary and the data directory, and initialises the directory if it is missing.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,12 +20,12 @@ use crate::mariadb::config::Config;
 use crate::mariadb::machine::Durable;
 use crate::mariadb::tuning;
 
-/// `mariadbd --version`.
+/// Timeout of `mariadbd --version`.
 const VERSION_MAX: Duration = Duration::from_secs(20);
-/// Initialising a data directory on a slow disk.
+/// Timeout for initialising a data directory, sized for a slow disk.
 const INSTALL_MAX: Duration = Duration::from_secs(600);
 
-/// What is known of the server before it is started.
+/// Everything needed to start the server.
 pub(crate) struct Prepared {
     pub(crate) identity: Identity,
     pub(crate) launch: Launch,
@@ -56,7 +56,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
         NodeId::new(config.node.as_str()),
     );
     let datadir = layout.datadir();
-    // Another node's directory is named as such before its missing memory is.
+    // Check the identity first, so that another node's directory is reported as such and not as a missing state file.
     if let Some(found) = Identity::read(&datadir).map_err(|error| Error::Install(error.into()))? {
         let (cluster, node) = (
             ClusterId::new(config.cluster.as_str()),

@@ -1,4 +1,5 @@
-//! Puts an agent together: checks everything first, then listens, then lets the machine decide.
+//! Starts a MariaDB agent: validates the configuration, binds the listeners, prepares the server, and runs the state
+//! machine.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -37,17 +38,18 @@ use crate::mariadb::rebuild::{Donor, Worker};
 use crate::mariadb::server::{BinlogWatch, Mood, Site, watch_disk};
 use crate::mariadb::shell::Shell;
 
-/// Events that wait for the owner task.
+/// Capacity of the state machine's event queue.
 const EVENTS_MAX: usize = 256;
-/// Answers to failsafe questions that wait.
+/// Capacity of the queue of failsafe grants.
 const ANSWERS_MAX: usize = 4;
-/// Tasks that do not end by themselves are left behind; the process ends anyway.
+/// How long shutdown waits for tasks. Any that remain end with the process.
 const TASKS_END_MAX: Duration = Duration::from_secs(2);
 
-/// Runs an agent until it is asked to stop, by a signal or by `shutdown`, and its server is dead.
+/// Runs an agent until a signal or `shutdown` requests a stop and its server has exited.
 ///
 /// # Errors
-/// If the agent cannot start; nothing was changed then but what was missing.
+///
+/// The agent cannot start. Missing files may have been created by then.
 pub async fn run(config: Config, shutdown: CancellationToken) -> Result<(), Error> {
     run_with_build(config, BuildInfo::new(None), shutdown).await
 }
@@ -111,7 +113,7 @@ pub fn run_with_build(
     })
 }
 
-/// What every part is given.
+/// The dependencies that the agent's components share.
 struct Agent {
     config: Config,
     build: BuildInfo,
@@ -132,7 +134,7 @@ impl Agent {
         signals.run(self.tls.clone(), self.events.clone(), shutdown, self.stop.clone())
     }
 
-    /// Starts every task but the owner's.
+    /// Starts the background tasks and returns the shell that owns the state machine.
     fn assemble(&self, server: Prepared, secrets: Secrets, listeners: Listeners, disk: mpsc::Sender<()>) -> Shell {
         let stop = || self.stop.clone();
         let identity = machine::Identity {
@@ -319,7 +321,7 @@ fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Ev
 
 type Answering = mpsc::Sender<FailsafeGrant>;
 
-/// Everything that is listened on, taken before anything is changed.
+/// The agent's listening sockets, bound before anything on disk is changed.
 struct Listeners {
     door: TcpListener,
     relay: TcpListener,

@@ -1,4 +1,4 @@
-//! The door is transparent. Its overhead is measured by `make bench`.
+//! The agent's proxy is transparent to clients. Its overhead is measured by `make bench`.
 
 use mysql_async::prelude::Queryable as _;
 

@@ -5,7 +5,8 @@ use tokio::time::Instant;
 
 use crate::support::{Cluster, facts, kill, timed};
 
-/// SIGKILL of the primary's server to the first acknowledged write on the next one, with nobody deciding in between.
+/// Covers the time from SIGKILL of the primary's server to the first acknowledged write on its successor, with scripted
+/// orders.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_primary_is_replaced_and_comes_back_as_a_replica() {
     let cluster = Cluster::open(&["m1", "m2", "m3"]).await;

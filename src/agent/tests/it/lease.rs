@@ -4,13 +4,13 @@ use quorate_model::mariadb::{AgentReport, DoorState, LeaseKind, Progress, Task};
 
 use crate::support::{Cluster, timed};
 
-/// Scenario: The primary hears neither supervisors nor replicas.
+/// Scenario: The primary can reach neither supervisors nor replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
     let port = cluster.port("m1", 1).await;
     let mut client = port.app().await.unwrap();
-    // The only member of the ack set is gone, so nobody can give a failsafe lease.
+    // The only ack set member stops, so no node can grant a failsafe lease.
     cluster.ask_to_stop("m2");
     cluster.stopped("m2").await.unwrap();
     cluster.supervisor.no_lease();
@@ -29,7 +29,7 @@ async fn without_any_authority_clients_are_put_out_and_replication_goes_on() {
     port.app().await.unwrap().query_drop("SELECT 1").await.unwrap();
 }
 
-/// Scenario: The primary hears no supervisor, but a replica.
+/// Scenario: The primary can reach a replica but no supervisor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_keeps_the_door_open_and_then_delays_its_revocation() {
     let cluster = Cluster::open(&["m1", "m2"]).await;

@@ -3,7 +3,7 @@ use quorate_model::mariadb::AgentReport;
 
 use crate::support::{Cluster, facts, timed};
 
-/// The insert returned OK at once, with no replica that had the row, and every check said that all is well.
+/// Such an insert returns OK although no replica has the row, and no replication check shows a fault.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_replicas_acknowledge_and_ignore_ends_the_term() {
     let cluster = Cluster::open(&["m1", "m2"]).await;

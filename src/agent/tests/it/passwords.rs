@@ -7,9 +7,10 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::support::Cluster;
 
-/// Application hosts had an account that reads every password hash.
+/// Application hosts must not have an account that can read password hashes.
 ///
-/// Scenario: Somebody has a router's files and asks for the accounts. They get no password hash, and can try only few passwords.
+/// Scenario: An attacker with a router's files requests the accounts. They get no password hash, and only a few
+/// password guesses.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_router_gets_no_hash_and_few_guesses() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
@@ -57,7 +58,7 @@ async fn is_limited(cluster: &Cluster) -> bool {
         streams.push(dial(cluster).await);
     }
     for stream in &mut streams {
-        // On a slow machine the door may have given up on the first ones.
+        // On a slow machine the proxy may have timed out the first connections.
         let _ = send(stream, &guess("ann", "a guess")).await;
     }
     for stream in &mut streams {

@@ -89,7 +89,7 @@ fn signal_to(pid: i32, signal: Signal) {
 }
 
 fn alive(pid: i32) -> bool {
-    // A zombie is dead; whoever inherited it may reap it late.
+    // A zombie counts as dead, because its new parent may reap it late.
     std::fs::read_to_string(format!("/proc/{pid}/stat"))
         .is_ok_and(|stat| !stat.rsplit_once(')').unwrap().1.trim_start().starts_with('Z'))
 }
@@ -145,9 +145,9 @@ async fn a_killed_agent_takes_its_server_along_and_keeps_its_promise() {
     assert!(!alive(mariadbd));
 }
 
-/// Only the agent is stopped, its server runs on: it must fence itself by being the only door.
+/// Only the agent is frozen. Its server keeps running, and is fenced because the proxy is the only path to it.
 ///
-/// Scenario: A node stands still for longer than its lease, then goes on.
+/// Scenario: A node is frozen for longer than its lease, then resumes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_that_was_frozen_past_its_lease_serves_nobody_from_the_past() {
     let mut cluster = Cluster::gated(&["m2"]).await;
@@ -164,7 +164,7 @@ async fn an_agent_that_was_frozen_past_its_lease_serves_nobody_from_the_past() {
 
     agent.freeze();
     cluster.supervisor.no_lease();
-    // Sent into a door that is frozen.
+    // This query is sent while the agent is frozen.
     let read = TaskTracker::new().spawn(async move { reader.query_drop("SELECT 1").await });
     // Its replica is taken from it meanwhile, which could otherwise give it a lease after the supervisors' has ended.
     cluster.supervisor.order("m2", 2, Task::Revoke).await;

@@ -59,8 +59,8 @@ impl Writer {
     }
 }
 
-/// Past the door: a machine under load may let the lease end during so long a statement. The index grows at its end: entries in
-/// random order would read and write a page each, for half a minute on a slow disk, and again on each node that applies them.
+/// Bypasses the proxy, because on a loaded machine the lease could expire during so long a statement. Keys are
+/// ascending: in random order each would read and write a page, which takes half a minute per node on a slow disk.
 async fn fill(cluster: &Cluster) {
     let mut app = cluster.admin("m1").await;
     for statement in [
@@ -115,7 +115,7 @@ async fn rebuilt(cluster: &Cluster, node: &str, operation: &str) -> AgentReport 
 
 /// Replicates, and every table is the primary's.
 async fn same_data(cluster: &Cluster, primary: &str, node: &str) {
-    // Asked of the server: the last report is older than the last writes.
+    // Query the server, because the last report is older than the last writes.
     let mut admin = cluster.admin(primary).await;
     let position: Option<String> = admin.query_first("SELECT @@GLOBAL.gtid_binlog_pos").await.unwrap();
     let position: GtidSet = position.unwrap().parse().unwrap();
@@ -150,7 +150,7 @@ fn quarantine(cluster: &Cluster, node: &str) -> PathBuf {
     kept[0].clone()
 }
 
-/// Writes what nobody was entitled to write, past the door.
+/// Writes an errant transaction, bypassing the proxy.
 async fn diverge(cluster: &Cluster, node: &str) {
     let socket = home(cluster, node).join("mariadbd.sock");
     let opts = OptsBuilder::default()

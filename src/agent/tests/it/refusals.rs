@@ -56,7 +56,7 @@ async fn an_agent_that_cannot_start_says_why() {
     assert!(refused(config).await.1.contains("nowhere"));
 }
 
-/// Scenario: A node is started with the data directory of somebody else.
+/// Scenario: A node is started with another node's data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_foreign_or_forgetful_data_directory_is_not_touched() {
     let mut cluster = Cluster::gated(&["m1"]).await;
@@ -130,8 +130,8 @@ async fn the_door_refuses_strangers_by_code() {
     ));
 }
 
-/// Scenario: A router's key is stolen. Its certificate is revoked while everything runs: its connections end, a new one is refused, and
-/// nobody else notices.
+/// Scenario: A router's key is stolen, and its certificate is revoked at run time. Its connections close, a new one is
+/// refused, and other clients are unaffected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_router_is_shut_out_of_a_running_door() {
     let mut cluster = Cluster::open(&["m1", "m2"]).await;
@@ -172,8 +172,8 @@ async fn a_revoked_router_is_shut_out_of_a_running_door() {
     );
 }
 
-/// Half-open connections took every place at the door for seconds, and meanwhile no router and no replica was greeted. Clients
-/// could log in with the agents' rights, and say themselves from where they came.
+/// Half-open connections must not keep routers and replicas from the proxy port. Clients must not log in with the
+/// agents' accounts or declare their own address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_neither_fill_the_door_nor_pass_for_somebody_else() {
     let cluster = Cluster::open(&["m1", "m2"]).await;

@@ -9,10 +9,9 @@ use tokio::io::AsyncReadExt as _;
 
 use crate::support::{Cluster, kill, timed};
 
-/// Application hosts had an account that reads every change of every table.
+/// Application hosts must not have an account that can read the whole binlog.
 ///
-/// Scenario: A router whose client's reply was lost asks what became of the statement. It is shown its own
-/// statements, and of everybody else's not a word.
+/// Scenario: A router searches for a statement whose reply was lost. It receives its own statements and no others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_router_is_shown_its_own_statements_only() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
@@ -39,7 +38,7 @@ async fn a_router_is_shown_its_own_statements_only() {
     assert_eq!(shown.matches("our own").count(), 2, "its text and its row: {shown}");
     assert!(!shown.contains("secret"), "{shown}");
     assert!(!shown.contains(&format!("{:016x}", theirs.marker())), "{shown}");
-    // Markers stand in the processlist. Whoever has read one there has no key.
+    // Markers are visible in the process list, but a marker does not reveal its key.
     let guessed = search(after, vec![Key::new(u128::from(theirs.marker()))]).await;
     assert!(!guessed.contains("secret"), "{guessed}");
     let missing = Gtid {
@@ -50,10 +49,10 @@ async fn a_router_is_shown_its_own_statements_only() {
     assert!(refused.contains("HY000") && !refused.contains("our own"), "{refused}");
 }
 
-/// `FLUSH TABLES` on a replica is logged there, for nobody else. Once that part of its binlog was purged, the server refused every search:
-/// clients were told that the outcome of their writes is unknown (1236, "Could not find GTID state").
+/// `FLUSH TABLES` on a replica is logged only in its own binlog. Purging that part must not make searches fail (1236,
+/// "Could not find GTID state"), which would leave the outcome of clients' writes unknown.
 ///
-/// Scenario: A replica has logged something for itself, takes over, and removes its old binlogs.
+/// Scenario: A replica logs a local transaction, is promoted, and purges its old binlogs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_search_needs_no_binlog_of_what_the_server_logged_for_itself() {
     let cluster = Cluster::open(&["m1", "m2", "m3"]).await;

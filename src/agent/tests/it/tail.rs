@@ -34,7 +34,8 @@ fn datadir(cluster: &Cluster) -> PathBuf {
     Layout::below(&cluster.agents["m1"].config.server.home).datadir()
 }
 
-/// The primary is killed, and started with what `received` says that others have; returns what only it carried out.
+/// Kills the primary and restarts it with `received` as the position that other nodes have. Returns its divergence
+/// mark, if any.
 async fn comes_back(cluster: &Cluster, received: GtidSet) -> Option<String> {
     let supervisor = &cluster.supervisor;
     supervisor
@@ -55,7 +56,7 @@ async fn a_killed_primary_keeps_what_others_have_received() {
     assert_eq!(cluster.rows("m1").await, [1, 2]);
 }
 
-/// Scenario: A primary is killed with a transaction in its binlog that nobody has received.
+/// Scenario: A primary is killed with a transaction in its binlog that no replica has received.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_primary_loses_what_nobody_has_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
@@ -79,10 +80,10 @@ async fn a_killed_primary_loses_what_nobody_has_received() {
     );
 }
 
-/// The server cannot truncate a definition, and refuses to start if anything before it is to be truncated. The node is made anew, but it has to
-/// start and tell what it has.
+/// The server cannot truncate DDL, and refuses to start if an earlier transaction must be truncated. The node will be
+/// rebuilt, but it has to start and report its position.
 ///
-/// Scenario: A primary is killed with a transaction and a definition in its binlog that nobody has received.
+/// Scenario: A primary is killed with a transaction and a DDL statement in its binlog that no replica has received.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_primary_starts_with_a_definition_that_nobody_has_received() {
     let cluster = Cluster::open(&["m1", "m2"]).await;
@@ -115,10 +116,10 @@ async fn a_killed_primary_starts_with_a_definition_that_nobody_has_received() {
     assert_eq!(cluster.rows("m1").await, [1, 2]);
 }
 
-/// A commit whose session is killed while it waits is in the tables without an acknowledgement. No position shows it once its
-/// transaction is cut off.
+/// A commit whose session is killed during its semi-sync wait is in the tables without an acknowledgement. No position
+/// shows it once the binlog is truncated.
 ///
-/// Scenario: Somebody kills sessions whose commits wait for a replica, then the primary crashes.
+/// Scenario: An operator kills sessions whose commits wait for a replica, then the primary crashes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_commit_that_was_let_go_without_an_acknowledgement_marks_the_node() {
     let writers = TaskTracker::new();
@@ -164,7 +165,7 @@ async fn a_replica_reads_past_a_transaction_that_was_written_in_part() {
     let down = |report: &AgentReport| matches!(report.server, ServerState::Down { .. }).then_some(());
     cluster.supervisor.until("m1", "is down", down).await;
     let index = Layout::below(&cluster.agents["m1"].config.server.home).binlog_index();
-    // Heartbeats that nobody has received go; the first bytes of an event take their place.
+    // Remove the unreplicated heartbeats, and append the first bytes of an event in their place.
     cut(&index, &received).unwrap();
     let last = log_files(&index).unwrap().pop().unwrap();
     let mut last = OpenOptions::new().append(true).open(last).unwrap();

@@ -1,4 +1,4 @@
-//! Takes connections in: who are you, what for, under which epoch?
+//! Accepts connections on the agent's proxy port, authenticates them, and dispatches them by purpose.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -30,54 +30,57 @@ use crate::mariadb::memory_tables::give;
 use crate::mariadb::rebuild::Donor;
 use crate::mariadb::server::Site;
 
-/// A greeting that takes longer is not from a peer.
+/// Timeout for the TLS handshake and the hello message.
 const GREETING_MAX: Duration = Duration::from_secs(3);
-/// A plain MySQL client says nothing until the server does; whoever is silent for this long is one.
+/// A connection that sends nothing for this long is a direct MySQL client, because in that protocol the server speaks
+/// first.
 const PLAIN_AFTER: Duration = Duration::from_millis(250);
-/// How long a replica waits for a primary that still prepares. Shorter than it waits for our answer.
+/// How long a replica's connection waits for a primary that is still being promoted. Shorter than the replica's dial
+/// timeout.
 const PATIENCE: Duration = Duration::from_millis(1000);
-/// How long a router's connection waits, if it wants to, for a door that opens. Routers come as soon as a primary is elected, so
-/// that their handshakes are done when it opens; without this each of them would greet in vain, pause, and greet again just
-/// when cores are wanted most. Longer than an election takes that goes well, and shorter than routers wait for an answer.
+/// How long a router's connection may wait for the proxy to open. Routers connect as soon as a primary is elected, so
+/// that their handshakes are done when it opens. A refusal would make them all reconnect just when the CPU is busiest.
+/// This is longer than a normal promotion and shorter than the routers' timeout.
 const CLIENT_PATIENCE: Duration = Duration::from_millis(500);
-/// Routers' connections that wait at once; further ones are refused, and come again. What eight routers dial at once.
+/// Maximum number of waiting router connections, enough for eight routers. Further ones are refused and retry.
 const CLIENTS_WAITING_MAX: usize = 512;
-/// Connections that have not said who they are. As many as [`CLIENTS_WAITING_MAX`] from one address, since routers may share it
-/// and dial all at once after a failover; half-open ones end after [`GREETING_MAX`], or when others need their places.
+/// Limits on unauthenticated connections. One address may have [`CLIENTS_WAITING_MAX`], because routers can share an
+/// address and all reconnect after a failover. A half-open connection is closed after [`GREETING_MAX`], or when its
+/// slot is needed.
 const STRANGERS: Places = Places {
     total: 1024,
     per_address: 512,
 };
-/// Questions to one agent that wait at once.
+/// Capacity of the queue of failsafe lease requests to one agent.
 const ASKS_MAX: usize = 4;
-/// For a question about accounts and its answer; longer than a router waits.
+/// Timeout of an accounts request; longer than the router's timeout.
 const QUESTION_MAX: Duration = Duration::from_secs(10);
-/// After a failure to accept, for instance because of too many open files.
+/// Delay after `accept` fails, for example because of too many open files.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The listening side of the door.
+/// The listener of the agent's proxy port.
 pub(crate) struct Listener {
     pub(crate) gate: Arc<Gate>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) cluster: ClusterId,
     pub(crate) socket: PathBuf,
     pub(crate) direct_clients: bool,
-    /// Those that may come in, if they are declared.
+    /// The routers that may connect, if the configuration restricts them.
     pub(crate) routers: Option<BTreeSet<String>>,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) tasks: TaskTracker,
-    /// Gives copies of the server's data.
+    /// Serves copies of the server's data.
     pub(crate) donor: Arc<Donor>,
-    /// [`room_to_wait`].
+    /// Limits the router connections that wait for the proxy to open; see [`room_to_wait`].
     pub(crate) waiting: Semaphore,
-    /// Shows routers what became of their statements.
+    /// Serves routers' binlog searches for statements whose replies were lost.
     pub(crate) searches: Searches,
     pub(crate) passwords: Passwords,
     pub(crate) positions: Positions,
     pub(crate) site: Arc<Site>,
 }
 
-/// Room for routers' connections that wait for one door.
+/// Creates the semaphore that limits waiting router connections.
 pub(crate) fn room_to_wait() -> Semaphore {
     Semaphore::new(CLIENTS_WAITING_MAX)
 }
@@ -146,7 +149,7 @@ impl Listener {
             write: true,
             epoch: self.gate.epoch(),
         };
-        // A plain client has no frame in which a refusal could be said: it is just closed.
+        // A direct client does not speak the link protocol, so it is disconnected without a refusal message.
         let Ok(pass) = self.gate.admit(guest, None) else {
             return Ok(());
         };
@@ -206,7 +209,8 @@ impl Listener {
         }
     }
 
-    /// Under the same conditions as a writing client: what it is shown is final only at the open primary.
+    /// Serves a binlog search. It is admitted like a writing client, because only the open primary's binlog is
+    /// authoritative.
     async fn search(&self, mut tls: TlsStream<TcpStream>, router: RouterId, epoch: Epoch) -> io::Result<()> {
         let guest = Guest::Client {
             router: Some(router.clone()),
@@ -223,7 +227,7 @@ impl Listener {
         }
     }
 
-    /// Under the same conditions as a client.
+    /// Serves an accounts request. It is admitted like a client connection.
     async fn accounts(
         &self,
         mut tls: TlsStream<TcpStream>,
@@ -249,7 +253,7 @@ impl Listener {
         }
     }
 
-    /// Under the same conditions as a client.
+    /// Serves position requests. They are admitted like a client connection.
     async fn positions(&self, mut tls: TlsStream<TcpStream>, guest: Guest) -> io::Result<()> {
         let pass = match self.gate.admit(guest, None) {
             Ok(pass) => pass,
@@ -295,7 +299,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Admits, perhaps after a while, and connects to the server, or refuses in words.
+    /// Waits up to `patience` for admission and connects to the server. On failure, sends a refusal and returns `None`.
     async fn enter(
         &self,
         tls: &mut TlsStream<TcpStream>,
@@ -323,7 +327,7 @@ impl Listener {
         }
     }
 
-    /// Not a matter of epochs: whose copy is wanted, the supervisors have decided.
+    /// Serves a copy for a rebuild. The epoch is not checked, because the supervisors chose this node as the source.
     async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
         let epoch = self.gate.epoch();
         let Some(turn) = self.donor.turn_for_rebuild().await else {
@@ -362,7 +366,7 @@ impl Listener {
     }
 }
 
-/// Who is it, and what for?
+/// Completes the TLS handshake, and returns the peer's name and its hello message.
 async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, DoorHello)> {
     let mut tls = acceptor.accept(stream).await?;
     let peer = peer_name(tls.get_ref().1.peer_certificates().unwrap_or_default())?;

@@ -16,11 +16,11 @@ use super::requests::Sent;
 use super::terms::{Denied, Terms};
 use crate::mariadb::durability::{Durability, REFUSAL, Replies};
 
-/// Longest request for the binlog: a file's name and a few numbers.
+/// Maximum size of a `COM_BINLOG_DUMP` packet, which holds a file name and a few numbers.
 const REQUEST_MAX: usize = 4096;
 
-/// Relays until either side ends, the pass is cut, or the lease is over. Nothing is sent on after that, not even what was
-/// read before: an agent that was stopped meanwhile must not serve from the past.
+/// Relays until either side closes, the admission is cancelled, or the lease expires. After that no data is forwarded,
+/// even if it was already read, so an agent that was frozen cannot serve stale results.
 pub(super) async fn relay(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
@@ -35,7 +35,7 @@ pub(super) async fn relay(
     }
 }
 
-/// What ends the passing of commands.
+/// Why the proxy stopped forwarding commands.
 enum Asked {
     Binlog(Request),
     Forbidden(Denied),
@@ -54,7 +54,7 @@ impl Connection<'_> {
         self.replies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes note of commands before the server receives their last byte.
+    /// Registers commands before the server receives their last byte.
     async fn register(&self, sent: &mut Vec<Sent>) -> io::Result<()> {
         if sent.is_empty() {
             return Ok(());
@@ -108,7 +108,8 @@ async fn converse(
             to_client.write_all(&denied.packet()).await?;
             return to_client.shutdown().await;
         }
-        // A farewell says that it was the server who ended it, and not the network. After the lease nothing is said.
+        // A clean TLS shutdown shows the client that the server closed the session, not the network. It is not sent
+        // once the lease has expired.
         (None, None) if pass.holds() => return to_client.shutdown().await,
         (Some(Asked::Binlog(_)), None) | (None, _) => return Ok(()),
     };
@@ -122,7 +123,8 @@ async fn converse(
     serve(client, &request, server, &mut to_server, pass).await
 }
 
-/// Until the end, or until the client asks for the binlog; the door's questions go in the place of that.
+/// Forwards commands to the server until the connection ends, a command is denied, or the client requests the binlog. A
+/// binlog request is held back, and the proxy's own statements are sent in its place.
 async fn up(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
@@ -159,7 +161,7 @@ async fn up(
                 Rest::Denied(denied) => return Ok(Some(Asked::Forbidden(denied))),
                 Rest::Dump => {
                     let request = Request::new(whole(bytes[at..].to_vec(), from).await?);
-                    // First: whoever sees an answer to them must know.
+                    // Set the flag first, so that `down` sees it before any reply to these statements.
                     connection.asking.store(true, Ordering::Release);
                     to.write_all(&request.questions()).await?;
                     return Ok(Some(Asked::Binlog(request)));
@@ -187,7 +189,8 @@ async fn whole(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unpin)) -> io::
     Ok(packet)
 }
 
-/// Until the end, or until something comes that may answer the door's questions.
+/// Forwards replies to the client, holding each at the durability barrier. After a binlog request, returns the next
+/// bytes instead, because they may be replies to the proxy's own statements.
 async fn down(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),

@@ -1,5 +1,8 @@
-//! What a client sends, looked at in passing: who logs in, and where each command begins. Binlog requests and user changes are
-//! handled here; [`Requests`] inspects the payloads.
+//! Parses a client's packet stream to find the login name and the start of each command.
+//!
+//! Rule: binlog requests are intercepted; logins and `COM_CHANGE_USER` are checked against the reserved accounts; a
+//! PROXY header is allowed only where the router announced one. [`Requests`] inspects the command payloads. Invariant:
+//! the server never receives the whole of a refused command.
 
 use super::login::{payload_len, withhold_wishes};
 use super::requests::{Requests, replacement};
@@ -15,32 +18,32 @@ const FULL: usize = 0xff_ffff;
 const HEADER: usize = 4;
 /// A command up to this size is buffered, so that it can be refused without closing the connection. Half of the relay's buffer.
 const BUFFERED_MAX: usize = 32 * 1024;
-/// Bytes of the login that hold capabilities.
+/// Size of the capability flags at the start of the login packet.
 const CAPABILITIES: usize = 4;
-/// Longer than any user's name: 80 characters, in whatever character set.
+/// An upper bound on a user name's bytes: 80 characters in any character set.
 const NAME_MAX: usize = 512;
-/// What a PROXY header of version 2 has before its length is known.
+/// Size of the fixed part of a PROXY v2 header, which ends with the length.
 const PROXY_HEAD: usize = 16;
 
-/// What may be done with the bytes that were looked at.
+/// The result of scanning a buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Seen {
-    /// So many pass.
+    /// The number of leading bytes that may be forwarded.
     pub(super) pass: usize,
-    /// What the rest is.
+    /// How to handle the remaining bytes.
     pub(super) rest: Rest,
 }
 
-/// What does not pass.
+/// How to handle the bytes that are not forwarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rest {
-    /// The beginning of a packet, to be shown again with what follows.
+    /// An incomplete packet, or no bytes. Scan them again with the next read.
     Unclear,
     /// A request for the binlog.
     Dump,
     /// A refused command of `len` bytes, and the packet to send instead.
     Replaced { len: usize, by: Vec<u8> },
-    /// What ends the connection.
+    /// A violation that closes the connection.
     Denied(Denied),
 }
 
@@ -48,16 +51,16 @@ pub(super) enum Rest {
 #[derive(Debug)]
 pub(super) struct Commands {
     terms: Terms,
-    /// Bytes of the present packet still to come.
+    /// Remaining bytes of the current packet.
     left: usize,
     /// Sequence number and size of the last packet.
     last: (u8, usize),
     login_seen: bool,
-    /// The login is over.
+    /// The first command has been seen, so the login is complete.
     commanded: bool,
     /// The login was that of an [outdated](super::outdated) router.
     pub(super) outdated_router: bool,
-    /// The present packet belongs to a command that is too long to buffer.
+    /// The current packet belongs to a command that is too long to buffer.
     streaming: bool,
     pub(super) requests: Requests,
 }
@@ -76,7 +79,7 @@ impl Commands {
         }
     }
 
-    /// Looks at what comes next.
+    /// Scans the next bytes from the client. Clears unsupported capability flags of the login packet in place.
     pub(super) fn look(&mut self, bytes: &mut [u8]) -> Seen {
         let mut at = 0;
         let seen = |pass, rest| Seen { pass, rest };
@@ -147,7 +150,7 @@ impl Commands {
         self.streaming || self.requests.finish(seq)
     }
 
-    /// What keeps a packet from passing, by its beginning.
+    /// Checks the start of a packet. Returns `None` if it may be forwarded.
     fn judge(&mut self, seq: u8, len: usize, payload: &mut [u8]) -> Option<Rest> {
         if !self.login_seen {
             if payload.len() < len.min(CAPABILITIES) {
@@ -163,8 +166,8 @@ impl Commands {
         }
         self.commanded |= seq == 0;
         if !self.commanded && seq.is_multiple_of(2) {
-            // Servers take a PROXY header in the middle of a login too. A client's packets have odd numbers there, and the fourth
-            // byte of either header is even.
+            // The server also accepts a PROXY header during the login. The client's packets have odd sequence numbers
+            // there, whereas the fourth byte of both PROXY header versions is even.
             return Some(Rest::Denied(Denied::header()));
         }
         if len == 0 || !self.begins_command(seq) {
@@ -181,21 +184,21 @@ impl Commands {
         }
     }
 
-    /// A command begins with number 0. So does every 256th packet of a file that is loaded, but that one follows a packet which is
-    /// neither a command nor the file's end.
+    /// Whether a packet starts a command. Commands have sequence number 0, but so does every 256th packet of
+    /// `LOAD DATA LOCAL`; such a packet follows a non-empty packet with number 255.
     const fn begins_command(&self, seq: u8) -> bool {
         let (last, len) = self.last;
         seq == 0 && len != FULL && !(last == u8::MAX && len > 0)
     }
 }
 
-/// Who logs in; none if more must be seen. Its place depends on `CLIENT_PROTOCOL_41`.
+/// The user name in a login packet, or `None` if more bytes are needed. Its offset depends on `CLIENT_PROTOCOL_41`.
 fn login_user(payload: &[u8], len: usize) -> Option<&[u8]> {
     let new = payload.get(1).is_some_and(|bits| bits & 2 != 0);
     name(payload, if new { 32 } else { 5 }, len)
 }
 
-/// The name that begins at `start` of a packet and ends with a NUL or with the packet; none if more must be seen.
+/// The name from `start` up to a NUL or the end of the packet, or `None` if more bytes are needed.
 fn name(payload: &[u8], start: usize, len: usize) -> Option<&[u8]> {
     let seen = &payload[..payload.len().min(len)];
     let rest = seen.get(start..).unwrap_or_default();
@@ -205,7 +208,7 @@ fn name(payload: &[u8], start: usize, len: usize) -> Option<&[u8]> {
     }
 }
 
-/// Length of a PROXY header that comes before the login; none if more must be seen.
+/// The length of a PROXY header before the login: 0 if there is none, and `None` if more bytes are needed.
 fn before_login(bytes: &[u8]) -> Option<usize> {
     match bytes.first_chunk::<4>()? {
         b"PROX" => bytes.iter().position(|byte| *byte == b'\n').map(|end| end + 1),

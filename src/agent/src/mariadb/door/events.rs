@@ -1,4 +1,4 @@
-//! The stream of events towards a reader. One that asked for semi-sync expects two more bytes in each event.
+//! Reframes the binlog stream for a client. A client that requested semi-sync expects a two-byte header in each event.
 
 use super::login::payload_len;
 
@@ -6,31 +6,31 @@ use super::login::payload_len;
 const FULL: usize = 0xff_ffff;
 /// First byte of a packet that holds an event, and not an error or the end.
 const EVENT: u8 = 0;
-/// Comes after the first byte. It says: a semi-sync stream, and no acknowledgement is asked for.
+/// The semi-sync header that follows the first byte: the magic number, and a flag that requests no acknowledgement.
 const NOT_ASKED: [u8; 2] = [0xef, 0];
 
-/// Cuts the stream into packets and puts them together again, each event with [`NOT_ASKED`] if the reader expects that.
+/// Repacketizes the event stream, inserting [`NOT_ASKED`] into each event if the client expects semi-sync.
 #[derive(Debug)]
 pub(super) struct Events {
     marked: bool,
     /// Size of a full packet.
     full: usize,
     header: Vec<u8>,
-    /// Bytes of the server's present packet still to come.
+    /// Remaining bytes of the server's current packet.
     left: usize,
     /// Whether the next byte is the first of an event, an error or the end.
     fresh: bool,
-    /// Bytes known to come for which the reader has no packet yet.
+    /// Payload bytes that the server has announced and that no output packet covers yet.
     due: usize,
-    /// Those of them that came.
+    /// The part of `due` that has already arrived.
     held: Vec<u8>,
-    /// Bytes still to come in the reader's present packet.
+    /// Remaining bytes of the current output packet.
     room: usize,
-    /// Whether that is the last of its event.
+    /// Whether the current output packet is the last of its event.
     closing: bool,
-    /// Sequence number of the reader's next packet.
+    /// Sequence number of the next output packet.
     next: u8,
-    /// Packets that the reader got more than the server sent.
+    /// How many more packets were output than the server sent, modulo 256.
     extra: u8,
     over: bool,
 }
@@ -57,12 +57,12 @@ impl Events {
         }
     }
 
-    /// Whether the server ended the stream or refused it, and all of that passed.
+    /// Whether the server's final EOF or error packet has been forwarded completely.
     pub(super) const fn is_over(&self) -> bool {
         self.over && self.fresh
     }
 
-    /// Appends to `out` what the reader gets for `input`.
+    /// Reframes `input` and appends the result to `out`.
     pub(super) fn pass(&mut self, mut input: &[u8], out: &mut Vec<u8>) {
         while !input.is_empty() {
             if self.header.len() < 4 {
@@ -84,12 +84,12 @@ impl Events {
         }
     }
 
-    /// Whether the server's present packet is the last of its event.
+    /// Whether the server's current packet is the last of its event.
     fn is_last(&self) -> bool {
         payload_len(&self.header) < self.full
     }
 
-    /// A packet of the server's begins.
+    /// Handles the header of a server packet.
     fn begin(&mut self, out: &mut Vec<u8>) {
         self.left = payload_len(&self.header);
         self.due += self.left;
@@ -117,7 +117,7 @@ impl Events {
         self.put(rest, out);
     }
 
-    /// Into the reader's packets. A packet is begun when its size is known.
+    /// Appends payload to the output packets. It is buffered until the size of the next packet is known.
     fn put(&mut self, mut payload: &[u8], out: &mut Vec<u8>) {
         while !payload.is_empty() {
             if self.room == 0 && !self.open(out) {
@@ -144,7 +144,7 @@ impl Events {
         true
     }
 
-    /// A packet of the server's ended, and perhaps an event with it.
+    /// Handles the end of a server packet, which may also end an event.
     fn finish(&mut self, out: &mut Vec<u8>) {
         if self.is_last() {
             if !self.closing {

@@ -1,4 +1,4 @@
-//! Asks a replica's agent, over the connection that it keeps for that.
+//! Requests failsafe leases from a replica's agent, over the connection that the replica keeps open.
 
 use std::io;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio_rustls::server::TlsStream;
 use super::gate::Pass;
 use crate::mariadb::machine::Event;
 
-/// Passes questions out and answers in until the pass is cut.
+/// Sends lease requests and delivers grants to the state machine until the admission is cancelled.
 pub(super) async fn ask(
     agent: TlsStream<TcpStream>,
     pass: &Pass,
@@ -39,7 +39,7 @@ pub(super) async fn ask(
         }
     };
     tokio::select! {
-        // A fenced primary gives back what it holds on this very connection, so the end waits for what was asked.
+        // A fenced primary releases its lease on this connection, so cancellation leaves time to send queued requests.
         ended = questions => ended,
         ended = answers => ended,
         () = async { pass.cut.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),

@@ -1,5 +1,10 @@
-//! Who is inside, and who may be. The one place where a door's state changes, under one lock, so that nobody slips in
-//! between a closing and the cutting of what it closed on.
+//! Admission control for the agent's proxy port.
+//!
+//! Inputs: the proxy state and lease deadline from the state machine, and each connection's kind and epoch. Rule: a
+//! connection needs the proxy's exact epoch and a state that allows its kind; a state change cancels every connection
+//! that would no longer be admitted. Both happen under one lock, so no connection is admitted under an outdated state.
+//! Invariants: a primary serves clients only in an open epoch with a valid lease (I15 in docs/protocol.md), and only
+//! ack set members can acknowledge (I3).
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,10 +25,10 @@ use super::outdated::{OutdatedLogin, OutdatedRouters};
 use crate::mariadb::machine::Door;
 use crate::mariadb::server::BinlogWatch;
 
-/// Clients that try what they may not are logged once for each reason in this time.
+/// Denied client actions are logged at most once per reason in this interval.
 const DENIALS_EVERY: Duration = Duration::from_secs(60);
 
-/// Who comes in.
+/// The kind of a connection, and the epoch that it claims.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Guest {
     /// An application's connection; the router is unknown for a plain client.
@@ -32,9 +37,9 @@ pub(super) enum Guest {
         write: bool,
         epoch: Epoch,
     },
-    /// A replica's receiving thread.
+    /// A replica's I/O thread.
     Replica { node: NodeId, epoch: Epoch },
-    /// A replica's agent, ready to be asked for a failsafe lease, or in want of rows.
+    /// A replica's agent, which grants failsafe leases or fetches the rows of MEMORY tables.
     Helper { node: NodeId, epoch: Epoch },
 }
 
@@ -46,7 +51,7 @@ impl Guest {
     }
 }
 
-/// Why somebody is not let in.
+/// Why a connection was refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) code: RefusalCode,
@@ -54,20 +59,21 @@ pub(super) struct Refusal {
     pub(super) why: String,
 }
 
-/// The door's state and everybody inside.
+/// The proxy's state and all admitted connections.
 #[derive(Debug)]
 pub(crate) struct Gate {
     inner: Mutex<Inner>,
-    /// End of the lease for clients, in microseconds of the boot clock; looked at before each piece of data.
+    /// The end of the lease, in microseconds of `CLOCK_BOOTTIME`. It is checked before each read is forwarded.
     clients_until: AtomicU64,
     clients_max: usize,
-    /// Rung at every change of the state.
+    /// Notified on every state change.
     changes: watch::Sender<()>,
-    /// A primary that writes no binlog confirms what nobody else will have.
+    /// Detects a stopped binlog. A primary in that state would confirm commits that no replica receives.
     binlog: Arc<BinlogWatch>,
-    /// By reason, of which there are few.
+    /// Rate-limits the log of denials, keyed by the few possible reasons.
     denials: LogLimit<String>,
-    /// Routers that are out of touch with the supervisors. Those forget them, so only doors know that they still run.
+    /// Routers refused because they lost contact with the supervisors. The supervisors forget such routers, so only
+    /// agents can report them.
     refused: Dials<RouterId>,
     outdated: OutdatedRouters,
 }
@@ -85,7 +91,7 @@ struct Inner {
 struct Entry {
     guest: Guest,
     cut: CancellationToken,
-    /// Whether acknowledgements of this replica pass.
+    /// Whether this replica's acknowledgements are forwarded.
     acks: watch::Sender<bool>,
     asks: Option<mpsc::Sender<FailsafeAsk>>,
 }
@@ -110,12 +116,14 @@ impl Gate {
         })
     }
 
-    /// A panic while the lock was held cannot leave a half-changed state that admits anybody: changes are single stores.
+    /// Ignores poisoning. Each change is a single store, so a panic cannot leave a partial state that admits a
+    /// connection.
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The new state; cuts everybody who would not be let in now.
+    /// Sets the proxy state, cancels the connections that it does not admit, and updates which replicas may
+    /// acknowledge.
     pub(crate) fn apply(&self, door: Door) {
         let mut inner = self.lock();
         inner.door = door;
@@ -133,7 +141,8 @@ impl Gate {
         self.changes.send_replace(());
     }
 
-    /// A replica whose server is stuck takes no new readers. Without a quorum no route table tells the routers to avoid it.
+    /// Sets whether the server is stuck. A stuck replica refuses new readers itself, because without a quorum the route
+    /// table cannot exclude it.
     pub(crate) fn set_stuck(&self, stuck: bool) {
         self.lock().stuck = stuck;
     }
@@ -142,7 +151,8 @@ impl Gate {
         self.clients_until.store(until.as_micros(), Ordering::Release);
     }
 
-    /// Whether data of writing clients may pass at this moment, whatever the rest of the agent has noticed so far.
+    /// Whether the lease is valid and the binlog is working. It reads the clock, so it is correct even before the state
+    /// machine has noticed an expiry.
     fn leased(&self) -> bool {
         Clock.now().as_micros() < self.clients_until.load(Ordering::Acquire) && self.binlog.goes_on()
     }
@@ -203,9 +213,9 @@ impl Gate {
         Ok(pass)
     }
 
-    /// As [`Gate::admit`], but somebody who comes before the door is open waits for it for a while. A replica is sent to a
-    /// primary that still prepares, and routers may hear of an epoch a moment before its primary does; so they are greeted
-    /// already when the door opens.
+    /// Like [`Gate::admit`], but waits up to `patience` for the proxy to open. Replicas connect while the primary is
+    /// still being promoted, and routers may learn of an epoch before its primary does. Waiting means that their
+    /// handshakes are already done when the proxy opens.
     pub(super) async fn admit_patiently(
         self: &Arc<Self>,
         guest: Guest,
@@ -227,17 +237,17 @@ impl Gate {
         }
     }
 
-    /// Hands a question to every replica's agent that is connected and can acknowledge.
+    /// Sends a failsafe lease request to every replica agent that has a failsafe connection.
     pub(crate) fn ask(&self, ask: &FailsafeAsk) {
         for entry in self.lock().inside.values() {
             if let (Guest::Helper { .. }, Some(asks)) = (&entry.guest, &entry.asks) {
-                // Full: that agent is slow; it is asked again soon.
+                // If the queue is full, the request is dropped; the state machine repeats it soon.
                 let _slow = asks.try_send(ask.clone());
             }
         }
     }
 
-    /// One of the routers that have been refused for some seconds.
+    /// A finding about the routers that have been refused for several seconds.
     pub(crate) fn refused_router(&self) -> Option<Finding> {
         let mut refused = self.refused.unreachable(Clock.now());
         let (router, why) = refused.pop_first()?;
@@ -259,7 +269,7 @@ impl Gate {
         self.outdated.finding(Clock.now())
     }
 
-    /// How many clients and replicas are inside.
+    /// The numbers of connected clients and replicas.
     pub(crate) fn count(&self) -> (usize, usize) {
         let inner = self.lock();
         let replicas = inner
@@ -269,7 +279,7 @@ impl Gate {
         (inner.clients, replicas.count())
     }
 
-    /// Whether this is a primary's door.
+    /// Whether the proxy is in a primary's state.
     pub(super) fn leads(&self) -> bool {
         matches!(
             self.lock().door.state,
@@ -287,14 +297,14 @@ impl Gate {
     }
 }
 
-/// Leave to be inside. Dropping it is leaving.
+/// The admission of one connection. Dropping it unregisters the connection.
 #[derive(Debug)]
 pub(super) struct Pass {
     gate: Arc<Gate>,
     id: u64,
     client: bool,
-    /// Whether what passes depends on the primary's lease. Readers of a replica need none: they know that they may see
-    /// the past.
+    /// Whether forwarding depends on the primary's lease. Reads from a replica do not, because they may be stale
+    /// anyway.
     leased: bool,
     pub(super) epoch: Epoch,
     pub(super) cut: CancellationToken,
@@ -302,7 +312,7 @@ pub(super) struct Pass {
 }
 
 impl Pass {
-    /// A client tried what it may not.
+    /// Logs that the client attempted a forbidden action.
     pub(super) fn denied(&self, why: &str) {
         if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
             tracing::warn!(why, left_out, "a client was refused on the proxy port");

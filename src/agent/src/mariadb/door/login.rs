@@ -1,5 +1,5 @@
-//! What a connection may not agree on: compression and TLS within the stream. The door reads what passes, and it is behind
-//! mutual TLS already.
+//! Prevents a connection from negotiating compression or MySQL-level TLS. The proxy must be able to read the stream,
+//! which mutual TLS already protects.
 
 use std::io;
 
@@ -7,12 +7,12 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// `CLIENT_COMPRESS`, `CLIENT_SSL` and `CLIENT_ZSTD_COMPRESSION_ALGORITHM` in the four bytes of the capabilities.
 const BLINDING: [u8; 4] = [0x20, 0x08, 0, 0x04];
-/// Version of the greeting that is known; others, and errors, pass as they are.
+/// The supported handshake version. Other versions and error packets are forwarded unchanged.
 const PROTOCOL_VERSION: u8 = 10;
-/// Longer greetings do not exist.
+/// Maximum size of the server's handshake packet.
 const GREETING_MAX: usize = 4096;
 
-/// Passes the server's first packet on, without the offers that would blind the door.
+/// Forwards the server's handshake packet without the compression and TLS capabilities.
 pub(super) async fn greet(
     from_server: &mut (impl AsyncRead + Unpin),
     to_client: &mut (impl AsyncWrite + Unpin),
@@ -52,7 +52,8 @@ fn withhold_offers(greeting: &mut [u8]) {
     }
 }
 
-/// Takes the same out of a client's login, for one that asks for what was not offered. `from` is the place of `part` in it.
+/// Clears the same capabilities in a client's login packet, in case it requests them anyway. `from` is the offset of
+/// `part` in the payload.
 pub(super) fn withhold_wishes(from: usize, part: &mut [u8]) {
     for (byte, bits) in part.iter_mut().zip(BLINDING.iter().skip(from)) {
         *byte &= !bits;

@@ -1,10 +1,10 @@
-//! The only way to the server from outside.
+//! The agent's proxy port, which is the only network path to the server.
 //!
-//! Peers come over mutual TLS and say who they are and under which epoch; [`gate`] decides. Then bytes are relayed to the
-//! server's unix socket: those of clients as they are while the lease holds ([`client`]), those of replicas with their
-//! acknowledgements held back unless they are in the ack set ([`replica`]). A client that reads the binlog never
-//! acknowledges ([`reader`]). Routers are shown what became of their own statements ([`searches`]), and their clients' passwords are
-//! checked for them ([`passwords`]). Quorate's own accounts are not for clients ([`terms`]).
+//! Peers connect over mutual TLS and declare their purpose and epoch, and [`gate`] decides whether to admit them. Their
+//! traffic is relayed to the server's Unix socket: a client's while the lease is valid ([`client`]), and a replica's
+//! without its acknowledgements unless it is in the ack set ([`replica`]). A client that reads the binlog can never
+//! acknowledge ([`reader`]). The proxy also searches the binlog for routers ([`searches`]), checks their clients'
+//! passwords ([`passwords`]), and refuses client logins to Quorate's own accounts ([`terms`]).
 
 mod accept;
 mod archive;

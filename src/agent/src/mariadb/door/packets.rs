@@ -1,41 +1,44 @@
-//! The upstream half of a replication connection, packet by packet: what passes, and which acknowledgements wait.
+//! Filters the packets that a replica sends to the primary.
+//!
+//! Rule: after `COM_BINLOG_DUMP`, packets are forwarded only while the replica is in the ack set. Invariant: no other
+//! replica's acknowledgement packet can complete a commit (I3 in docs/protocol.md).
 
 use quorate_mariadb::active_binlog::Position;
 
 use super::login::withhold_wishes;
 
-/// Longest packet that a replica sends after it asked for the stream; an acknowledgement is far below.
+/// Maximum packet size after `COM_BINLOG_DUMP`. An acknowledgement is much smaller.
 const LATE_PACKET_MAX: usize = 4096;
 /// Command byte of the request for the stream.
 const COM_BINLOG_DUMP: u8 = 0x12;
 /// First byte of an acknowledgement.
 const ACK_MAGIC: u8 = 0xef;
 
-/// A replica that sends what no replica sends.
+/// A packet after `COM_BINLOG_DUMP` was too large to be an acknowledgement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a packet of {0} bytes where only acknowledgements are expected")]
 pub(super) struct Oversized(usize);
 
-/// Cuts the upstream bytes into packets. Before the request for the stream everything passes; after it a packet passes
-/// only while acknowledgements do. The newest acknowledgement that did not pass is kept: it becomes true to say once
-/// the replica is in the ack set.
+/// Splits a replica's bytes into packets. Everything up to `COM_BINLOG_DUMP` is forwarded; later packets only while the
+/// replica may acknowledge. The latest withheld acknowledgement is kept, and is forwarded when the replica joins the
+/// ack set.
 #[derive(Debug, Default)]
 pub(super) struct Upstream {
     header: Vec<u8>,
-    /// Bytes of the present packet's payload still to come.
+    /// Remaining bytes of the current packet's payload.
     left: usize,
     streaming: bool,
     late: Vec<u8>,
     kept: Option<Vec<u8>>,
-    /// So much of the first packet, which is the login, has passed.
+    /// Bytes of the login packet that have been forwarded.
     login: usize,
     logged_in: bool,
-    /// The position in the last acknowledgement that passed.
+    /// The position in the last forwarded acknowledgement.
     pub(super) acked: Position,
 }
 
 impl Upstream {
-    /// Appends to `out` what passes of `input`.
+    /// Appends the forwardable part of `input` to `out`. `able` is whether the replica may acknowledge.
     pub(super) fn pass(&mut self, mut input: &[u8], able: bool, out: &mut Vec<u8>) -> Result<(), Oversized> {
         while !input.is_empty() {
             if self.header.len() < 4 {
@@ -61,7 +64,7 @@ impl Upstream {
         Ok(())
     }
 
-    /// The acknowledgement that waited, now that it may pass.
+    /// Takes the withheld acknowledgement, once the replica may acknowledge.
     pub(super) fn release(&mut self) -> Option<Vec<u8>> {
         self.kept.take().inspect(|packet| self.note_ack(packet))
     }
@@ -89,7 +92,7 @@ impl Upstream {
         Ok(())
     }
 
-    /// Passes on at once. The header is held until the first payload byte shows whether this is the request.
+    /// Forwards payload before streaming starts, and remembers its first byte to recognise `COM_BINLOG_DUMP`.
     fn early(&mut self, payload: &[u8], out: &mut Vec<u8>) {
         let Some(first) = payload.first() else { return };
         if self.late.is_empty() {
@@ -119,7 +122,7 @@ impl Upstream {
                 self.kept = Some(packet);
             }
         } else {
-            // A command begins with sequence number 0; the answers of a login do not.
+            // A command has sequence number 0; login packets do not.
             let command = self.header[3] == 0;
             self.logged_in = true;
             if self.late.is_empty() {
@@ -199,7 +202,7 @@ mod tests {
         }
     }
 
-    /// The server's `slave_compressed_protocol` would hide acknowledgements from the door.
+    /// With `slave_compressed_protocol`, the proxy could not see acknowledgements.
     #[test]
     fn a_replica_cannot_ask_for_compression() {
         let mut login = packet(1, b"\xff\xff\xff\xff\xff");

@@ -19,23 +19,23 @@ use tokio::sync::Mutex;
 
 use crate::mariadb::server::Site;
 
-/// Wrong proofs that are checked for one user and one router in a [`WINDOW`]. After a password was changed, hundreds of clients may
-/// still try the old one, and the first with the new one waits behind them.
+/// Maximum failed checks per user and router in one [`WINDOW`]. It is high because after a password change hundreds of
+/// clients may still try the old password, and the first client with the new one waits behind them.
 const FAILURES_MAX: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
-/// For a login or a query at the server.
+/// Timeout of a login or query on the server.
 const SQL_MAX: Duration = Duration::from_secs(2);
 /// Accounts in one frame.
 const ACCOUNTS_PER_FRAME: usize = 256;
 /// A router that reaches the limit is logged once in this time.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 
-/// Answers routers' questions about accounts.
+/// Serves routers' account listings and password checks.
 pub(crate) struct Passwords {
     site: Arc<Site>,
-    /// Keys [`Listed::version`]. The same on all nodes, so that what routers have learned outlasts a failover.
+    /// The key for [`Listed::version`]. It is the same on all nodes, so routers' caches stay valid across a failover.
     key: [u8; 20],
-    /// One question at a time: any number of routers cost the server one connection.
+    /// Serializes requests, so that all routers together use one server connection.
     turn: Mutex<Turn>,
     logged: LogLimit<RouterId>,
 }
@@ -46,7 +46,7 @@ struct Turn {
     failures: Failures,
 }
 
-/// Wrong proofs in the present window. Only users that exist get an entry.
+/// Failed checks in the current window. Only existing users get an entry.
 #[derive(Debug, Default)]
 struct Failures {
     since: Moment,
@@ -77,7 +77,7 @@ impl Passwords {
         }
     }
 
-    /// Answers one question. The caller bounds the time.
+    /// Serves one request. The caller applies the timeout.
     pub(super) async fn serve(
         &self,
         mut link: impl AsyncRead + AsyncWrite + Unpin,
@@ -104,7 +104,7 @@ impl Passwords {
     }
 
     fn listed(&self, account: &StoredAccount) -> Listed {
-        // With the names, or equal versions would tell of equal passwords.
+        // Include the user and host, or equal versions would reveal equal passwords.
         let named = (&account.user, &account.host, account.hashes().collect::<Vec<_>>());
         let digest = Sha256::new()
             .chain_update(self.key)
@@ -120,7 +120,7 @@ impl Passwords {
 
     async fn check(&self, source: (RouterId, String), host: &str, proof: &Proof) -> Result<Answer, SqlError> {
         let (router, user) = &source;
-        // No client logs in as one of these, so nobody gets to try passwords for them.
+        // Clients never log in with these accounts, so do not let routers test passwords against them.
         if [AGENT_USER, REPLICATION_USER, ROUTER_USER].contains(&user.as_str()) {
             return Ok(Answer::Wrong);
         }
@@ -146,9 +146,10 @@ impl Passwords {
         }))
     }
 
-    /// The session is taken out while it is used, so that a question that is cut off leaves no half-read answer behind.
+    /// Reads accounts from the server. The session is taken out of `kept` during the query, so a cancelled request
+    /// cannot leave a half-read result for the next one.
     async fn read(&self, kept: &mut Option<Session>, user: Option<&str>) -> Result<Vec<StoredAccount>, SqlError> {
-        // A restart or a promotion may have ended it.
+        // A restart or a promotion may have closed the cached session.
         if let Some(mut session) = kept.take()
             && let Ok(found) = accounts::read(&mut session, user, SQL_MAX).await
         {

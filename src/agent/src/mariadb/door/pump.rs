@@ -1,4 +1,4 @@
-//! Moves bytes. Buffers begin small and grow with what is moved, so that idle connections cost little.
+//! Copies bytes between streams. Buffers start small and grow with the traffic, so idle connections use little memory.
 
 use std::io;
 
@@ -13,7 +13,7 @@ const LARGE: usize = 64 * 1024;
 #[derive(Debug)]
 pub(crate) struct Buffer {
     bytes: Vec<u8>,
-    /// What [`Buffer::read_on`] gave last, and how much of it is given again.
+    /// The length that [`Buffer::read_on`] last returned. `kept` is how much of it the next call returns again.
     given: usize,
     kept: usize,
 }
@@ -27,13 +27,13 @@ impl Buffer {
         }
     }
 
-    /// Reads what is there; empty at the end.
+    /// Reads the available bytes. Returns an empty slice at EOF.
     pub(crate) async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<&[u8]> {
         self.kept = 0;
         self.read_on(from).await.map(|bytes| &*bytes)
     }
 
-    /// Reads behind what was kept and returns both; empty at the end.
+    /// Appends the available bytes to the retained ones and returns both. Returns an empty slice at EOF.
     pub(super) async fn read_on(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<&mut [u8]> {
         let len = from.read(&mut self.bytes[self.kept..]).await?;
         self.given = if len == 0 { 0 } else { self.kept + len };
@@ -44,14 +44,15 @@ impl Buffer {
         Ok(&mut self.bytes[..self.given])
     }
 
-    /// Keeps the end of what was read last, for the next [`Buffer::read_on`]. All of a large buffer cannot be kept.
+    /// Retains the bytes from `at` on for the next [`Buffer::read_on`]. They must not fill a buffer of the maximum
+    /// size.
     pub(super) fn keep_from(&mut self, at: usize) {
         self.bytes.copy_within(at..self.given, 0);
         self.kept = self.given - at;
     }
 }
 
-/// Copies until the end, an error, or until `may_pass` says no to a piece.
+/// Copies until EOF, an error, or `may_pass` returns false.
 pub(crate) async fn pump(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),

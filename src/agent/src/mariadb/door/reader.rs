@@ -1,12 +1,14 @@
-//! A client that reads the binlog: a downstream replica, a change reader, a router that looks for a lost commit.
+//! Serves a client that reads the binlog, such as a downstream replica, a CDC tool, or a router that searches for a
+//! lost commit.
 //!
 //! ```text
-//!   client: request ──► held ──► three statements of the door's own ──► the request ──► events ──► ended
-//!                                the server forgets the wish for semi-sync
+//!   COM_BINLOG_DUMP is held ──► the proxy sends three statements ──► COM_BINLOG_DUMP is forwarded ──► events
+//!                               that clear @rpl_semi_sync_slave
 //! ```
-//! A reader that asked for semi-sync would count as a replica: what it acknowledges, the primary confirms to its clients, and the
-//! position at which it begins is an acknowledgement already. So the server never sees the wish, and the door writes for the
-//! reader what a semi-sync stream has more ([`Events`]).
+//!
+//! A client that requested semi-sync would count as a replica: its acknowledgements, and even its start position, would
+//! complete commits. So the proxy clears the request on the server and adds the semi-sync headers itself ([`Events`]).
+//! Invariant: only ack set members can acknowledge (I3 in docs/protocol.md).
 
 use std::io;
 use std::time::Duration;
@@ -21,19 +23,20 @@ use super::login::payload_len;
 use super::pump::Buffer;
 use crate::mariadb::durability::Barrier;
 
-/// What a client sent before its request may still be answered meanwhile; longer than any of that takes.
+/// Timeout for the replies to the proxy's statements. It is long because the client's earlier commands may still be
+/// running.
 const ANSWERS_MAX: Duration = Duration::from_secs(30);
-/// Size of an answer to one of the door's statements.
+/// Maximum size of a reply to one of the proxy's statements.
 const ANSWER_MAX: usize = 4096;
-/// Says that semi-sync was asked for. Ends the last answer.
+/// The last byte of the third reply if the client had requested semi-sync.
 const ASKED: u8 = b'+';
 
 /// A request for the binlog that has not reached the server yet.
 #[derive(Debug)]
 pub(super) struct Request {
-    /// COM_BINLOG_DUMP, whole.
+    /// The complete `COM_BINLOG_DUMP` packet.
     packet: Vec<u8>,
-    /// Tells the door's answers from the client's.
+    /// A random marker that separates the replies to the proxy from earlier replies to the client.
     mark: String,
 }
 
@@ -43,7 +46,8 @@ impl Request {
         Self { packet, mark }
     }
 
-    /// The door's own statements: where its answers begin; was semi-sync asked for, and now it is not; what was it.
+    /// The proxy's three statements. The first raises the marker as an error, the second saves and clears
+    /// `@rpl_semi_sync_slave`, and the third returns the saved value as an error message.
     pub(super) fn questions(&self) -> Vec<u8> {
         let signal = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT=";
         [
@@ -56,19 +60,19 @@ impl Request {
         .collect()
     }
 
-    /// The answer to the first of them, as it comes from the server.
+    /// The exact packet with which the server replies to the first statement.
     fn first_answer(&self) -> Vec<u8> {
         packet(1, b"\xff\x6c\x06#45000", self.mark.as_bytes())
     }
 }
 
-/// A short packet.
+/// Builds a packet whose payload is `head` followed by `tail`.
 pub(super) fn packet(seq: u8, head: &[u8], tail: &[u8]) -> Vec<u8> {
     let len = (head.len() + tail.len()).to_le_bytes();
     [&[len[0], len[1], len[2], seq], head, tail].concat()
 }
 
-/// What the server says, beyond what the client was given.
+/// The server's output that has not been forwarded to the client.
 pub(super) struct Answers<'a, R> {
     pub(super) from: &'a mut R,
     pub(super) bytes: Vec<u8>,
@@ -86,7 +90,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
         Ok(())
     }
 
-    /// Gives the client what is still for it, and takes the first of the door's answers away.
+    /// Forwards the replies to the client's earlier commands, and consumes the marker reply `first`.
     async fn pass_the_clients(&mut self, first: &[u8], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         loop {
             let found = self.bytes.windows(first.len()).position(|bytes| bytes == first);
@@ -118,7 +122,8 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
         }
     }
 
-    /// Whether semi-sync was asked for. After this it is not.
+    /// Reads the last two replies. Returns whether the client had requested semi-sync, and fails unless the request was
+    /// cleared.
     async fn wish(&mut self) -> io::Result<bool> {
         let forgotten = self.packet().await?;
         let wish = self.packet().await?;
@@ -129,7 +134,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
     }
 }
 
-/// Serves a reader until either side ends. What it sends after its request reaches nobody.
+/// Streams the binlog until either side closes. Anything that the client sends after its request is discarded.
 pub(super) async fn serve<R: AsyncRead + Unpin>(
     client: (&mut (impl AsyncRead + Unpin), &mut (impl AsyncWrite + Unpin)),
     request: &Request,

@@ -1,4 +1,5 @@
-//! A replica's stream: everything down, and up only what its place in the ack set allows.
+//! Relays a replication connection. Events always reach the replica, but its acknowledgements reach the server only
+//! while it is in the ack set.
 
 use std::io;
 
@@ -14,7 +15,7 @@ use super::packets::Upstream;
 use super::pump::{Buffer, pump};
 use crate::mariadb::durability::Barrier;
 
-/// Relays until either side ends or the pass is cut.
+/// Relays until either side closes or the admission is cancelled.
 pub(super) async fn relay(
     replica: TlsStream<TcpStream>,
     server: UnixStream,
@@ -62,7 +63,7 @@ async fn upward(
                 upstream.pass(piece, able, &mut out).map_err(io::Error::other)?;
             }
         }
-        // First, so that the replies which the server now sends are not held.
+        // Advance the barrier first, so that it does not hold the replies that this acknowledgement releases.
         barrier.acknowledge(upstream.acked);
         to.write_all(&out).await?;
     }

@@ -1,4 +1,4 @@
-//! Routers that look for statements whose replies were lost. The agent reads the binlog for them and shows each its own.
+//! Searches the binlog for statements whose replies a router lost. A router receives only its own statements.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,21 +18,22 @@ use tokio::time::timeout;
 use super::gate::Pass;
 use crate::mariadb::server::Site;
 
-/// Searches of one router at once: it has one, and so has its next version while both run. More wait.
+/// Maximum concurrent searches per router; further ones wait. A router runs one, and so does its successor during an
+/// upgrade.
 const SEARCHES_MAX: usize = 2;
-/// With this many entries those that nobody uses are forgotten.
+/// Unused per-router semaphores are dropped when the map reaches this size.
 const TURNS_KEPT: usize = 256;
-/// Longer than any router waits for an answer.
+/// Timeout of a search; longer than any router waits.
 const SEARCH_MAX: Duration = Duration::from_secs(30);
-/// Most binlog that is read for one search: what a primary writes in several seconds.
+/// Maximum bytes of binlog read for one search, which is several seconds of a primary's writes.
 const READ_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// Who reads the binlog for routers.
+/// Serves routers' binlog searches.
 #[derive(Debug)]
 pub(crate) struct Searches {
-    /// May read the binlog and nothing else.
+    /// An account that may only read the binlog.
     account: Account,
-    /// One entry for each router that asks, or asked not long ago.
+    /// A concurrency limit for each router that searched recently.
     turns: Mutex<HashMap<RouterId, Arc<Semaphore>>>,
 }
 
@@ -44,7 +45,7 @@ impl Searches {
         }
     }
 
-    /// Answers one router's question, for as long as its pass holds.
+    /// Serves one search while the connection's admission is valid.
     pub(super) async fn serve(
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
@@ -79,11 +80,11 @@ impl Searches {
         router: RouterId,
     ) -> io::Result<()> {
         let socket = site.config.layout.socket();
-        // Routers connect ahead of their question, and those whose writes were lost wait for the answer.
+        // Log in concurrently: routers connect before they send the search, and clients wait for its result.
         let (server, search) = tokio::join!(Raw::log_in(socket, &self.account), receive(&mut router_side));
         let Search { after, keys } = match search {
             Ok(search) => search,
-            // There is no question after all.
+            // The router closed the connection without searching.
             Err(error) if error.is_closed() => return Ok(()),
             Err(LinkError::Io(error)) => return Err(error),
             Err(error) => return Err(io::Error::other(error)),

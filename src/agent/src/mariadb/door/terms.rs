@@ -1,8 +1,8 @@
-//! What a client's connection may begin with: whose login, and whether a PROXY header comes before it.
+//! The login policy of a client connection: which accounts it may use, and whether it may send a PROXY header.
 //!
-//! Quorate's own accounts have rights that no application has, and every server knows them. Their passwords are on the servers'
-//! hosts, and that of the routers' account beside each application. So none of them passes as an application's login, whatever
-//! the way through a router. And only a router says from where a client comes.
+//! Quorate's own accounts exist on every server and have privileges that no application has. Their passwords are on the
+//! database hosts, and the routers' password is beside each application. They are therefore refused for application
+//! logins through any router port. Only a router may declare a client's address.
 
 use quorate_api::link::LoginAs;
 use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
@@ -15,7 +15,7 @@ const ACCESS_DENIED: &[u8] = b"\xff\x15\x04#28000";
 /// The same with ER_SPECIFIC_ACCESS_DENIED_ERROR.
 const OPERATION_DENIED: &[u8] = b"\xff\xcb\x04#42000";
 
-/// The terms of one connection.
+/// The login policy of one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Terms {
     /// A PROXY header may still come.
@@ -26,24 +26,25 @@ pub(super) struct Terms {
     undeclared: bool,
 }
 
-/// Why a connection ends, for its client and for the log.
+/// An error that closes a connection. It is sent to the client and logged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Denied {
-    /// Number of the packet that the client waits for.
+    /// Sequence number of the packet that the client expects.
     sequence: u8,
     error: &'static [u8],
     pub(super) why: String,
 }
 
 impl Terms {
-    /// For somebody who comes without a router.
+    /// The policy for a client that connects without a router.
     pub(super) const DIRECT: Self = Self {
         header: false,
         router: false,
         undeclared: false,
     };
 
-    /// As the router says. One of before says nothing: it may do what either kind may.
+    /// The policy for the kind of login that the router declared. An older router declares none and gets the
+    /// permissions of both kinds.
     pub(super) fn of(login: Option<&LoginAs>) -> Self {
         match login {
             None => Self {
@@ -69,7 +70,7 @@ impl Terms {
         self.undeclared && user == ROUTER_USER.as_bytes()
     }
 
-    /// Whether `user` may not log in. `sequence` is the number of the packet that names it.
+    /// Returns the error if `user` may not log in. `sequence` is the number of the packet that contains the name.
     pub(super) fn denies(self, user: &[u8], sequence: u8) -> Option<Denied> {
         let plain = plain(user);
         let mut denied = vec![AGENT_USER, REPLICATION_USER];
@@ -111,8 +112,8 @@ impl Denied {
     }
 }
 
-/// The name as a server reads it, also from a client whose character set is `filename`: there `@0071` is a `q`. A server also strips
-/// single quotes around a name, and reads up to the first NUL.
+/// Normalizes a user name as the server does. In the character set `filename`, `@0071` is a `q`. The server also strips
+/// single quotes around a name and stops at the first NUL.
 fn plain(user: &[u8]) -> Vec<u8> {
     let mut plain = Vec::with_capacity(user.len());
     let mut rest = user;

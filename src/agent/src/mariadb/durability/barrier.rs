@@ -1,7 +1,9 @@
 //! Holds a reply until the ack set has every commit that the reply can report.
 //!
-//! If a semi-sync wait is interrupted, MariaDB commits the whole commit group and returns OK to all of its sessions. So the agent
-//! compares the binlog with the acknowledgements that it has relayed. See docs/decisions/mariadb-fencing.md.
+//! If a semi-sync wait is interrupted, MariaDB commits the whole commit group and returns OK to all of its sessions. So
+//! the agent compares the end of the binlog and the server's commit position with the acknowledgements that it has
+//! relayed. Invariant: a client sees OK only for a write that another node has (I6 in docs/protocol.md). See
+//! docs/decisions/mariadb-fencing.md.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

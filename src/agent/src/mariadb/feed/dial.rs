@@ -1,4 +1,4 @@
-//! Dials a primary's door.
+//! Connects to another agent's proxy port.
 
 use std::io;
 use std::time::Duration;
@@ -15,30 +15,30 @@ use tokio_rustls::client::TlsStream;
 use super::Caller;
 use crate::mariadb::machine::Target;
 
-/// One attempt.
+/// Timeout of one attempt, including the handshake.
 const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
 
-/// Why the door did not let us in.
+/// Why a connection to a proxy port failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
-    /// Not reachable.
+    /// A network or protocol error.
     #[error("cannot reach the source's agent")]
     Io(#[source] io::Error),
-    /// No answer in time.
+    /// The attempt timed out.
     #[error("no answer from the source's agent within {ATTEMPT_MAX:?}")]
     Silent,
-    /// It refused.
+    /// The agent refused the connection.
     #[error("the source's agent refused: {why}")]
     Refused {
-        /// For programs.
+        /// The machine-readable reason.
         code: RefusalCode,
-        /// For people.
+        /// The human-readable reason.
         why: String,
     },
 }
 
 impl DialError {
-    /// Whether the door will open by itself: the primary is not armed yet.
+    /// Whether the proxy is not open yet, as during a promotion, so that a retry will probably succeed.
     pub(super) fn is_early(&self) -> bool {
         matches!(
             self,
@@ -50,7 +50,7 @@ impl DialError {
     }
 }
 
-/// Dials, says who we are, and is let in.
+/// Connects, sends the hello message, and waits for admission.
 pub(crate) async fn dial(
     caller: &Caller,
     target: &Target,
@@ -89,10 +89,10 @@ async fn attempt(
     Ok((tls, welcome))
 }
 
-/// A peer that acknowledges nothing for this long is gone.
+/// `TCP_USER_TIMEOUT`: the connection is closed if sent data stays unacknowledged for this long.
 const PEER_GONE_AFTER_MS: u32 = 5_000;
 
-/// No waiting for more bytes, and an end to connections whose other side is gone.
+/// Sets `TCP_NODELAY` and `TCP_USER_TIMEOUT`.
 pub(crate) fn quicken(stream: &TcpStream) {
     let _best_effort = stream.set_nodelay(true);
     let _best_effort = set_tcp_user_timeout(stream, PEER_GONE_AFTER_MS);

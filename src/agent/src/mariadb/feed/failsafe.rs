@@ -1,4 +1,4 @@
-//! The standing connection to the primary over which it can ask for a failsafe lease.
+//! The replica's persistent connection to the primary, over which the primary requests failsafe leases.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use super::Caller;
 use super::dial::dial;
 use crate::mariadb::machine::{Event, Target};
 
-/// Before the connection is tried again. Nothing waits for it while the supervisors can be reached.
+/// Delay before reconnecting. The connection is not needed while the supervisors are reachable.
 const RETRY_AFTER: Duration = Duration::from_millis(300);
 
-/// Takes questions in and gives the machine's answers back.
+/// Passes lease requests to the state machine and sends its grants back.
 pub(crate) struct Answers {
     pub(crate) caller: Caller,
     pub(crate) target: watch::Receiver<Option<Target>>,

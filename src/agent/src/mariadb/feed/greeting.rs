@@ -1,26 +1,26 @@
-//! What a replica says before it asks for the stream.
+//! Recognises the handshake that a replica sends before its binlog stream starts.
 
 /// Command byte of the request for the stream.
 const COM_BINLOG_DUMP: u8 = 0x12;
 const HEADER: usize = 4;
 
-/// Tells the dozen questions of a replica that connects from what may be acknowledgements. Those wait for the disk; between a primary's
-/// death and the next one's first transaction these need not.
+/// Distinguishes a replica's login and setup queries from packets that may be acknowledgements. Acknowledgements wait
+/// for the disk. The handshake need not, which shortens a failover.
 #[derive(Debug, Default)]
 pub(super) struct Greeting {
     over: bool,
 }
 
 impl Greeting {
-    /// Whether this piece, the next that the server sends, holds no acknowledgement. A server that connects sends one packet and waits
-    /// for the answer; whatever looks otherwise ends the greeting.
+    /// Whether `piece`, the next bytes from the replica, certainly contains no acknowledgement. During the handshake a
+    /// replica sends one packet at a time and waits for the reply, so anything else ends the handshake.
     pub(super) fn includes(&mut self, piece: &[u8]) -> bool {
         let whole = matches!(piece, [a, b, c, _, ..] if usize::from(*a) | usize::from(*b) << 8 | usize::from(*c) << 16 == piece.len() - HEADER);
         if self.over || !whole {
             self.over = true;
             return false;
         }
-        // The request itself is none yet. A command begins with sequence number 0; the answers of a login do not.
+        // `COM_BINLOG_DUMP` is the last packet of the handshake. A command has sequence number 0; login packets do not.
         self.over = piece.get(3..=HEADER) == Some(&[0, COM_BINLOG_DUMP]);
         true
     }

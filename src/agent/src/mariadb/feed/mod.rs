@@ -1,5 +1,6 @@
-//! The replica's side of replication: the local server's receiving thread dials the relay, and the agent takes it to the
-//! primary's door. Beside it the agent keeps a connection over which the primary can ask for a failsafe lease.
+//! The replica's side of replication. The local server's I/O thread connects to the relay, which forwards the
+//! connection to the primary's proxy port. The agent also keeps a connection over which the primary can request a
+//! failsafe lease.
 
 mod dial;
 mod failsafe;
@@ -21,10 +22,10 @@ use quorate_api::tls::Tls;
 use quorate_model::{ClusterId, NodeId};
 use rustls::ClientConfig;
 
-/// Who dials.
+/// This agent's identity and TLS configuration for connections to other agents.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    /// Kept, so that a door that was dialled before is greeted with one round trip less.
+    /// Shared between connections, so that TLS sessions are resumed, which saves a round trip.
     pub(crate) client: Arc<ClientConfig>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) cluster: ClusterId,

@@ -1,7 +1,7 @@
-//! Who dials the relay: the agent's own server, or somebody else on this host?
+//! Verifies that a connection to the relay comes from the agent's own server.
 //!
-//! The relay leads to the primary, past every other check of who may come. MariaDB replicates over TCP only, and a port of the
-//! loopback address is open to every process. So the kernel is asked whose socket the other end is.
+//! The relay connects to the primary with this agent's certificate. MariaDB replicates only over TCP, and any local
+//! process can connect to a loopback port, so the agent looks up the owner of the peer socket in the kernel.
 
 use std::fs;
 use std::io;
@@ -19,12 +19,12 @@ use tokio::time::sleep;
 
 use super::sockets;
 
-/// The kernel's list may lack a socket while others come and go.
+/// Number of lookups. The kernel's socket list can miss a socket while others are opened and closed.
 const LOOKS: usize = 3;
-/// Between two looks.
+/// Delay between lookups.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Strangers are logged once in this time.
+/// Refused connections are logged at most once in this interval.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 
 /// The process of the agent's server.
@@ -47,7 +47,7 @@ impl OwnServer {
         self.pid.store(pid, Ordering::Release);
     }
 
-    /// An error unless the server has dialled.
+    /// Fails unless `stream` comes from the agent's server.
     pub(super) async fn must_have_dialled(&self, stream: &TcpStream) -> io::Result<()> {
         if self.has_dialled(stream).await {
             return Ok(());
@@ -61,7 +61,8 @@ impl OwnServer {
         Err(io::Error::from(io::ErrorKind::PermissionDenied))
     }
 
-    /// Where the kernel does not tell, replication is worth more than this check.
+    /// Whether `stream` comes from the agent's server. Returns true if the lookup fails, because replication matters
+    /// more than this check.
     async fn has_dialled(&self, stream: &TcpStream) -> bool {
         let pid = self.pid.load(Ordering::Acquire);
         let (Ok(theirs), Ok(ours)) = (stream.peer_addr(), stream.local_addr()) else {
@@ -82,14 +83,15 @@ impl OwnServer {
     }
 }
 
-/// Whether the connection from `theirs` to `ours` is the process's.
+/// Whether the connection from `theirs` to `ours` belongs to process `pid`.
 fn is_of(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<bool> {
     let Some(socket) = sockets::find(theirs, ours)? else {
         return Ok(false);
     };
     let process = Path::new("/proc").join(pid.to_string());
     match holds(&process, socket.inode) {
-        // A server that runs as another user does not show its files without a capability that containers lack.
+        // Listing the file descriptors of another user's process needs a capability that containers lack, so compare
+        // user ids.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             let status = fs::read_to_string(process.join("status"))?;
             Ok(effective_uid(&status) == Some(socket.uid))
@@ -103,7 +105,7 @@ fn is_of(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<bool> {
 fn holds(process: &Path, inode: u64) -> io::Result<bool> {
     let wanted = format!("socket:[{inode}]");
     for file in fs::read_dir(process.join("fd"))? {
-        // A file that is closed meanwhile is not the one.
+        // A descriptor that was closed meanwhile is not the relay connection.
         if fs::read_link(file?.path()).is_ok_and(|target| target.as_os_str() == wanted.as_str()) {
             return Ok(true);
         }

@@ -1,4 +1,8 @@
-//! Where the local server's receiving thread is served.
+//! The loopback relay between the local server's replica I/O thread and the primary's proxy port.
+//!
+//! Rule: a connection is relayed only to the state machine's current target, and is closed when that changes. The relay
+//! logs are synced before any packet that may be an acknowledgement is forwarded. Invariant: the replica never
+//! acknowledges an event that is not on its disk.
 
 use std::io;
 use std::sync::Arc;
@@ -22,24 +26,25 @@ use super::stream::Stream;
 use crate::mariadb::door::Buffer;
 use crate::mariadb::machine::Target;
 
-/// Between two attempts while the primary's door is not open yet.
+/// Delay between attempts while the primary's proxy is not open yet.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
-/// After an attempt that failed for another reason.
+/// Delay after an attempt that failed for another reason.
 const RETRY_AFTER_FAILURE: Duration = Duration::from_millis(50);
-/// How long the receiving thread is held; refused, it would try again only after a second. Below its own timeout of 2 s.
+/// How long the I/O thread's connection is held while the primary is dialled; below the thread's 2 s timeout. If
+/// refused, the thread would retry only after a second.
 const HELD_MAX: Duration = Duration::from_millis(1700);
-/// A stream without a byte for this long after some came is quiet.
+/// A stream is idle once no data has followed the last read for this long.
 const QUIET_AFTER: Duration = Duration::from_millis(8);
-/// After a failure to accept.
+/// Delay after `accept` fails.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// The relay.
+/// The relay's listener.
 pub(crate) struct Relay {
     pub(crate) caller: Caller,
     pub(crate) target: watch::Receiver<Option<Target>>,
     pub(crate) stream: Arc<Stream>,
     pub(crate) relay_logs: Arc<RelayLogs>,
-    /// Who may dial.
+    /// Verifies that connections come from the agent's own server.
     pub(crate) own: Arc<OwnServer>,
     pub(crate) tasks: TaskTracker,
 }
@@ -69,7 +74,7 @@ impl Relay {
     async fn serve(&self, local: TcpStream) {
         let mut changes = self.target.clone();
         let Some(target) = changes.borrow_and_update().clone() else {
-            // A reset, not an end: the receiving thread gives up at once.
+            // Send a TCP reset instead of a FIN, so that the I/O thread fails immediately.
             let _best_effort = local.set_zero_linger();
             return;
         };
@@ -87,7 +92,7 @@ impl Relay {
     }
 
     async fn tunnel(&self, local: TcpStream, target: &Target) -> io::Result<()> {
-        // Both at once: a replica that changes its primary loses no time by being known.
+        // Run both concurrently, so that the ownership check does not delay a change of primary.
         let reach = async { self.reach(target).await.map_err(io::Error::other) };
         let (remote, ()) = tokio::try_join!(reach, self.own.must_have_dialled(&local))?;
         let standing = self.stream.opened().await;
@@ -106,8 +111,8 @@ impl Relay {
                 }
                 let greets = greeting.includes(piece);
                 if !greets {
-                    // What goes up may be acknowledgements, for all that the server wrote before them. Those that come
-                    // meanwhile share the next flush.
+                    // These bytes may acknowledge anything that the server has written to its relay log, so sync it
+                    // first. Acknowledgements that arrive meanwhile share the next sync.
                     self.relay_logs.make_durable().await?;
                 }
                 to_primary.write_all(piece).await?;
@@ -117,7 +122,7 @@ impl Relay {
                 }
                 if !acknowledged {
                     acknowledged = true;
-                    // An epoch opens once a replica is seen to have its first row.
+                    // Trigger an observation: the epoch opens once a replica reports that it has the epoch row.
                     self.stream.quiet.notify_one();
                 }
             }
@@ -143,7 +148,8 @@ impl Relay {
                 self.stream.touch();
                 fresh = true;
                 to_server.write_all(piece).await?;
-                // A server that takes in a big transaction slowly holds up the reading here; it receives all the same.
+                // The write can block while the server receives a large transaction. That must not count as silence
+                // from the primary.
                 self.stream.touch();
             }
         };
@@ -156,7 +162,7 @@ impl Relay {
         ended
     }
 
-    /// Dials until the primary's door opens, or for as long as the receiving thread can be held.
+    /// Dials the primary until it admits the connection or `HELD_MAX` has passed.
     async fn reach(&self, target: &Target) -> Result<TlsStream<TcpStream>, DialError> {
         let until = Instant::now() + HELD_MAX;
         loop {

@@ -1,7 +1,7 @@
-//! Whose a socket of this host is.
+//! Finds the owner of a local TCP socket.
 //!
-//! The kernel answers for one connection at once (`sock_diag`). Its list of all connections costs milliseconds where there are
-//! thousands, and is read only where that answer is not to be had.
+//! `sock_diag` looks up one connection directly. `/proc/net/tcp` takes milliseconds to read when there are thousands of
+//! connections, so it is only the fallback.
 
 use std::fs;
 use std::io;
@@ -16,11 +16,11 @@ use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, SocketId, Stat
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
-/// The kernel answers at once or never.
+/// Timeout of the netlink reply, which is normally immediate.
 const ANSWER_MAX: Duration = Duration::from_millis(100);
 const ANSWER_BYTES: usize = 4096;
 
-/// A socket, as the kernel knows it.
+/// A socket's owner and inode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Socket {
     pub(super) uid: u32,
@@ -32,7 +32,7 @@ pub(super) fn find(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<S
     if let Ok(Some(found)) = ask(local, remote) {
         return Ok(Some(found));
     }
-    // A kernel without that module gives the answer of one without that socket.
+    // A kernel without the `sock_diag` module gives the same reply as for a missing socket.
     let list = if local.is_ipv4() { "tcp" } else { "tcp6" };
     let list = fs::read_to_string(Path::new("/proc/self/net").join(list))?;
     Ok(find_listed(&list, local, remote))
@@ -59,7 +59,7 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Socket>> {
             source_address: local.ip(),
             destination_address: remote.ip(),
             interface_id: 0,
-            // Any.
+            // `INET_DIAG_NOCOOKIE`: match any socket.
             cookie: [0xff; 8],
         },
     });
@@ -94,7 +94,7 @@ fn find_listed(list: &str, local: SocketAddr, remote: SocketAddr) -> Option<Sock
     })
 }
 
-/// In words of 32 bits as this machine keeps them.
+/// Formats an address as `/proc/net/tcp` does, in 32-bit words of native byte order.
 fn as_listed(address: SocketAddr) -> String {
     let octets = match address.ip() {
         IpAddr::V4(ip) => ip.octets().to_vec(),
@@ -114,7 +114,7 @@ mod tests {
 
     use super::*;
 
-    /// Where the kernel answers for one connection, it says what its list says.
+    /// Where `sock_diag` is available, it agrees with `/proc/net/tcp`.
     #[test]
     fn both_ways_find_the_same_socket() {
         for loopback in ["127.0.0.1:0", "[::1]:0"] {

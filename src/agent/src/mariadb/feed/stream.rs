@@ -1,4 +1,4 @@
-//! What is known of the stream from the primary: whether it stands and when its last byte came.
+//! Tracks whether the replication stream from the primary is connected, and when it last delivered data.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -9,13 +9,13 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::mariadb::machine::Event;
 
-/// Shared by the tunnels and the agent's owner task.
+/// The stream's status, shared by the relay's connections and the task that owns the state machine.
 #[derive(Debug)]
 pub(crate) struct Stream {
     open: AtomicUsize,
     last_byte: AtomicU64,
     events: mpsc::Sender<Event>,
-    /// Rung when bytes came and then none: the moment to look at what was received.
+    /// Notified when the stream becomes idle, which is the time to observe the received position.
     pub(super) quiet: Arc<Notify>,
 }
 
@@ -29,7 +29,7 @@ impl Stream {
         })
     }
 
-    /// When the last byte came; none if no stream stands.
+    /// When data last arrived, or `None` if no stream is connected.
     pub(crate) fn last_byte(&self) -> Option<Moment> {
         (self.open.load(Ordering::Acquire) > 0).then(|| Moment::from_micros(self.last_byte.load(Ordering::Acquire)))
     }
@@ -46,14 +46,14 @@ impl Stream {
     }
 }
 
-/// A stream that stands; dropping it is its end.
+/// Counts a stream as connected until it is dropped.
 #[derive(Debug)]
 pub(super) struct Standing(Arc<Stream>);
 
 impl Drop for Standing {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::AcqRel);
-        // If the queue is full, the next report says it.
+        // If the queue is full, the status is delivered before the next event anyway.
         let _full = self.0.events.try_send(Event::Stream(self.0.last_byte()));
     }
 }

@@ -1,4 +1,10 @@
-//! Start behind the gate, kill, steps.
+//! Starts and kills the server, runs steps on it, and applies their results and the server's observations.
+//!
+//! Inputs: process events, the dead server's final binlog position, and the order's `kept` position. Rule: a server
+//! starts only after its binlog was examined and the new boot number is on disk. A former primary keeps its binlog up
+//! to `kept`; if no order supplies that in time, MariaDB truncates the transactions that it had not committed.
+//! Invariants: every start is behind the boot gate (I11 in docs/protocol.md), and a server is stopped only with SIGKILL
+//! (I13).
 
 use std::time::Duration;
 
@@ -9,21 +15,23 @@ use quorate_model::mariadb::{ExitReason, GtidSet, IoThread, Order, ServerFacts, 
 use super::server::{Down, PendingStep, Role, Server, Up};
 use super::{Binlog, Effect, Machine, Step, StepResult};
 
-/// A server that ends while it starts is started again after pauses that double this many times.
+/// The delay between failed starts doubles up to this many times.
 const FAILED_STARTS_MAX: u32 = 6;
 
-/// A server that led waits this long to be told how much of its binlog others have; its successor opens meanwhile.
+/// How long a former primary's restart waits for an order that states how much of its binlog other nodes have. Its
+/// successor opens meanwhile.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
-/// And so much longer while the supervisors hear it and cannot tell yet: those who could are away, and this may be the only copy.
+/// Additional wait while the supervisors are in contact but have not determined that position. The nodes that know it
+/// are then unreachable, and this binlog may be the only copy.
 const UNDECIDED_MORE: Duration = Duration::from_secs(4);
 
 /// The applier's error when it cannot read the next event.
 const RELAY_LOG_UNREADABLE: u32 = 1594;
-/// An answer that was read during a step may come so long after its end.
+/// An observation that was read during a step can arrive this long after the step ended.
 const ANSWERS_LATE: Duration = Duration::from_secs(1);
 
 impl Machine {
-    /// Starts the server, once its last binlog was looked at and the number of the start is on disk.
+    /// Starts the server, once its previous binlog has been examined and the new boot number is on disk.
     pub(super) fn start_server(&mut self) {
         if self.rebuild.is_some() {
             return;
@@ -34,7 +42,8 @@ impl Machine {
             self.durable.boot,
             self.latest().boot.saturating_add(1),
         );
-        // A start that failed may not have cut anything off, and nobody speaks of that part any more.
+        // A failed start may not have truncated the binlog yet, and later orders no longer mention that tail, so repeat
+        // the same truncation.
         let binlog = self.cut.clone().or_else(|| self.binlog());
         let told_by = self.told_by();
         let Server::Down(down) = &mut self.server else {
@@ -52,7 +61,8 @@ impl Machine {
                 self.persist(|durable| durable.boot = next);
             }
             Some(boot) if durable_boot >= boot => {
-                // What is cut off is on nobody who counts: from now on the epoch ended there.
+                // No node that a failover relies on has the truncated tail, so report `end` as the epoch's final
+                // position.
                 if let Binlog::KeptUpTo(end) = &binlog {
                     self.final_binlog = Some(end.clone());
                     self.cut = Some(binlog.clone());
@@ -64,7 +74,7 @@ impl Machine {
         }
     }
 
-    /// When a server that led starts without having been told.
+    /// When a former primary starts even without a `kept` position from the supervisors.
     fn told_by(&self) -> Moment {
         let Server::Down(down) = &self.server else {
             return self.now;
@@ -76,7 +86,7 @@ impl Machine {
         }
     }
 
-    /// What of its binlog the server starts with, once the supervisors have said what others have of it.
+    /// How much of the binlog to keep. `None` unless both its final position and the order's `kept` position are known.
     fn binlog(&self) -> Option<Binlog> {
         let end = self.final_binlog.as_ref()?;
         let kept = self.order.as_ref()?.kept.as_ref()?;
@@ -87,8 +97,8 @@ impl Machine {
         })
     }
 
-    /// Without an order to the contrary a dead server is started after a while: behind the gate that is harmless.
-    /// Not at once, so that the supervisors can see that it died and what its binlog held.
+    /// Restarts a dead server after a delay, and salvages a gated one; both are safe behind the boot gate. The delay
+    /// lets the supervisors observe the death and the final binlog position.
     pub(super) fn boot_when_due(&mut self) {
         match &self.server {
             Server::Down(down) if self.now >= down.start_at => self.start_server(),
@@ -105,7 +115,7 @@ impl Machine {
         }
     }
 
-    /// SIGKILL, the only way in which a server is stopped (invariant I13).
+    /// Sends SIGKILL, the only way in which a server is stopped (I13 in docs/protocol.md).
     pub(super) fn kill(&mut self, why: &'static str) {
         let (boot, killed) = match &mut self.server {
             Server::Down(_) => return,
@@ -123,7 +133,8 @@ impl Machine {
         if self.step.is_some() || self.now < self.retry_at || self.up().is_none() {
             return;
         }
-        // What the step relies on comes before it: a relay that is cut or has a target, a door that admits replicas.
+        // Update the relay and the proxy first: a step may rely on the relay being cut or retargeted, or on replicas
+        // being admitted.
         self.sync_ports();
         self.steps = self.steps.saturating_add(1);
         let id = self.steps;
@@ -168,7 +179,7 @@ impl Machine {
             self.failed_starts = self.failed_starts.saturating_add(1);
             self.retry_at = self.now.after(pause);
         }
-        // Whoever held or needed a lock is gone with it.
+        // These findings described the process that has just exited.
         (self.held_up, self.behind, self.lacks_rows) = (None, None, None);
         let exit = match self.stop_by {
             Some(_) => "stopped with its agent".into(),
@@ -187,8 +198,8 @@ impl Machine {
         self.probes.reset();
     }
 
-    /// Only a death in the primary role proves where an epoch ended. A later boot truncates the binlog, so its end
-    /// at a later death must not take the place of the first.
+    /// Records the end of a dead server's binlog. Only the first death in the primary role proves where an epoch ended;
+    /// a later boot may truncate the binlog, so its end must not replace that position.
     pub(super) fn take_final_binlog(&mut self, boot: u64, position: Option<GtidSet>) {
         if let Server::Down(down) = &mut self.server
             && down.boot == boot
@@ -209,7 +220,8 @@ impl Machine {
         if let Server::Up(up) = &mut self.server
             && up.boot == boot
         {
-            // A salvage that works ends with this error too, at the half event that a full disk leaves. It is no reason for a rebuild.
+            // A successful salvage can also end with this error, at the partial event that a full disk leaves. It is no
+            // reason for a rebuild.
             if (is_salvaging || now < self.salvaged_by) && up.facts.unappliable.is_none() {
                 facts
                     .unappliable
@@ -222,7 +234,8 @@ impl Machine {
                 self.probes.acknowledged(now);
             }
             self.strangers.count(&facts, now);
-            // Somebody switched it off: what commits wait for is for the order to say.
+            // Semi-sync was disabled outside the agent. Record that, so that it is enabled again unless the order
+            // allows unprotected commits.
             if let Role::Primary(primary) = &mut up.role
                 && primary.unlocked
                 && primary.protected
@@ -231,7 +244,7 @@ impl Machine {
                 primary.protected = false;
                 self.retry_at = now.after(self.settings.retry_after);
             }
-            // Twice, since the first answer may be from before the unlocking.
+            // Require two consecutive observations, because the first may predate the unlock.
             let relocked = up.facts.read_only && facts.read_only;
             if let Role::Primary(primary) = &mut up.role {
                 primary.relocked = primary.unlocked && relocked;
@@ -255,7 +268,7 @@ impl Machine {
         match (pending.step, result) {
             (step, StepResult::Failed(why)) => {
                 if !pending.cancelled {
-                    // A freeze is tried until its limit; only then is it trouble.
+                    // A freeze is retried until its limit, and only then reported as stuck.
                     if !matches!(step, Step::Freeze { .. }) {
                         self.trouble = Some(why);
                     }
@@ -306,8 +319,8 @@ impl Machine {
     }
 }
 
-/// Takes in an answer. One that was read before a step ended may come after it: what a server has received never
-/// shrinks within a boot, so the higher position holds.
+/// Merges an observation. One that was read before a step ended can arrive after it. Positions never decrease within a
+/// boot, so a position that does not cover the known one is ignored.
 fn merge(up: &mut Up, mut facts: ServerFacts, now: Moment) {
     for (new, old) in [
         (&mut facts.received, &up.facts.received),

@@ -1,4 +1,9 @@
-//! Who is admitted, whose acknowledgements pass, and where the replica's receiving thread is taken.
+//! Derives the proxy's admission policy and the relay's target from the server's role, the order and the leases.
+//!
+//! Rule: an armed primary of the highest known epoch admits replicas, and admits clients only while it serves under a
+//! valid lease. An attached replica of that epoch admits readers. The relay has a target only for a `Follow` order
+//! whose epoch is promised on disk. Invariants: only the ordered ack set can acknowledge (I3 in docs/protocol.md), and
+//! clients write only after the epoch row was acknowledged (I15).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +18,7 @@ use super::{Door, Effect, Machine, Target};
 const FAILOVER_BLOCKED_AFTER: Duration = Duration::from_secs(1);
 
 impl Machine {
-    /// Emits what differs from what the door and the relay were last told.
+    /// Emits an effect if the proxy's policy or the relay's target has changed.
     pub(super) fn sync_ports(&mut self) {
         self.followed = match self.role() {
             Some(Role::Replica {
@@ -37,9 +42,9 @@ impl Machine {
         }
     }
 
-    /// A node whose acknowledgements do not pass any more is reported as able until the server was observed after
-    /// the cut: the binlog position beside a report without it bounds everything that it acknowledged. Of two observations
-    /// that come after the cut at least the second was begun after it.
+    /// Keeps reporting a node as able to acknowledge until the server has been observed after the node was cut off. A
+    /// report without the node then has a binlog position that bounds everything it acknowledged. This takes two
+    /// observations, because the first may have started before the cut.
     fn note_leaving(&mut self, next: &Door) {
         let stays = matches!(next.state, DoorState::Replicas { .. } | DoorState::Open { .. });
         let leaving: BTreeSet<_> = self.door.ackable.difference(&next.ackable).cloned().collect();
@@ -59,7 +64,7 @@ impl Machine {
         };
     }
 
-    /// Whose acknowledgements pass, as far as the last observation can vouch for it.
+    /// The nodes that can acknowledge, including those cut off too recently for the last observation to reflect it.
     pub(super) fn reported_ackable(&self) -> BTreeSet<NodeId> {
         match &self.leaving {
             Some((nodes, _)) => &self.door.ackable | nodes,
@@ -67,8 +72,8 @@ impl Machine {
         }
     }
 
-    /// Until when clients of a primary may be served. The door looks at it before each piece of data, so that an agent
-    /// that was stopped for a while serves nobody before it has noticed.
+    /// Until when a primary may serve clients. The proxy checks this before it forwards any data, so an agent that was
+    /// frozen cannot serve clients before the state machine notices the expiry.
     #[must_use]
     pub fn clients_until(&self) -> Moment {
         match self.door.state {
@@ -142,7 +147,7 @@ impl Machine {
             && self.up().is_some_and(|up| up.facts.applied.covers(&up.facts.received))
     }
 
-    /// The relay has a target only while the order says so and its promise is on disk.
+    /// The relay's target: set only while a `Follow` order matches the server's role and its epoch is promised on disk.
     fn wanted_relay(&self) -> Option<Target> {
         let order = self.order.as_ref()?;
         let Task::Follow {

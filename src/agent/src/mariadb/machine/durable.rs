@@ -1,20 +1,20 @@
-//! What an agent must remember across its own death.
+//! The state that survives a restart of the agent.
 
 use quorate_model::Epoch;
 use serde::{Deserialize, Serialize};
 
-/// The agent's memory, on disk and synced before anything that relies on it.
+/// The agent's persistent state. It is synced to disk before any action that relies on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Durable {
-    /// Highest epoch promised: nothing of a lower one is carried out any more (invariant I2).
+    /// The highest promised epoch. No order of a lower epoch is executed (I2 in docs/protocol.md).
     pub promised: Epoch,
-    /// Number of the last start of the server.
+    /// The number of the server's last start.
     pub boot: u64,
-    /// Highest epoch under which this server was made primary. Not again after a restart of the server:
-    /// it may have lost rows of that epoch that others hold (invariants I14, I15).
+    /// The highest epoch in which this server was made primary. After a restart it must not be primary of that epoch
+    /// again, because it may have lost rows of the epoch that other nodes have (I14 and I15 in docs/protocol.md).
     pub led: Epoch,
-    /// A failsafe lease was granted under this epoch and may not have ended: after a restart, no revocation is
-    /// confirmed until it must have.
+    /// The epoch of a granted failsafe lease that may still be valid. After a restart, the agent confirms no revocation
+    /// until that lease must have expired.
     pub failsafe: Option<Epoch>,
 }

@@ -1,4 +1,4 @@
-//! What goes out of the machine.
+//! The state machine's outputs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,70 +8,71 @@ use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
 use super::Durable;
 
-/// Something to do. Effects of one call are carried out in their order; none is waited for: what comes of it is an
-/// [`super::Event`].
+/// An action for the agent to execute. The effects of one call are started in order and are not awaited; their results
+/// come back as an [`super::Event`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Write and sync this, then give [`super::Event::Persisted`]. A later one replaces an earlier one.
+    /// Write and sync this state, then send [`super::Event::Persisted`]. It supersedes an earlier request.
     Persist(Durable),
     /// Start the server behind the boot gate: read-only, replication stopped, semi-sync master off, events off.
     Start {
         /// Number of this start; the report's `boot_nonce`.
         boot: u64,
-        /// What of its binlog is left.
+        /// How much of the binlog to keep.
         binlog: Binlog,
     },
     /// SIGKILL the server of this boot. [`super::Event::ServerExited`] follows when it is reaped.
     Kill {
-        /// Which start.
+        /// The boot number.
         boot: u64,
-        /// For people: what follows "since".
+        /// The reason, worded to follow "since" in a message.
         why: &'static str,
     },
-    /// Work on the server. At most one step is under way; [`super::Event::StepDone`] follows.
+    /// Run a step on the server. At most one runs at a time; [`super::Event::StepDone`] follows.
     Step {
         /// Number of the step.
         id: u64,
         /// What to do.
         step: Step,
     },
-    /// Give the step up between two statements; its [`super::Event::StepDone`] still follows.
+    /// Cancel the step between two statements. Its [`super::Event::StepDone`] still follows.
     CancelStep {
-        /// Which.
+        /// The number of the step.
         id: u64,
     },
-    /// What the door admits from now on. Connections that it does not admit any more are cut, before anything later.
+    /// Set the proxy's admission policy. Connections that it no longer admits are cancelled before any later effect.
     Door(Door),
-    /// Where the local server's receiving thread is taken; none cuts what stands and refuses at once.
+    /// Set the relay's target. `None` closes the current stream and refuses new connections.
     Relay(Option<Target>),
     /// Send this to every supervisor.
     Report(Box<AgentReport>),
-    /// Ask every connected member of the ack set for a failsafe lease, or give it back.
+    /// Request a failsafe lease from every connected ack set member, or release it.
     AskFailsafe {
         /// Our epoch.
         epoch: Epoch,
-        /// Number of the question.
+        /// The request's sequence number.
         seq: u64,
-        /// Give back instead of ask.
+        /// Release the lease instead of requesting it.
         release: bool,
     },
-    /// Answer a primary's [`super::Event::FailsafeAsked`].
+    /// Reply to a primary's [`super::Event::FailsafeAsked`].
     AnswerFailsafe {
-        /// Who asked.
+        /// The requesting primary.
         to: NodeId,
         /// Its epoch.
         epoch: Epoch,
-        /// Its question.
+        /// The request's sequence number.
         seq: u64,
-        /// For how long; zero refuses.
+        /// The lease's duration; zero is a refusal.
         ttl: Duration,
     },
-    /// Replace the data directory by a copy; the server is dead. None calls that off. [`super::Event::RebuildGoes`] follow, and
-    /// [`super::Event::RebuildEnded`] when nobody is at the data directory any more.
+    /// Replace the data directory with a copy; the server is already dead. `None` cancels the rebuild. Progress arrives
+    /// as [`super::Event::RebuildGoes`], and [`super::Event::RebuildEnded`] follows once the data directory is no
+    /// longer in use.
     Rebuild(Option<Job>),
-    /// Write a probe; [`super::Event::ProbeDone`] follows, or [`super::Event::DiskProbed`].
+    /// Run a write probe; [`super::Event::ProbeDone`] or [`super::Event::DiskProbed`] follows.
     Probe(Probe),
-    /// End the process; the server is dead.
+    /// Exit the agent; the server is already dead.
     Exit,
 }
 
@@ -80,27 +81,27 @@ pub enum Effect {
 pub enum Binlog {
     /// The server truncates whatever its engine had not committed: `init-rpl-role=SLAVE`.
     Truncated,
-    /// All of it: others hold it too.
+    /// Keep all of it, because other nodes have it too.
     Kept,
-    /// What comes after this is cut off first: nobody else has it.
+    /// Truncate everything after this position first, because no other node has it.
     KeptUpTo(GtidSet),
 }
 
-/// What the door admits.
+/// The proxy's admission policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Door {
-    /// Who is admitted.
+    /// The kinds of connection that are admitted, and their epoch.
     pub state: DoorState,
-    /// Refuses direct clients: only the route table tells whether this node is fit for reads.
+    /// Refuses direct clients, because only the route table shows whether this node is fit for reads.
     pub routers_only: bool,
-    /// Replicas whose acknowledgements pass.
+    /// The replicas whose acknowledgements are forwarded.
     pub ackable: BTreeSet<NodeId>,
     /// Routers that are admitted as clients.
     pub admitted: Admission,
 }
 
 impl Door {
-    /// Nobody.
+    /// A policy that admits no connection.
     #[must_use]
     pub const fn closed() -> Self {
         Self {
@@ -112,44 +113,45 @@ impl Door {
     }
 }
 
-/// The primary that a replica is fed from.
+/// The primary from which a replica replicates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
-    /// Under which epoch.
+    /// The primary's epoch.
     pub epoch: Epoch,
     /// The primary.
     pub node: NodeId,
-    /// `host:port` of its door.
+    /// `host:port` of its proxy port.
     pub door: String,
 }
 
-/// Work on the running server.
+/// An operation on the running server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Apply what an earlier run of the server received and did not apply, before replication may start.
+    /// Apply the relay logs that are received but unapplied, such as those of an earlier boot, before replication may
+    /// start.
     Salvage,
-    /// Stop the receiving thread and see it in state No, the applier going on. The relay was cut before.
-    /// The facts of [`super::StepResult::Done`] are read after that: final positions.
+    /// Stop the I/O thread and wait until its state is `No`; the applier keeps running. The relay is already cut. The
+    /// facts in [`super::StepResult::Done`] are read afterwards, so the received position is final.
     StopReceiving,
-    /// Wait until this was applied.
+    /// Wait until the applier reaches a position.
     Drain {
-        /// What was received.
+        /// The received position.
         received: GtidSet,
     },
-    /// Replicate from the relay. Everything received was applied. Turns a former primary into a replica.
+    /// Start replicating through the relay, without discarding received transactions other than `expendable` ones.
     Attach {
-        /// Under which epoch, for the log.
+        /// The epoch, for logging.
         epoch: Epoch,
-        /// End of what the primary once logged for itself.
+        /// The end of the primary's transactions in the local GTID domain, which are not replicated.
         source_local: GtidSet,
-        /// What was received up to here may be given up unapplied: the source holds it.
+        /// Received transactions up to this position may be discarded unapplied, because the source has them.
         expendable: GtidSet,
     },
-    /// Stop replication for good and switch semi-sync on, still read-only.
+    /// Stop replication permanently and enable semi-sync. The server stays read-only.
     Arm,
-    /// Let commits wait for an acknowledgement, or for nobody: those that wait now are then confirmed.
+    /// Enable or disable the wait for acknowledgements. Disabling it completes the commits that are waiting.
     Protect {
-        /// They wait.
+        /// Whether commits wait.
         on: bool,
     },
     /// Write the epoch row as a transaction, and wait for its acknowledgement for as long as it takes.
@@ -159,7 +161,7 @@ pub enum Step {
         /// The operation that caused it.
         operation: OperationId,
     },
-    /// Allow writes, and events.
+    /// Turn off `read_only` and enable scheduled events.
     Unlock,
     /// Freeze commits, or fail within `limit`.
     Freeze {
@@ -173,37 +175,38 @@ pub enum Step {
 /// The write probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Probe {
-    /// A small synced write of the agent's own beside the data: the disk. No lock in the server holds it up.
+    /// A small synced write by the agent beside the data directory. It tests the disk, and no lock in the server can
+    /// block it.
     Disk,
     /// A replicated heartbeat row: the whole commit path. Only while this server is an armed primary.
     Commit {
         /// Its epoch.
         epoch: Epoch,
     },
-    /// A replicated row on a session of its own, while commits hang though replicas may be there: an acknowledgement that was lost
-    /// with its connection is never given again, and only that of a later row covers it.
+    /// A replicated row on a separate session, written while commits are stuck. An acknowledgement that was lost with
+    /// its connection is never repeated, so only the acknowledgement of a later row releases the commit.
     Nudge {
         /// The primary's epoch.
         epoch: Epoch,
-        /// Which of several that may hang at once; each has its own row.
+        /// Identifies one of several concurrent nudges; each writes its own row.
         number: u8,
     },
 }
 
-/// A copy to make.
+/// A rebuild to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// For which rebuild.
+    /// The rebuild operation.
     pub operation: OperationId,
-    /// Whose data.
+    /// The node to copy from.
     pub source: NodeId,
-    /// `host:port` of its door.
+    /// `host:port` of its proxy port.
     pub source_door: String,
 }
 
 impl Job {
-    /// The data directory that comes of it. Named after the operation, so that an order that comes once more after the
-    /// end, even after a restart of the agent, is known to be carried out.
+    /// The incarnation of the resulting data directory. It is derived from the operation, so a repeated order is
+    /// recognised as done, even after a restart of the agent.
     #[must_use]
     pub fn incarnation(&self, node: &NodeId) -> Incarnation {
         quorate_model::mariadb::made_by(&self.operation, node)

@@ -1,4 +1,4 @@
-//! What comes into the machine.
+//! The state machine's inputs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use quorate_model::{DiskSpace, Epoch, Finding, Moment, NodeId};
 
 use super::{Durable, Identity, Probe};
 
-/// Something that happened. Every event may come late, twice or never; none is trusted beyond its epoch, boot or step.
+/// An input to the state machine. Any event may be late, duplicated or lost, so each applies only to its own epoch,
+/// boot or step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// A supervisor's order.
@@ -21,14 +22,14 @@ pub enum Event {
     Persisted(Durable),
     /// The server of this boot answered for the first time.
     ServerUp {
-        /// Which start, as in [`super::Effect::Start`].
+        /// The boot number, as in [`super::Effect::Start`].
         boot: u64,
-        /// Its first answer.
+        /// The first observation.
         facts: ServerFacts,
     },
-    /// The server of this boot ended, whoever ended it. Comes first of all, before its files are looked at.
+    /// The server of this boot exited, for any reason. Sent immediately, before its files are examined.
     ServerExited {
-        /// Which start.
+        /// The boot number.
         boot: u64,
         /// For example `killed by signal 9`.
         exit: ExitReason,
@@ -36,75 +37,75 @@ pub enum Event {
     /// After [`Event::ServerExited`]: the end of the dead server's binlog, or that it could not be read.
     /// The next start waits for it, since a start may truncate the binlog.
     FinalBinlog {
-        /// Which start.
+        /// The boot number.
         boot: u64,
-        /// Everything in its binlog.
+        /// The binlog's final position, if it was readable.
         position: Option<GtidSet>,
     },
-    /// The server answered.
+    /// The server was observed.
     Facts {
-        /// Which start.
+        /// The boot number.
         boot: u64,
-        /// Its answer.
+        /// The observation.
         facts: ServerFacts,
     },
     /// A step ended.
     StepDone {
-        /// Which.
+        /// The number of the step.
         id: u64,
-        /// How.
+        /// Its result.
         result: StepResult,
     },
-    /// The room on the disk that holds data and binlogs.
+    /// The size and free space of the disk that holds the data and binlogs.
     DiskSpace(DiskSpace),
-    /// How the disk took the write of [`Probe::Disk`].
+    /// The result of [`Probe::Disk`].
     DiskProbed(Disk),
-    /// Though the disk has room again, a thread of this boot's server sleeps on.
+    /// The disk has free space again, but a server thread is still sleeping in its disk-full wait.
     Oversleeps {
-        /// Which start.
+        /// The boot number.
         boot: u64,
     },
-    /// How many replicas are fed through the door. Given before each [`Event::Facts`].
+    /// The number of replicas connected through the proxy. Sent before each [`Event::Facts`].
     Fed(u64),
-    /// What holds up the commits though the disk writes and replicas are there; none if nothing does.
+    /// The reason why commits are blocked although the disk works and replicas are connected, if they are.
     HeldUp(Option<Finding>),
-    /// Why this replica falls behind; none if it does not.
+    /// The reason why this replica lags, if it does.
     Behind(Option<Finding>),
-    /// What this server's tables in memory lack since it has started; none if they have everything.
+    /// Reports MEMORY tables that have lacked rows since the server started, if any do.
     LacksRows(Option<Finding>),
-    /// Another probe of [`super::Effect::Probe`] ended.
+    /// A commit probe or nudge from [`super::Effect::Probe`] finished.
     ProbeDone {
-        /// Which.
+        /// The probe.
         probe: Probe,
         /// Whether it wrote.
         ok: bool,
     },
-    /// The replication stream from the primary through the relay: when its last byte came, none if it does not stand.
-    /// Given at once when a stream begins or ends, and before each other event.
+    /// When the replication stream last delivered data, or `None` if it is not connected. Sent when a stream starts or
+    /// ends, and before every other event.
     Stream(Option<Moment>),
-    /// A primary asks this node for a failsafe lease, or gives it back.
+    /// A primary requests a failsafe lease from this node, or releases it.
     FailsafeAsked {
-        /// Who asks.
+        /// The primary.
         from: NodeId,
-        /// Under which epoch.
+        /// Its epoch.
         epoch: Epoch,
-        /// Its number.
+        /// The request's sequence number.
         seq: u64,
-        /// Give back instead of ask.
+        /// Whether it releases the lease instead of requesting it.
         release: bool,
     },
     /// A replica answered [`super::Effect::AskFailsafe`].
     FailsafeGranted {
-        /// Who.
+        /// The replica.
         by: NodeId,
-        /// Under which epoch.
+        /// The epoch of the request.
         epoch: Epoch,
-        /// The question that it answers.
+        /// The request's sequence number.
         seq: u64,
-        /// For how long from the question; zero is a refusal.
+        /// The lease's duration, counted from the request; zero is a refusal.
         ttl: Duration,
     },
-    /// What the doctor found, replacing what it found before.
+    /// The doctor's current findings, which replace the previous ones.
     Findings(Vec<Finding>),
     /// The settings that must be the same on every node, by name.
     Alike(BTreeMap<String, String>),
@@ -114,30 +115,30 @@ pub enum Event {
     Sizes {
         /// The data directory.
         data: u64,
-        /// Replaced directories that hold nothing of their own.
+        /// The quarantined directories that have no unique transactions and may be deleted.
         reclaimable: u64,
     },
-    /// How far the rebuild is.
+    /// The rebuild's progress.
     RebuildGoes(RebuildProgress),
-    /// Nobody works at the data directory any more.
+    /// The rebuild has stopped using the data directory.
     RebuildEnded {
-        /// The data directory that took its place; none if everything is as it was.
+        /// The identity of the new data directory, or `None` if the old one is still in place.
         placed: Option<Identity>,
     },
-    /// A planned stop was asked for (SIGTERM). Asked for twice, it is not waited for.
+    /// A planned stop was requested (SIGTERM). A second request skips the wait for a handover.
     Terminate,
     /// Time passed. Needed at [`super::Machine::wake`]; harmless at any other time.
     Tick,
 }
 
-/// How the disk below the server takes writes. The texts are for people and name the folder.
+/// The result of the disk probe. The messages are for operators and name the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disk {
-    /// At once, and with room for more.
+    /// The write succeeded and there is free space.
     Writes,
-    /// There is no room.
+    /// The disk is full.
     Full(String),
-    /// It refuses them, for instance because it was remounted read-only.
+    /// The write failed, for example because the file system was remounted read-only.
     Refuses(String),
 }
 
@@ -145,12 +146,12 @@ pub enum Disk {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "one at a time, and mostly the large one")]
 pub enum StepResult {
-    /// Done; read after it was done.
+    /// The step succeeded. The facts were read after it.
     Done(ServerFacts),
     /// The epoch row was written and acknowledged.
     Written(Gtid),
     /// Commits are frozen, at this position.
     Frozen(GtidSet),
-    /// Not done, or not known to be done.
+    /// The step failed, or its outcome is unknown.
     Failed(StuckReason),
 }

@@ -1,5 +1,9 @@
-//! Serving clients while the supervisors are silent: one member of the ack set promises to confirm no revocation for a
-//! while. One is enough, because a promotion needs the revocation of all of them.
+//! Failsafe leases, which let a primary serve clients while the supervisors are unreachable.
+//!
+//! Inputs: the time since the supervisors' last lease, and the requests and grants exchanged with replicas. Rule: a
+//! replica that grants a lease confirms no revocation until the lease has expired. One ack set member is enough,
+//! because a promotion needs all of them revoked. Invariant: the lease ends for the primary, which counts from its
+//! request, no later than for the grantor (I10 in docs/protocol.md).
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -10,10 +14,10 @@ use quorate_model::{Epoch, Moment, NodeId};
 use super::server::Role;
 use super::{Durable, Effect, Machine, Settings};
 
-/// Questions whose time is remembered.
+/// The number of requests whose send time is remembered.
 const ASKED_MAX: usize = 16;
 
-/// The primary's side.
+/// The primary's side: its recent requests and the lease that it holds.
 #[derive(Debug, Default)]
 pub(super) struct Asker {
     seq: u64,
@@ -35,7 +39,7 @@ impl Asker {
         self.next
     }
 
-    /// A node that leaves the ack set is not needed for a promotion any more: its promise is worth nothing.
+    /// Drops the lease if its grantor has left the ack set, because a promotion no longer needs that node's revocation.
     pub(super) fn keep_only(&mut self, ack_set: &BTreeSet<NodeId>) {
         if self.held.as_ref().is_some_and(|(by, _)| !ack_set.contains(by)) {
             self.held = None;
@@ -43,17 +47,17 @@ impl Asker {
     }
 }
 
-/// The replica's side: what was promised to a primary.
+/// The replica's side: the lease that it has granted to a primary.
 #[derive(Debug, Default)]
 pub(super) struct Grantor {
     epoch: Epoch,
-    /// Highest question seen; an older one comes late.
+    /// The highest sequence number seen. Requests at or below it are stale.
     seen: u64,
     until: Option<Moment>,
 }
 
 impl Grantor {
-    /// A restarted agent does not know when it granted last, so it waits as if that was just now.
+    /// A restarted agent does not know when it last granted a lease, so it assumes that it just did.
     pub(super) fn after_restart(settings: &Settings, durable: &Durable, now: Moment) -> Self {
         Self {
             epoch: durable.failsafe.unwrap_or_default(),
@@ -66,14 +70,15 @@ impl Grantor {
         self.until
     }
 
-    /// Whether everything granted has ended.
+    /// Whether every granted lease has expired.
     pub(super) fn over(&self, now: Moment) -> bool {
         self.until.is_none_or(|until| now >= until)
     }
 }
 
 impl Machine {
-    /// Asks, once the supervisors were silent for a while; gives back, once clients are out for good.
+    /// Requests a lease once the supervisors have been silent for `failsafe_after`, and releases it when the primary
+    /// stops serving.
     pub(super) fn ask_failsafe(&mut self) {
         let serving = self.serving_epoch();
         let Some(epoch) = serving else {
@@ -82,7 +87,7 @@ impl Machine {
                 self.asker.held = None;
                 self.asker.asked.clear();
                 self.asker.seq = self.asker.seq.saturating_add(1);
-                // The door comes first: what is given back must not be in use any more.
+                // Close the proxy first, so that the lease is no longer in use when it is released.
                 self.sync_ports();
                 let seq = self.asker.seq;
                 self.out.push(Effect::AskFailsafe {
@@ -143,7 +148,8 @@ impl Machine {
         }
     }
 
-    /// Grants only to the primary that this node follows under the epoch that it promised, with the mark on disk first.
+    /// Handles a primary's request. A lease is granted only to the primary that this node follows in its promised
+    /// epoch, and only once `Durable::failsafe` records that epoch on disk.
     pub(super) fn answer_failsafe(&mut self, from: NodeId, epoch: Epoch, seq: u64, release: bool) {
         let late = self.grantor.epoch == epoch && seq <= self.grantor.seen;
         if late || epoch < self.grantor.epoch {
@@ -178,7 +184,7 @@ impl Machine {
         });
     }
 
-    /// The primary asks again, so the question that found no mark on disk is simply refused.
+    /// Records the epoch on disk. The request that triggered this is refused, and the primary repeats it.
     fn persist_failsafe(&mut self, epoch: Epoch) {
         let wanted = Durable {
             failsafe: Some(epoch),
@@ -190,7 +196,7 @@ impl Machine {
         }
     }
 
-    /// Whether a promise to a primary forbids to confirm a revocation now.
+    /// Whether a granted lease currently forbids confirming a revocation.
     pub(super) fn promised_failsafe(&self) -> bool {
         !self.grantor.over(self.now)
     }

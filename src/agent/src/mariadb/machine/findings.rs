@@ -1,4 +1,5 @@
-//! What the machine itself finds, beside the doctor: a bad disk, a lock that holds up commits, strangers who acknowledge.
+//! The findings that the state machine adds to the doctor's: disk faults, blocked commits, and semi-sync clients that
+//! bypass the proxy.
 
 use std::time::Duration;
 
@@ -8,15 +9,15 @@ use quorate_model::{Bytes, Finding, Moment, Severity};
 use super::server::Role;
 use super::{Disk, Machine};
 
-/// The server counts a replica for this long after its stream through the door ended.
+/// The server can still count a replica for this long after its stream through the proxy ended.
 const STALE_MAX: Duration = Duration::from_secs(1);
-/// A disk that has not finished a write for this long is worth a finding.
+/// A disk write that takes this long is reported.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
 
-/// Connections whose acknowledgements count, though they did not come through the door as replicas.
+/// Detects semi-sync clients that can acknowledge commits but are not replicas connected through the proxy.
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
-    /// Replicas that the door feeds.
+    /// The number of replicas connected through the proxy.
     pub(super) fed: u64,
     since: Option<Moment>,
 }
@@ -44,7 +45,8 @@ impl Strangers {
 impl Machine {
     /// The doctor's findings and those of the machine.
     pub(super) fn all_findings(&self) -> Vec<Finding> {
-        // It is killed once the promise is on disk, which may hang. Until then it has a primary's variables, rightly.
+        // A deposed primary is killed only once the promise is on disk, which may hang. Until then it correctly has a
+        // primary's variables.
         let deposed = self.primary().is_some_and(|primary| primary.epoch < self.top_epoch());
         let doctors = self
             .findings
@@ -53,7 +55,7 @@ impl Machine {
         let own = [
             self.disk_finding(),
             self.rebuild_space(),
-            // A server that is about to end counts replicas that have left already.
+            // A server that is about to be killed still counts replicas that have disconnected.
             self.strangers
                 .finding(self.now)
                 .filter(|_| !deposed && matches!(self.role(), Some(Role::Primary(_)))),

@@ -1,4 +1,8 @@
-//! Until when clients may be served.
+//! The primary's lease from the supervisors.
+//!
+//! Rule: a grant names the report that it answers, and the lease runs from the time when that report was sent. Grants
+//! for an unknown report or an older epoch are ignored. Invariant: the lease expires here no later than at the
+//! supervisor (I10 in docs/protocol.md).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,7 +12,7 @@ use quorate_model::{Epoch, Moment};
 
 use super::Machine;
 
-/// Reports whose sending time is remembered; at one each 20 ms that is more than any lease lasts.
+/// The number of reports whose send time is remembered. At one report per 20 ms, this outlasts a default lease.
 const SENT_MAX: usize = 128;
 
 /// The supervisors' lease.
@@ -16,7 +20,7 @@ const SENT_MAX: usize = 128;
 pub(super) struct Lease {
     epoch: Epoch,
     until: Option<Moment>,
-    /// When the report was sent that the last grant answers.
+    /// The send time of the latest report that was answered with a grant.
     renewed: Option<Moment>,
     sent: VecDeque<(u64, Moment)>,
 }
@@ -38,7 +42,7 @@ impl Lease {
         self.epoch == epoch && self.until.is_some_and(|until| now < until)
     }
 
-    /// How long the supervisors have granted nothing for this epoch; none if they never did.
+    /// The time since the supervisors last renewed this epoch's lease, or `None` if they never did.
     pub(super) fn silence(&self, epoch: Epoch, now: Moment) -> Option<Duration> {
         self.renewed
             .filter(|_| self.epoch == epoch)
@@ -64,7 +68,7 @@ impl Machine {
         lease.renewed = lease.renewed.max(Some(sent));
     }
 
-    /// On whose authority clients of a primary of this epoch are served now.
+    /// The kind of lease under which a primary of `epoch` may currently serve clients.
     pub(super) fn authority(&self, epoch: Epoch) -> LeaseKind {
         if self.lease.holds(epoch, self.now) {
             LeaseKind::Supervisors

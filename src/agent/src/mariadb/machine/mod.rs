@@ -1,21 +1,21 @@
-//! The agent's decisions: event and time in, effects out. No IO, no clock, no randomness.
+//! The agent's state machine. It takes an event and the time and returns effects, without I/O, a clock or randomness.
 //!
-//! The machine is level-triggered: every event changes what is known, then [`Machine::handle`] compares what the node is
-//! with what the last accepted order says that it shall be, and emits the one next thing to do. So an order
-//! given twice, a lost report or a restart in between costs time only.
+//! The machine is level-triggered. Each event updates the known state; [`Machine::handle`] then compares that state
+//! with the last accepted order and emits the next action. A duplicate order, a lost report or a restart therefore only
+//! costs time.
 //!
-//! The rules (`I..` are the project's invariants), one file each:
+//! Each module has one set of rules. The invariants are defined in docs/protocol.md.
 //!
-//! - `orders`: an epoch below the promise, or an index below the highest seen in the epoch, is refused; the promise is on
-//!   disk before anything is done about an order (I2, I16).
-//! - `boot`: start behind the gate, salvage first, kill (I11).
-//! - `replica`: revoked and following. A server that was primary in this boot is never demoted by SQL: it is killed
-//!   and booted behind the gate (I12, I13).
+//! - `orders`: refuses an epoch below the promise, or an index below the highest seen in the epoch. The promise is on disk
+//!   before an order is executed (I2, I16).
+//! - `boot`: starts the server behind the boot gate, salvages first, and kills it (I11).
+//! - `replica`: revocation and replication. A server that was primary in this boot is never demoted by SQL; it is killed and
+//!   restarted behind the gate (I12, I13).
 //! - `primary`: drain, arm, epoch row, open, freeze (I14, I15).
-//! - `rebuild`: out of service until the data directory is another one (I3).
-//! - `lease`, `failsafe`: when clients may be served, and what was promised to a primary (I9, I10).
-//! - `door`: who is admitted and whose acknowledgements pass (I3, I8).
-//! - `probe`, `stop`, `findings`, `report`: the write probes, the planned stop, and what is said about all this.
+//! - `rebuild`: keeps the server down until its data directory is replaced (I3).
+//! - `lease`, `failsafe`: when clients may be served, and the leases granted to a primary (I9, I10).
+//! - `door`: which connections are admitted and which acknowledgements are forwarded (I3, I8).
+//! - `probe`, `stop`, `findings`, `report`: write probes, the planned stop, and reports to the supervisors.
 
 mod boot;
 mod door;
@@ -57,7 +57,7 @@ use rebuild::Rebuilding;
 use report::Reports;
 use server::{PendingStep, Role, Server};
 
-/// Who the machine speaks for.
+/// The identity of the node and its data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// The node.
@@ -68,14 +68,14 @@ pub struct Identity {
     pub server_id: u32,
 }
 
-/// The decisions of one agent.
+/// The state machine of one MariaDB agent.
 #[derive(Debug)]
 pub struct Machine {
     identity: Identity,
     settings: Settings,
-    /// What is on disk.
+    /// The state that is on disk.
     durable: Durable,
-    /// What is on its way to the disk.
+    /// The state that is being written to disk.
     writing: Option<Durable>,
     /// The last accepted order; carried out only once its epoch is promised on disk.
     order: Option<Order>,
@@ -83,60 +83,62 @@ pub struct Machine {
     server: Server,
     step: Option<PendingStep>,
     steps: u64,
-    /// No step or start is tried before.
+    /// No step or start is attempted before this time.
     retry_at: Moment,
     failed_starts: u32,
-    /// What is to be cut off the binlog, until the server has started so.
+    /// The pending binlog truncation, kept until the server has started with it.
     cut: Option<Binlog>,
-    /// Observations since the last order that asks for other work; the first may have begun before it.
+    /// The number of observations since the order's task changed. The first may have started before the change.
     observed: u32,
-    /// Why the order is not carried out, until something succeeds.
+    /// Why the order cannot be executed. Cleared by the next success.
     trouble: Option<StuckReason>,
-    /// The epoch and boot for which the role was taken; another boot does not continue it.
+    /// The epoch and boot in which the promotion began. Another boot cannot continue it.
     leading: Option<(Epoch, u64)>,
     lease: Lease,
     asker: Asker,
-    /// The epoch of the last question.
+    /// The epoch of the last failsafe request.
     asker_epoch: Epoch,
     grantor: Grantor,
     probes: Probes,
     stream: Option<Moment>,
-    /// Not before this, the server received something: more may wait between the relay and it.
+    /// A lower bound on when the server last received a transaction. More data may be buffered between the relay and
+    /// the server.
     moved: Moment,
     final_binlog: Option<GtidSet>,
     findings: Vec<Finding>,
-    /// Why the last term in the primary role was ended from here.
+    /// Why the agent itself ended this server's last term as primary.
     alarm: Option<Finding>,
-    /// How far a replica was that was restarted to find out what it has applied. Once is enough.
+    /// The applied position at which the server was last restarted to clear error 1950, so that this happens once per
+    /// position.
     salvaged_again: Option<GtidSet>,
-    /// Until when answers may be from the time of the last salvage.
+    /// Until this time, an observation may have been read during the last salvage.
     salvaged_by: Moment,
-    /// Since when the applier stands although nothing is wrong with it.
+    /// Since when the applier has been stopped without an error.
     halted: Option<Moment>,
-    /// When an applier that was stopped may be helped on again.
+    /// The earliest time of the next relay log replay.
     replay_at: Moment,
-    /// What holds up the commits.
+    /// The reason why commits are blocked.
     held_up: Option<Finding>,
-    /// Why the server falls behind.
+    /// The reason why the replica lags.
     behind: Option<Finding>,
-    /// What its tables in memory lack.
+    /// The MEMORY tables that lack rows.
     lacks_rows: Option<Finding>,
     strangers: Strangers,
     alike: BTreeMap<String, String>,
     data_bytes: u64,
     reclaimable_bytes: u64,
     version: Option<ServerVersion>,
-    /// A planned stop, and how long it waits for a handover.
+    /// The deadline for the handover during a planned stop.
     stop_by: Option<Moment>,
     exited: bool,
-    /// What the door and the relay were last told.
+    /// The policy last sent to the proxy. `relay` is the same for the relay.
     door: Door,
     /// The last epoch in which the running server was an attached replica.
     followed: Option<Epoch>,
-    /// Nodes that were just cut off, and how many observations still count as older than the cut.
+    /// Nodes that were just cut off, and how many more observations must arrive before reports omit them.
     leaving: Option<(BTreeSet<NodeId>, u8)>,
     relay: Option<Target>,
-    /// While it is there, somebody may be at the data directory: no server is started.
+    /// While this is set, a rebuild may be using the data directory, and the server is not started.
     rebuild: Option<Rebuilding>,
     reports: Reports,
     now: Moment,
@@ -199,12 +201,12 @@ impl Machine {
         }
     }
 
-    /// Takes in one event and says what to do. `now` never goes back.
+    /// Processes one event and returns the effects to execute. A `now` earlier than a previous one is ignored.
     pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
         self.take_in(event);
         self.guard_history();
-        // First whatever makes the node more harmless, then the one next thing to do.
+        // Apply restrictions to the proxy and the relay before taking the next action.
         self.sync_ports();
         self.advance();
         self.ask_failsafe();
@@ -252,7 +254,7 @@ impl Machine {
         }
     }
 
-    /// The one next thing towards what the order says.
+    /// Takes the next action towards the current order.
     fn advance(&mut self) {
         if self.stopping_now() {
             self.kill("the agent was signalled to stop");
@@ -264,7 +266,7 @@ impl Machine {
         };
         if self.durable.promised < order.epoch {
             self.persist(|durable| durable.promised = order.epoch);
-            // Receiving nothing is harmless under any epoch, so it need not wait for the disk.
+            // Stopping replication is safe in any epoch, so it need not wait for the promise to reach the disk.
             if order.task == Task::Revoke && matches!(self.role(), Some(Role::Replica { .. })) {
                 self.start_step(Step::StopReceiving);
             }
@@ -326,19 +328,19 @@ impl Machine {
         Duration::from_millis(if calm { 250 } else { 100 })
     }
 
-    /// Whether it is agreed that commits wait for nobody.
+    /// Whether the current order lets commits complete without an acknowledgement.
     #[must_use]
     pub fn is_unprotected(&self) -> bool {
         self.order.as_ref().is_some_and(|order| order.unprotected)
     }
 
-    /// Whose decisions these are.
+    /// The identity of the node and its data directory.
     #[must_use]
     pub fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    /// What the machine remembers on disk, as far as it is there.
+    /// The state that is known to be on disk.
     #[must_use]
     pub const fn durable(&self) -> &Durable {
         &self.durable

@@ -1,4 +1,8 @@
-//! Which orders are accepted, and the promise.
+//! Accepts orders and persists the promise.
+//!
+//! Rule: an order is refused if its epoch is below the highest known one, or its log index is below that of the last
+//! order in the same epoch. A change of task cancels the running step where that is safe. Invariants: the promise never
+//! decreases (I2 in docs/protocol.md), and stale or repeated orders change nothing (I16).
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{Order, Task};
@@ -45,7 +49,7 @@ impl Machine {
         self.order = Some(order);
     }
 
-    /// Gives up a step that only the previous order wanted and that can be given up without leaving a trace.
+    /// Cancels the previous order's step, if it is of a kind that can be abandoned without side effects.
     fn cancel_step(&mut self) {
         if let Some(pending) = &mut self.step
             && !pending.cancelled
@@ -59,7 +63,7 @@ impl Machine {
         }
     }
 
-    /// What the disk holds once the last write is through.
+    /// The state that will be on disk once the pending write completes.
     pub(super) fn latest(&self) -> Durable {
         self.writing.unwrap_or(self.durable)
     }
@@ -86,7 +90,7 @@ impl Machine {
     }
 }
 
-/// Whether two orders of one epoch ask for the same work, so that a step under way for the first serves the second.
+/// Whether two orders have the same epoch and kind of task, so that a running step serves both.
 fn same_work(a: &Order, b: &Order) -> bool {
     a.epoch == b.epoch && std::mem::discriminant(&a.task) == std::mem::discriminant(&b.task)
 }

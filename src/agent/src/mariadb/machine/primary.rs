@@ -1,4 +1,9 @@
-//! Becoming primary, opening, freezing.
+//! Promotes the server, opens it for writes, and freezes it for a switchover.
+//!
+//! Inputs: a `Promote`, `Serve` or `Freeze` order, and the server's role and positions. Rule: the server must have
+//! received the order's `required` position. It then applies its relay log, enables semi-sync and writes the epoch row;
+//! writes are unlocked only by a `Serve` order after that row is acknowledged. Invariants: a server that restarted
+//! cannot resume its epoch (I14 in docs/protocol.md), and clients are served only after the epoch row (I15).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,13 +14,14 @@ use quorate_model::{Epoch, Finding, NodeId, OperationId, Severity};
 use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};
 
-/// The doctor's finding that the account of the replicas is missing or cannot be used.
+/// The code of the doctor's finding that the replication account is missing or unusable.
 const REPLICAS_ACCOUNT: &str = "account.replication";
-/// How long a new primary waits for replicas that have no account there.
+/// How long a new primary waits before it acts on that finding.
 const REFUSED_MAX: Duration = Duration::from_secs(1);
 
 impl Machine {
-    /// Drained, armed, and the epoch row acknowledged; clients stay out.
+    /// Executes a `Promote` order: drains the relay log, arms semi-sync and writes the epoch row. Clients are not
+    /// admitted yet.
     pub(super) fn be_primary(&mut self, epoch: Epoch, operation: OperationId, required: &GtidSet) {
         match self.role() {
             None => {
@@ -31,7 +37,8 @@ impl Machine {
             Some(Role::Primary(primary)) if primary.barrier.is_none() => {
                 if self.lets_no_replica_in() {
                     self.restart_for_accounts(epoch);
-                // From the first row on, a restarted server must not go on under this epoch.
+                // `led` must be on disk before the epoch's first row, so that a restarted server cannot resume the
+                // epoch.
                 } else if self.durable.led >= epoch {
                     self.start_step(Step::WriteEpoch { epoch, operation });
                 }
@@ -40,14 +47,14 @@ impl Machine {
         }
     }
 
-    /// Whether nobody will ever acknowledge the epoch row, since the account of the replicas is gone. Without a primary nobody can make it: every
-    /// server is read-only.
+    /// Whether the replication account is missing, so that no replica can acknowledge the epoch row. An operator cannot
+    /// recreate it, because every server is read-only until there is a primary.
     fn lets_no_replica_in(&self) -> bool {
         let is_gone = |finding: &Finding| finding.code == REPLICAS_ACCOUNT;
         self.now >= self.order_at.after(REFUSED_MAX) && self.findings.iter().any(is_gone)
     }
 
-    /// A server makes Quorate's own accounts anew when it starts. The next epoch begins with them.
+    /// Kills the server, which recreates Quorate's accounts when it starts. The next epoch can then open.
     fn restart_for_accounts(&mut self, epoch: Epoch) {
         self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
         self.kill("a restart recreates the replication account");
@@ -78,7 +85,7 @@ impl Machine {
             self.leading = Some((epoch, up.boot));
             self.persist(|durable| durable.led = epoch);
         }
-        // The server works while the disk does: nothing is written under the epoch before it is noted.
+        // The drain and arm steps overlap with persisting `led`. Only the epoch row has to wait for that.
         if self.drain() || self.step.is_some() || self.now < self.retry_at {
             return;
         }
@@ -98,8 +105,8 @@ impl Machine {
         self.start_step(Step::Arm);
     }
 
-    /// Replicas acknowledge what they ignore. A primary that logs something for itself has therefore confirmed a write that nobody
-    /// else holds: its term ends at once, before there are more of them.
+    /// Kills a primary that has logged a transaction in the local GTID domain. Replicas acknowledge such transactions
+    /// but ignore them, so a write that no other node has was confirmed, and more could follow.
     pub(super) fn guard_history(&mut self) {
         let Some((up, primary)) = self.up().zip(self.primary()) else {
             return;
@@ -124,7 +131,7 @@ impl Machine {
         self.kill("a client made a write that is not replicated");
     }
 
-    /// An aborted handover: the same server goes on as primary, under a new epoch and with a new epoch row.
+    /// Continues as primary after an aborted switchover, in a new epoch and with a new epoch row.
     fn stay_primary(&mut self, epoch: Epoch, required: &GtidSet) {
         let frozen = self.primary().and_then(|primary| primary.frozen.as_ref());
         let holds = frozen.is_some_and(|position| position.covers(required))
@@ -146,7 +153,7 @@ impl Machine {
             return;
         }
         if self.must_protect().is_some() {
-            // Before the epoch row: it must prove that somebody acknowledges.
+            // Restore protection before the epoch row, whose commit must prove that a replica acknowledges.
             self.protect();
             return;
         }
@@ -163,7 +170,7 @@ impl Machine {
         }
     }
 
-    /// What the order says of commits, if it is not so yet.
+    /// The protection setting that the order requires, if it differs from the current one.
     fn must_protect(&self) -> Option<bool> {
         let wanted = !self.order.as_ref()?.unprotected;
         self.primary()
@@ -180,13 +187,14 @@ impl Machine {
             return;
         }
         if let Some(primary) = self.primary_mut() {
-            // From here on a commit may be confirmed that nobody else has.
+            // Report the server as unprotected from before the step, because its outcome may be unknown.
             primary.protected = false;
         }
         self.start_step(Step::Protect { on });
     }
 
-    /// It waits for an acknowledgement that nobody is left to give. Once commits wait for nobody it is written again.
+    /// Cancels a pending epoch row, which waits for an acknowledgement that no replica can give. It is written again
+    /// once protection is off.
     fn give_up_the_epoch_row(&mut self) {
         if let Some(pending) = &mut self.step
             && matches!(pending.step, Step::WriteEpoch { .. })
@@ -206,7 +214,7 @@ impl Machine {
         }
     }
 
-    /// Open for writes. Only a server that became ready in this boot.
+    /// Executes a `Serve` order by allowing writes. The epoch row must have been acknowledged in this boot.
     pub(super) fn be_open(&mut self, epoch: Epoch) {
         match self.role() {
             None => {
@@ -238,8 +246,8 @@ impl Machine {
         }
     }
 
-    /// Commits frozen, clients out. A freeze that does not come within `limit` is given up; one that came is kept:
-    /// the promise bars clients from the old epoch anyway.
+    /// Executes a `Freeze` order. A freeze that does not succeed within `limit` is abandoned. A successful one is kept,
+    /// because the promise already excludes clients from the old epoch.
     pub(super) fn be_frozen(&mut self, limit: Duration) {
         let left = self.now.until(self.order_at.after(limit));
         match self.role() {
@@ -255,8 +263,8 @@ impl Machine {
                         self.out.push(Effect::CancelStep { id: pending.id });
                     }
                 } else if self.observed > 1 {
-                    // Beside this stand positions that were read after the clients were put out: they bound
-                    // everything that was acknowledged to one of them.
+                    // Wait for the second observation. The report then carries positions that were read after clients
+                    // were disconnected, and so bound every acknowledged write.
                     self.trouble = Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
                 }
             }

@@ -1,5 +1,8 @@
-//! The write probes: a server whose disk is full or stuck still answers queries. The disk is asked apart from the server, whose
-//! commits a lock can hold up as well.
+//! Schedules the write probes and tracks how long they have been stuck.
+//!
+//! A server whose disk is full or hung still answers queries, so only writes reveal the fault. The disk is probed
+//! separately from commits, which a lock can also block. This module also writes extra rows (nudges) to recover lost
+//! acknowledgements, and restarts a server that keeps sleeping after a full disk has space again.
 
 use std::time::Duration;
 
@@ -9,36 +12,36 @@ use quorate_model::{DiskSpace, Moment};
 use super::server::Server;
 use super::{Disk, Effect, Machine, Probe, Settings};
 
-/// A probe that takes less than this is not called stuck; slow disks are not dead ones.
+/// A probe counts as stuck only after this time, so that a slow disk is not taken for a dead one.
 const HANGING_AFTER: Duration = Duration::from_millis(300);
 
-/// A thread that was about to try again does so within this.
+/// A server thread that was about to retry its write does so within this time.
 const GETS_UP_WITHIN: Duration = Duration::from_millis(500);
-/// For how long the server sleeps before it looks for room again, and a little more.
+/// Slightly more than the minute that the server sleeps before it checks a full disk again.
 const SLEEPS_MAX: Duration = Duration::from_secs(70);
-/// A server that sleeps is seen to several times within this.
+/// How long an observation of a sleeping server stays valid. It is repeated several times in this interval.
 const ASLEEP_FRESH: Duration = Duration::from_secs(2);
 
-/// Nudges that may hang at once, so that an outage of all replicas does not eat up the server's sessions.
+/// Maximum concurrent nudges, so that an outage of all replicas does not exhaust the server's connections.
 const NUDGES_MAX: u8 = 16;
 
-/// Commits that hang, and what was written to free them.
+/// The state of stuck commits and of the nudges written to release them.
 #[derive(Debug, Default)]
 struct Nudges {
-    /// The binlog's end, since when it stands still with commits waiting, and how long it may until the next nudge.
+    /// The binlog position, since when commits have been waiting at it, and the delay before the next nudge.
     still: Option<(GtidSet, Moment, Duration)>,
     hanging: Vec<u8>,
 }
 
-/// One probe.
+/// The state of one kind of probe.
 #[derive(Debug, Default)]
 struct Track {
-    /// Since when it hangs or fails; none when it works.
+    /// When the pending probe started, if there is one.
     asked: Option<Moment>,
-    /// When it failed first, since it last worked.
+    /// When the first of the consecutive failed probes started.
     failing: Option<Moment>,
     last: Moment,
-    /// When it was last seen to work for others.
+    /// When another session's write last succeeded.
     works: Option<Moment>,
 }
 
@@ -70,11 +73,11 @@ impl Track {
 pub(super) struct Probes {
     disk: Track,
     pub(super) space: Option<DiskSpace>,
-    /// The last outcome of the disk's, unless it wrote.
+    /// The last result of the disk probe, if it was a failure.
     trouble: Option<Disk>,
-    /// When there was room again after the disk was full.
+    /// When a full disk last became writable again.
     room_again: Option<Moment>,
-    /// When the server was last seen to sleep, and was left to.
+    /// When the server was last seen in its disk-full wait and was not killed.
     asleep: Option<Moment>,
     commit: Track,
     nudges: Nudges,
@@ -83,7 +86,7 @@ pub(super) struct Probes {
 impl Probes {
     pub(super) fn take(&mut self, probe: Probe, ok: bool) {
         match probe {
-            // Tells more: `take_disk`.
+            // The disk probe has a more detailed result; see `take_disk`.
             Probe::Disk => {}
             Probe::Commit { .. } => self.commit.take(ok),
             Probe::Nudge { number, .. } => self.nudges.hanging.retain(|other| *other != number),
@@ -100,17 +103,17 @@ impl Probes {
         self.trouble = Some(disk).filter(|disk| *disk != Disk::Writes);
     }
 
-    /// A commit of somebody's was acknowledged: if the probe hangs, that is its own table's lock.
+    /// Records that some commit was acknowledged. If the probe still hangs, a lock on its own table is the cause.
     pub(super) const fn acknowledged(&mut self, now: Moment) {
         self.commit.works = Some(now);
     }
 
-    /// What is wrong with the disk. A write that does not end says nothing.
+    /// The disk's last failure. A write that hangs is not reported here.
     pub(super) const fn trouble(&self) -> Option<&Disk> {
         self.trouble.as_ref()
     }
 
-    /// The server ended; its disk is still there.
+    /// Resets the state that belongs to a server process, and keeps the disk's.
     pub(super) fn reset(&mut self) {
         self.commit = Track::default();
         self.nudges = Nudges::default();
@@ -118,7 +121,7 @@ impl Probes {
         self.asleep = None;
     }
 
-    /// Whether commits hang because the server has not yet noticed that there is room.
+    /// Whether commits are stuck because the server has not yet noticed that the disk has space.
     pub(super) fn is_asleep(&self, now: Moment) -> bool {
         let is_fresh = self.asleep.is_some_and(|seen| now.since(seen) < ASLEEP_FRESH);
         is_fresh && !self.commit.stuck(now).is_zero()
@@ -146,18 +149,18 @@ impl Machine {
         let is_mended = self.probes.trouble.is_some() && disk == Disk::Writes;
         let was_full = matches!(self.probes.trouble, Some(Disk::Full(_)));
         self.probes.take_disk(disk, self.now);
-        // It may sleep for a minute, and cannot be asked before it has started.
+        // A starting server may be in its one-minute disk-full wait, and cannot be queried to find out.
         if is_mended && was_full && matches!(self.server, Server::Starting { .. }) {
             self.kill("the disk may have been full during its startup");
         }
-        // The pauses between starts have grown long for a reason that is gone.
+        // Reset the start backoff, because its cause is gone.
         if is_mended && self.failed_starts > 0 {
             (self.failed_starts, self.retry_at) = (0, self.now);
         }
     }
 
-    /// Whether threads of the server may still sleep because the disk was full. That can be over between two probes; then only the
-    /// commits that hang tell of it.
+    /// Whether server threads may still be sleeping although the disk has space again. The disk can fill and recover
+    /// between two probes, in which case stuck commits are the only sign.
     #[must_use]
     pub fn has_room_again(&self) -> bool {
         let since = self.probes.room_again.map(|since| self.now.since(since));
@@ -170,8 +173,9 @@ impl Machine {
         }
     }
 
-    /// A server that found no room sleeps for a minute, and no statement ends that. Started again it goes on at once. A primary is
-    /// left alone while it commits: then only a report of somebody's sleeps. And without supervisors: only they could open it again.
+    /// Kills a server that is still in its disk-full wait, which lasts a minute and which no statement can interrupt. A
+    /// primary is spared while it commits, since then only a query is sleeping. It is also spared without a lease from
+    /// the supervisors, because only they could reopen it.
     pub(super) fn wake_server(&mut self, boot: u64) {
         let commits = self.probes.facts(self.now).commit_stuck.is_zero();
         let stays = self
@@ -208,8 +212,8 @@ impl Machine {
         self.ask_nudge();
     }
 
-    /// Writes one more row when commits wait and nothing moves. A replica that reconnects does not acknowledge again what it
-    /// has received before; the commit, the epoch row above all, would wait for the next row for ever.
+    /// Writes another row when commits are waiting and the binlog does not advance. A replica that reconnects does not
+    /// acknowledge again what it already received, so a commit such as the epoch row could otherwise wait forever.
     fn ask_nudge(&mut self) {
         let now = self.now;
         let freezing = matches!(self.order.as_ref().map(|order| &order.task), Some(Task::Freeze { .. }));
@@ -224,7 +228,7 @@ impl Machine {
         };
         let nudges = &mut self.probes.nudges;
         let pause = match &nudges.still {
-            // Its own nudges move the end; what waited before still does.
+            // Nudges advance the binlog themselves, so that is not progress while one is pending.
             Some((_, since, pause)) if !nudges.hanging.is_empty() => (*since, *pause),
             Some((at, since, pause)) if *at == end => (*since, *pause),
             Some(_) | None => (now, HANGING_AFTER),

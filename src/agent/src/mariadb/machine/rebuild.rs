@@ -1,8 +1,9 @@
-//! Out of service until the data directory is another one.
+//! Executes a `Rebuild` order, which the supervisors send only to a node that cannot acknowledge and that no safety
+//! proof depends on (I3 in docs/protocol.md).
 //!
-//! The order comes only to a node that may acknowledge nothing and that no proof rests on (invariant I3). Its server is
-//! killed, and while somebody works at the data directory none is started. Any other order calls the rebuild off: the old
-//! directory is still in its place then, unless the new one took it first.
+//! Rule: the server is killed and the copy starts. Any other order cancels the rebuild, which leaves the old directory
+//! in place unless it was already exchanged. Invariant: no server starts while a rebuild may be using the data
+//! directory.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use super::{Effect, Identity, Job, Machine};
 /// A rebuild that may be under way.
 #[derive(Debug)]
 pub(super) struct Rebuilding {
-    /// What was last asked for; none if it was called off and has not ended yet.
+    /// The requested job, or `None` if it was cancelled and has not ended yet.
     wanted: Option<Job>,
     progress: RebuildProgress,
 }
@@ -74,7 +75,8 @@ impl Machine {
         }
     }
 
-    /// A directory that was called off may have come into its place all the same; then it is the one that holds.
+    /// Handles the end of a rebuild. A cancelled rebuild may already have installed its directory, whose identity then
+    /// applies.
     pub(super) fn take_rebuild_end(&mut self, placed: Option<Identity>) {
         let Some(rebuild) = &self.rebuild else { return };
         let open = rebuild.wanted.clone();
@@ -89,7 +91,7 @@ impl Machine {
             self.rebuild = None;
         }
         self.identity = identity;
-        // Whatever was known of the server was about the old directory.
+        // All state about the server described the old directory.
         self.final_binlog = None;
         self.trouble = None;
         self.failed_starts = 0;

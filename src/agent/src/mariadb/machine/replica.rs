@@ -1,4 +1,9 @@
-//! Harmless and silent, or a replica.
+//! Executes `Revoke` and `Follow` orders, and restarts replication that has stopped.
+//!
+//! Inputs: the order, and the server's role, positions and replication threads. Rule: a primary is killed, a gated
+//! server salvages its relay logs, and a replica stops its I/O thread. The server then attaches to the new source once
+//! its relay log is applied, or while its applier is still running. Invariants: received transactions are discarded
+//! only if the source has them (I12 in docs/protocol.md), and a primary is never demoted by SQL (I13).
 
 use std::time::Duration;
 
@@ -9,24 +14,25 @@ use quorate_model::{Epoch, Moment, NodeId};
 use super::server::{Role, Server, Up};
 use super::{Disk, Machine, Step};
 
-/// A receiving thread that is stopped for this long after the attachment will not start by itself.
+/// An I/O thread that is still stopped this long after attaching will not start by itself.
 const ATTACH_GRACE: Duration = Duration::from_millis(500);
 /// Pause before replication that stopped with an error is tried again.
 const REATTACH_AFTER: Duration = Duration::from_secs(2);
-/// Least time from one replay of the relay logs to the next: each reads all that is not applied.
+/// Minimum interval between relay log replays, each of which reads all unapplied events.
 const REPLAY_PAUSE: Duration = Duration::from_secs(5);
-/// How long an applier stays stopped that a person, or a tool that makes a backup, has stopped. Then it goes on: the supervisors would
-/// otherwise replace the data directory of a node with which nothing is wrong.
+/// How long an applier that an operator or a backup tool stopped is left alone. It is then restarted, or the
+/// supervisors would rebuild a healthy node.
 const HALTED_MAX: Duration = Duration::from_secs(600);
-/// The applier refuses a transaction because it is in this server's binlog already. A server that is killed between logging a definition
-/// and noting its position comes back so. A salvage begins after what is in the binlog.
+/// The applier's error for a transaction that is already in this server's binlog. It occurs when the server was killed
+/// between logging a DDL statement and recording its position. A salvage starts after the binlog's end, which clears
+/// it.
 const LOGGED_ALREADY: u32 = 1950;
 
 /// Why a former primary is killed.
 const DEPOSED: &str = "its epoch as the primary was over";
 
 impl Machine {
-    /// Receives nothing under any lower epoch.
+    /// Brings the server into a state in which it receives nothing from an earlier epoch's primary.
     pub(super) fn be_revoked(&mut self) {
         match self.role() {
             None => self.start_server(),
@@ -37,7 +43,7 @@ impl Machine {
             }
             Some(Role::Replica { .. }) => {
                 if self.now >= self.order_at.after(self.settings.hard_revoke_after) {
-                    // A server that hangs may still write to its relay log; dead, it cannot.
+                    // A hung server could still write to its relay log; a dead one cannot.
                     self.kill("it did not stop receiving when a new epoch began");
                 } else {
                     self.start_step(Step::StopReceiving);
@@ -46,7 +52,7 @@ impl Machine {
         }
     }
 
-    /// Replicates from `source` under `epoch`, without what the source once logged for itself.
+    /// Replicates from `source` in `epoch`, skipping the source's transactions in the local GTID domain.
     pub(super) fn be_replica(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_holds: GtidSet) {
         if source == self.identity.node {
             self.trouble = Some("a node cannot replicate from itself".into());
@@ -56,11 +62,12 @@ impl Machine {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(DEPOSED),
             Some(Role::Gated) => self.start_step(Step::Salvage),
-            // Attaching truncates `mysql.gtid_slave_pos`. Where that fails for want of room, InnoDB does not recover from its next crash
-            // ("Missing FILE_CREATE", seen on 10.11.19).
+            // Attaching truncates `mysql.gtid_slave_pos`. If that fails on a full disk, InnoDB cannot recover from its
+            // next crash ("Missing FILE_CREATE", seen on 10.11.19).
             Some(Role::Quiet) if matches!(self.probes.trouble(), Some(Disk::Full(_))) => {}
             Some(Role::Quiet) => {
-                // Otherwise nobody acknowledges the epoch row of a primary whose replicas have all stopped for good.
+                // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
+                // were in this state, none could acknowledge the epoch row.
                 let hopeless = self.up().is_some_and(|up| {
                     up.facts.unappliable.is_some() && !up.facts.applier && source_holds.covers(&up.facts.received)
                 });
@@ -84,7 +91,7 @@ impl Machine {
                 attached,
             }) if *present == epoch && *from == source => {
                 match attached {
-                    // An attempt that failed may have started the receiving thread: from the beginning.
+                    // A failed attempt may have started the I/O thread, so stop it and start over.
                     None => self.start_step(Step::StopReceiving),
                     Some(since) => self.keep_replicating(*since),
                 }
@@ -93,15 +100,15 @@ impl Machine {
         }
     }
 
-    /// Whether the applier works on what was received and never stopped. Then receiving goes on beside it, and nothing is discarded:
-    /// this node can acknowledge its new primary although it may apply one transaction for minutes.
+    /// Whether the applier is running and has a backlog. The I/O thread can then restart without discarding the relay
+    /// log, so this node can acknowledge its new primary even while one transaction takes minutes to apply.
     fn goes_on(&self) -> bool {
         self.up()
             .is_some_and(|up| up.facts.applier && !up.facts.applied.covers(&up.facts.received))
     }
 
-    /// Applies what was received first: a new attachment discards what was not applied (invariant I12).
-    /// Whether there is something to wait for.
+    /// Starts applying the relay log, because attaching would discard unapplied events (I12 in docs/protocol.md).
+    /// Returns whether any remain.
     pub(super) fn drain(&mut self) -> bool {
         let Some(up) = self.up() else { return false };
         if up.facts.applied.covers(&up.facts.received) {
@@ -114,8 +121,9 @@ impl Machine {
         true
     }
 
-    /// The applier of a node that receives nothing any more was stopped before its end, by a person or an error that may be over,
-    /// and this node may be the only one that has the rest. Started by GTID now, it would lose the relay logs, so they are replayed as after a boot.
+    /// Replays the relay logs as after a boot, if an operator or an error stopped the applier before their end. This
+    /// node may have the only copy of the rest, and restarting replication in GTID mode would delete them. Returns
+    /// whether a replay started.
     fn replay(&mut self) -> bool {
         let stopped = |up: &Up| !up.facts.applier && !up.facts.applied.covers(&up.facts.received);
         if self.step.is_some() || self.now < self.replay_at.max(self.retry_at) || !self.up().is_some_and(stopped) {
@@ -134,7 +142,7 @@ impl Machine {
         }
     }
 
-    /// Replication that stopped is taken up again, unless that would discard something.
+    /// Restarts replication that has stopped, unless that would discard received transactions.
     fn keep_replicating(&mut self, since: Moment) {
         let Some(up) = self.up() else { return };
         let facts = &up.facts;
@@ -144,7 +152,7 @@ impl Machine {
             if well {
                 (self.trouble, self.halted) = (None, None);
             }
-            // The next loss would stop all writes, since the primary waits for a second confirmation that never comes.
+            // This replica sends no acknowledgements, so losing the other one would stop all writes.
             if in_vain {
                 self.attach_again();
             }
@@ -181,7 +189,7 @@ impl Machine {
         }
     }
 
-    /// Somebody stopped the applier. That holds for a while; then what was received is replayed, and replication taken up again.
+    /// Handles a manually stopped applier. After `HALTED_MAX` the relay log is replayed and replication restarts.
     fn wait_for_the_applier(&mut self) {
         let since = *self.halted.get_or_insert(self.now);
         if self.now < since.after(HALTED_MAX) {
@@ -197,7 +205,7 @@ impl Machine {
         self.attach_again();
     }
 
-    /// When the task at hand has to be looked at again, if nothing happens.
+    /// The deadline of the current task, if it has one.
     pub(super) fn task_deadline(&self) -> Option<Moment> {
         match self.order.as_ref().map(|order| &order.task)? {
             Task::Revoke if matches!(self.server, Server::Up(_)) => {

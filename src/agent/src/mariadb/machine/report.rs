@@ -1,4 +1,4 @@
-//! What is said to the supervisors, and when.
+//! Builds the agent's report to the supervisors and decides when to send it.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use quorate_model::{Epoch, Moment};
 use super::server::{Role, Server};
 use super::{Effect, Machine, Settings, Step};
 
-/// What was reported last.
+/// The last report and the reasons to send the next one early.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     seq: u64,
     at: Moment,
     last: Option<Box<AgentReport>>,
-    /// Something asks for an answer, changed or not.
+    /// The next report is sent immediately, even if nothing changed.
     hurry: bool,
-    /// Positions have changed so soon after the last report that they wait for the next one.
+    /// Positions changed within `report_apart` of the last report and have not been sent yet.
     moved: bool,
 }
 
@@ -38,7 +38,8 @@ impl Reports {
 }
 
 impl Machine {
-    /// Reports at once what changed, soon when only positions did, and at an interval otherwise.
+    /// Sends a report immediately after a state change, after `report_apart` if only positions changed, and otherwise
+    /// every `report_every`.
     pub(super) fn report_if_due(&mut self) {
         let mut report = self.report();
         let since = self.now.since(self.reports.at);
@@ -96,13 +97,14 @@ impl Machine {
             alike: self.alike.clone(),
             data_bytes: self.data_bytes,
             reclaimable_bytes: self.reclaimable_bytes,
-            // The shell adds them: nothing is decided by them here.
+            // The shell fills this in; the state machine does not use it.
             unreachable: [].into(),
             rebuild: self.rebuild_progress(),
         }
     }
 
-    /// A primary role ends only with its process, so a killed server counts until it is reaped.
+    /// The highest epoch for which this node is fenced. A primary role ends only with its process, so a killed primary
+    /// counts until it is reaped.
     fn fenced(&self) -> Epoch {
         let promised = self.durable.promised;
         match &self.server {
@@ -122,7 +124,7 @@ impl Machine {
             Server::Starting { .. } => ServerState::Starting,
             Server::Up(up) => {
                 let mut facts = up.facts.clone();
-                // What was observed may be older than the attempt to let commits go on.
+                // The observation may predate an attempt to disable protection.
                 facts.semi_sync_armed &= self.primary().is_none_or(|primary| !primary.armed || primary.protected);
                 ServerState::Running {
                     facts,
@@ -216,7 +218,7 @@ fn pristine(facts: &ServerFacts) -> bool {
     facts.binlog_state.is_empty() && facts.applied.is_empty() && facts.received.is_empty()
 }
 
-/// A report without what changes all the time.
+/// The report without its continuously changing fields, for detecting state changes.
 fn frame(report: &AgentReport) -> AgentReport {
     let flag = |span: Duration| if span.is_zero() { Duration::ZERO } else { Duration::MAX };
     AgentReport {

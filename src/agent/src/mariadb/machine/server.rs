@@ -1,4 +1,4 @@
-//! What is known of the server process, and what it is in this boot.
+//! The state of the server process, and its role in the current boot.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ pub(super) enum Server {
     Down(Down),
     /// Started, not answering yet.
     Starting {
-        /// Which start.
+        /// The boot number.
         boot: u64,
         /// SIGKILL was sent.
         killed: bool,
@@ -28,72 +28,72 @@ pub(super) enum Server {
 pub(super) struct Down {
     /// Why it ended, if it ran.
     pub(super) exit: Option<ExitReason>,
-    /// Which start ended; 0 if none.
+    /// The number of the boot that ended; 0 if none.
     pub(super) boot: u64,
     /// Whether it died in the primary role.
     pub(super) led: bool,
-    /// Whether its binlog has been looked at; a start may truncate it.
+    /// Whether its binlog has been examined. A start may truncate the binlog, so it waits for this.
     pub(super) examined: bool,
-    /// One that led waits until then to be told how much of its binlog others have.
+    /// Until when a former primary waits for an order that states how much of its binlog other nodes have.
     pub(super) told_by: Moment,
-    /// Started at the latest then, whatever is ordered.
+    /// When the server is restarted even if no order requires it.
     pub(super) start_at: Moment,
-    /// The start that waits for its number to be on disk.
+    /// The number of the next boot, while it is being persisted.
     pub(super) permit: Option<u64>,
 }
 
 /// A server that answers.
 #[derive(Debug)]
 pub(super) struct Up {
-    /// Which start.
+    /// The boot number.
     pub(super) boot: u64,
     /// SIGKILL was sent.
     pub(super) killed: bool,
-    /// Its last answer.
+    /// The latest observation.
     pub(super) facts: ServerFacts,
-    /// When that came.
+    /// When it arrived.
     pub(super) at: Moment,
-    /// What it is.
+    /// The server's role.
     pub(super) role: Role,
 }
 
-/// What a server is, in this boot. It begins as `Gated` and leaves `Primary` only by dying.
+/// A server's role in this boot. It starts as `Gated`, and leaves `Primary` only when the process dies.
 #[derive(Debug)]
 pub(super) enum Role {
-    /// Behind the boot gate; relay logs of an earlier run may hold what was not applied.
+    /// Behind the boot gate. Relay logs from an earlier boot may contain unapplied transactions.
     Gated,
-    /// Receives nothing; everything it ever received is known.
+    /// Not receiving, and its received position is known and final.
     Quiet,
-    /// Receives, or may: from before the first attempt to attach.
+    /// Replicating, or possibly so: this is set before the attempt to attach.
     Replica {
         epoch: Epoch,
         source: NodeId,
         /// When the attachment succeeded.
         attached: Option<Moment>,
     },
-    /// Armed, or may be: from before the attempt to arm.
+    /// Primary, or possibly so: this is set before the attempt to arm semi-sync.
     Primary(Primary),
 }
 
-/// A primary role.
+/// The state of a server in the primary role.
 #[derive(Debug)]
 pub(super) struct Primary {
     pub(super) epoch: Epoch,
     /// Semi-sync is on.
     pub(super) armed: bool,
-    /// Commits wait for an acknowledgement. False from before the attempt to let them go on.
+    /// Commits wait for an acknowledgement. Cleared before any attempt to disable the wait.
     pub(super) protected: bool,
     /// The epoch row, once acknowledged.
     pub(super) barrier: Option<Gtid>,
     /// Writes are allowed.
     pub(super) unlocked: bool,
-    /// Somebody took the leave to write away again.
+    /// `read_only` was turned on again outside the agent.
     pub(super) relocked: bool,
-    /// Commits are frozen here.
+    /// The position at which commits are frozen, if they are.
     pub(super) frozen: Option<GtidSet>,
-    /// Whose acknowledgements pass.
+    /// The replicas whose acknowledgements are forwarded.
     pub(super) ackable: BTreeSet<NodeId>,
-    /// End of what the server had logged for itself when it was armed. It must not grow from there.
+    /// The position in the local GTID domain when the server was armed. It must not advance.
     pub(super) local: GtidSet,
 }
 

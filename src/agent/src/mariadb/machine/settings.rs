@@ -14,11 +14,12 @@ pub struct Settings {
     pub failsafe_ttl: Duration,
     /// How long a grantor waits until a failsafe lease has ended on the holder's clock.
     pub failsafe_wait: Duration,
-    /// Silence of the supervisors after which a primary asks its ack set for a failsafe lease, and how often.
+    /// Time without a lease from the supervisors after which a primary requests a failsafe lease. The request is
+    /// repeated at half this interval.
     pub failsafe_after: Duration,
     /// A server that does not stop receiving within this is killed.
     pub hard_revoke_after: Duration,
-    /// A dead server is started again after this if nobody ordered anything: behind the gate that is harmless.
+    /// Delay before a dead server is restarted without an order, which is safe behind the boot gate.
     pub restart_after: Duration,
     /// Pause before a failed step or start is tried again.
     pub retry_after: Duration,

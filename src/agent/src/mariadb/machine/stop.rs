@@ -1,4 +1,6 @@
-//! The planned stop: ask for a handover first, then kill. Never a graceful stop: it would make unacknowledged rows real.
+//! The planned stop. A primary requests a handover and waits up to `handover_wait`; then the server is killed. It is
+//! never shut down gracefully, because that would complete commits that no replica has acknowledged (I13 in
+//! docs/protocol.md).
 
 use super::server::{Role, Server};
 use super::{Effect, Machine};
@@ -19,7 +21,7 @@ impl Machine {
             .is_some_and(|by| self.now >= by || !matches!(self.role(), Some(Role::Primary(_))))
     }
 
-    /// After the last report, which says that the node is harmless.
+    /// Exits once the server is down. Called after the final report, which shows that.
     pub(super) fn finish_stop(&mut self) {
         if self.stopping_now() && matches!(self.server, Server::Down(_)) && !self.exited {
             self.exited = true;

@@ -1,4 +1,4 @@
-//! Takes in another node's data.
+//! Receives a copy of another node's data.
 
 use std::fs;
 use std::io;
@@ -24,20 +24,20 @@ use super::wire::{Message, Said, receive};
 use crate::mariadb::feed::{Caller, dial};
 use crate::mariadb::machine::{Job, Target};
 
-/// A donor says every 5 s that it is alive.
+/// Timeout between messages. The donor sends a keep-alive every 5 s.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Pieces between the network and the disk.
+/// The number of chunks buffered between the network and the disk.
 const PIECES: usize = 8;
 const MIB: u64 = 1024 * 1024;
 
-/// Bytes that came and bytes that should, read by whoever reports.
+/// The received and expected bytes, for progress reports.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) copied: AtomicU64,
     pub(super) total: AtomicU64,
 }
 
-/// Copies the source's data into an empty work folder. Returns the binlog state that it stands at.
+/// Copies the source's data into an empty work directory. Returns the copy's binlog state.
 pub(super) async fn copy(
     caller: &Caller,
     job: &Job,
@@ -82,13 +82,13 @@ pub(super) async fn copy(
     let writing = tokio::task::spawn_blocking(move || unpack(came, stream));
     let state = take_all(&mut donor, &job.source, pieces, counts).await?;
     let written = writing.await.map_err(io::Error::other).and_then(|written| written);
-    // If nothing more was taken, the program says why.
+    // Check the unpacker first: if it stopped reading, its error is the real cause.
     unpacking.finish().await?;
     written.map_err(RebuildError::files(&copy))?;
     state.ok_or_else(|| lost(io::ErrorKind::WriteZero.into()))
 }
 
-/// None if the pieces are not taken any more.
+/// Receives all chunks and returns the binlog state, or `None` if the writer stopped accepting chunks.
 async fn take_all(
     donor: &mut (impl AsyncRead + Unpin),
     source: &NodeId,
@@ -137,7 +137,7 @@ fn unexpected(source: &NodeId, message: Message) -> RebuildError {
     }
 }
 
-/// An empty directory for the copy, if there is room for it beside the present one.
+/// Creates an empty directory for the copy, if it fits beside the current data directory.
 fn empty_place(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildError> {
     let work = workplace(home);
     clear(&work).map_err(RebuildError::files(&work))?;
@@ -163,7 +163,7 @@ pub(super) fn clear(work: &Path) -> io::Result<()> {
     }
 }
 
-/// Work on files, away from the threads that everybody needs.
+/// Runs file I/O on the blocking thread pool.
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, RebuildError> + Send + 'static,
 ) -> Result<T, RebuildError> {

@@ -1,4 +1,7 @@
-//! Gives another node or the backup worker a copy of the running server's data.
+//! Sends a copy of the running server's data to another node or to the backup worker.
+//!
+//! Rule: one copy runs at a time, and a rebuild preempts a base backup. A copy is aborted if it blocks commits for too
+//! long or if a switchover needs the backup lock.
 
 use std::convert::Infallible;
 use std::io;
@@ -26,21 +29,21 @@ use super::pack::{Leaving, Packed, pack};
 use super::wire::{Said, say, send};
 use quorate_api::chain;
 
-/// Pieces on their way while nobody waits for the backup.
+/// The number of chunks buffered while the backup holds no locks.
 const ROOM: usize = 4;
-/// Pieces on their way while it holds locks: it must not wait for the recipient then. 64 MiB at most.
+/// The number of chunks buffered while the backup holds locks and must not wait for the recipient: 64 MiB at most.
 const ROOM_LOCKED: usize = 64;
-/// How long commits may be held up by a backup of the primary. Supervisors take a longer pause for a dead disk.
+/// How long a backup of the primary may block commits. The supervisors would take a longer pause for a dead disk.
 const PRIMARY_HELD_MAX: Duration = Duration::from_millis(1500);
 /// The same on a replica, where only the applier waits.
 const REPLICA_HELD_MAX: Duration = Duration::from_secs(30);
-/// How often a held lock is looked at.
+/// How often the lock timeouts are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The recipient looks for room before it says yes, and may have to delete something for it.
+/// Timeout for the recipient's go-ahead. It first checks its free space, and may have to delete quarantined data.
 const CONSENT_MAX: Duration = Duration::from_secs(60);
-/// After this without data the recipient is told that we are alive.
+/// A keep-alive is sent after this long without data.
 const ALIVE_EVERY: Duration = Duration::from_secs(5);
-/// A recipient whose disk takes nothing for so long is given up.
+/// The connection is dropped if the recipient accepts no data for this long.
 const STALLED_MS: u32 = 60_000;
 
 /// How long a rebuild waits for a base backup to end. Shorter than its dial timeout.
@@ -77,22 +80,22 @@ async fn reply(to: &mut (impl AsyncWrite + Unpin), reply: &Reply) -> io::Result<
     link::send(to, reply).await.map_err(io::Error::other)
 }
 
-/// The giving side.
+/// The sending side of rebuilds and base backups.
 #[derive(Debug)]
 pub(crate) struct Donor {
     layout: Layout,
     account: Account,
-    /// Bytes a second, after packing.
+    /// The rate limit, in bytes per second after compression.
     pace: Option<u64>,
     one: Arc<Semaphore>,
     sent: AtomicU64,
-    /// Rung when the present copy must end.
+    /// Notified to abort the current copy.
     way: Notify,
     /// Ends a base backup, but not a rebuild.
     preempt: Notify,
 }
 
-/// Leave to be served: one recipient at a time.
+/// The permit to receive a copy, which one recipient holds at a time.
 pub(crate) type Turn = OwnedSemaphorePermit;
 
 impl Donor {
@@ -108,7 +111,8 @@ impl Donor {
         })
     }
 
-    /// Ends a copy under way: a server grants the backup lock once, and a handover freezes commits with it.
+    /// Aborts the current copy. The server grants the backup lock to only one session, and a switchover needs it to
+    /// freeze commits.
     pub(crate) fn give_way(&self) {
         self.way.notify_waiters();
     }
@@ -127,7 +131,7 @@ impl Donor {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// Serves one recipient until it has everything or is gone; then nothing of the backup is left.
+    /// Sends a copy to another node until it is complete or the node disconnects. The backup has ended on return.
     pub(crate) async fn serve(
         &self,
         tls: TlsStream<TcpStream>,
@@ -152,7 +156,7 @@ impl Donor {
         };
         tokio::select! {
             given = given => given,
-            // It says nothing more: whatever comes is the end of the connection.
+            // The recipient sends nothing after its go-ahead, so a completed read means that it disconnected.
             _gone = from.read_u8() => {
                 tracing::warn!(%node, "the recipient of a copy is gone; the backup was ended");
                 Ok(())
@@ -218,7 +222,7 @@ impl Donor {
         let watched = async {
             Ok(tokio::select! {
                 ended = backup.attend() => ended,
-                // The backup is dropped, and its locks with it; what was packed is still sent.
+                // Dropping the backup releases its locks. Buffered chunks are still sent.
                 error = held => Err(error),
                 error = stalled, if recipient == Recipient::Worker => Err(error),
                 () = self.way.notified() => Err(BackupError::GaveWay),
@@ -256,14 +260,14 @@ impl Donor {
             free_at = free_at.max(Instant::now()) + took;
             tokio::select! {
                 () = sleep_until(free_at) => {}
-                // What is left comes while others wait for the backup.
+                // Skip the rate limit while the backup holds locks that block other sessions.
                 _locked = stage.wait_for(|stage| is_locked(*stage)) => {}
             }
         }
     }
 }
 
-/// Begins to read and pack; ends when either side does.
+/// Reads and compresses the stream on a blocking thread, until the stream or the receiver closes.
 fn packing(stream: OwnedFd, recipient: Recipient, room: Arc<Semaphore>) -> mpsc::Receiver<Leaving> {
     let (leaving, pieces) = mpsc::channel(ROOM_LOCKED);
     tokio::task::spawn_blocking(move || {
@@ -278,7 +282,7 @@ const fn is_locked(stage: Stage) -> bool {
     matches!(stage, Stage::DefinitionsWait | Stage::CommitsWait)
 }
 
-/// Makes more room when the backup takes locks. Never ends.
+/// Enlarges the buffer when the backup takes locks. Never returns.
 async fn widen(mut stage: watch::Receiver<Stage>, room: &Semaphore) -> Infallible {
     if stage.wait_for(|stage| is_locked(*stage)).await.is_ok() {
         room.add_permits(ROOM_LOCKED - ROOM);

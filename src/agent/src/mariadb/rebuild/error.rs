@@ -1,4 +1,4 @@
-//! Why a copy was not made.
+//! The errors of a rebuild attempt.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::mariadb::feed::DialError;
 
-/// Why an attempt ended. The present data directory is as it was.
+/// Why a rebuild attempt failed. The current data directory is unchanged.
 #[derive(Debug, Error)]
 pub(crate) enum RebuildError {
     /// No connection to the donor.
@@ -27,13 +27,13 @@ pub(crate) enum RebuildError {
         #[source]
         source: io::Error,
     },
-    /// Nothing came for too long.
+    /// The donor timed out.
     #[error("{source_node} has sent nothing for {after:?}")]
     Silent { source_node: NodeId, after: Duration },
-    /// The donor could not go on.
+    /// The donor reported a failure.
     #[error("{source_node} could not copy its data: {why}")]
     Donor { source_node: NodeId, why: String },
-    /// The old and the new directory do not fit together.
+    /// The disk has no space for the copy beside the current directory.
     #[error(
         "no room for a second copy: {needed_mib} MiB are needed in {}, {free_mib} MiB are free; free some, or enlarge the volume",
         home.display()
@@ -46,7 +46,7 @@ pub(crate) enum RebuildError {
     /// A program or the server failed on the copy.
     #[error("the copied data cannot be used")]
     Backup(#[from] BackupError),
-    /// The file system refused.
+    /// A file operation failed.
     #[error("cannot work in {}", path.display())]
     Files {
         path: PathBuf,

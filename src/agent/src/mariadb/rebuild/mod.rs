@@ -1,15 +1,15 @@
-//! Replaces this node's data directory by a copy of another node's, and gives copies to others.
+//! Replaces this node's data directory with a copy of another node's, and sends copies to other nodes.
 //!
 //! ```text
 //!  donor.rs                        wire.rs              copy.rs            work.rs
-//!  mariabackup ─► pack ─► pace ──── door, TLS ────► unpack ─► rebuild/data ─► prepare ─► start, set position, stop
+//!  mariabackup ─► pack ─► pace ─── proxy, TLS ────► unpack ─► rebuild/data ─► prepare ─► start, set position, stop
 //!                                                                              │ lost.sql, note.json
 //!  place.rs                                                                    ▼ identity: complete
 //!      data ◄──────────── exchanged in one step ───────────► rebuild/data ─► quarantine/…   (quarantine.rs: limits)
 //! ```
 //!
-//! Everything new is made in `rebuild/` beside the data directory, which is not touched before the exchange. A copy that
-//! carries its identity is complete; an agent that was killed goes on from there, and begins anew otherwise.
+//! The copy is built in `rebuild/`, and the data directory is not modified before the exchange. A copy is complete once it has
+//! its identity file. An agent that was killed resumes from a complete copy, and otherwise starts over.
 
 mod copy;
 mod donor;

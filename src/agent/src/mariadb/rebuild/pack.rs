@@ -1,4 +1,4 @@
-//! Packs a stream in pieces, and unpacks them. On threads of their own: both keep a core busy.
+//! Compresses a stream in chunks, and decompresses them. Both are CPU-bound and run on blocking threads.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -9,23 +9,23 @@ use lz4_flex::block::{compress_into, decompress_into, get_maximum_output_size};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-/// Bytes of the stream in one piece.
+/// The uncompressed size of a chunk.
 const PIECE: usize = 1024 * 1024;
-/// What a piece is at most once it is packed: data that cannot be packed grows a little.
+/// The maximum compressed size of a chunk. Incompressible data grows slightly.
 pub(super) const PACKED_MAX: usize = PIECE + PIECE / 64;
 
-/// A packed piece.
+/// A chunk of the stream, usually compressed.
 #[derive(Debug)]
 pub(super) struct Packed {
-    /// Its length before.
+    /// The uncompressed length.
     pub(super) len: u32,
     pub(super) bytes: Vec<u8>,
 }
 
-/// A piece on its way out, and the room that it takes until it is sent.
+/// An outgoing chunk, and the buffer permit that it holds until it is sent.
 pub(super) type Leaving = (Packed, OwnedSemaphorePermit);
 
-/// Reads to the end and hands the pieces on, as long as there is room.
+/// Reads the stream to its end and sends it in chunks, taking a buffer permit for each.
 pub(super) fn pack(from: OwnedFd, compress: bool, room: &Arc<Semaphore>, to: &mpsc::Sender<Leaving>) -> io::Result<()> {
     let mut from = File::from(from);
     let mut piece = vec![0; PIECE];
@@ -65,7 +65,7 @@ fn fill(from: &mut impl Read, piece: &mut [u8]) -> io::Result<usize> {
     Ok(filled)
 }
 
-/// Writes the pieces out; closes `to` at the end.
+/// Decompresses the chunks into `to`, and closes it at the end.
 pub(super) fn unpack(mut pieces: mpsc::Receiver<Packed>, to: OwnedFd) -> io::Result<()> {
     let mut to = File::from(to);
     let mut plain = vec![0; PIECE];

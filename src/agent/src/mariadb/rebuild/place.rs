@@ -1,4 +1,8 @@
-//! Puts a complete copy into the place of the data directory, so that at every moment there is one and only one.
+//! Installs a complete copy as the data directory.
+//!
+//! Rule: the two directories are exchanged atomically, or with two renames where the file system cannot do that, and
+//! the old one is then quarantined. Invariant: after a crash at any point, `recover` leaves either the old or the new
+//! directory in place and deletes neither.
 
 use std::fs;
 use std::io;
@@ -11,9 +15,9 @@ use rustix::io::Errno;
 
 use super::quarantine::{self, Note, sync};
 
-/// Where a copy is made.
+/// The work directory in the node's home.
 pub(super) const WORK: &str = "rebuild";
-/// The replaced directory, on a file system that cannot exchange two.
+/// The temporary name of the replaced directory, on a file system without `RENAME_EXCHANGE`.
 const ASIDE: &str = "replaced";
 
 /// The folder in which a copy is made; its layout is that of a home, so that a server can be started in it.
@@ -25,7 +29,7 @@ pub(super) fn workplace(home: &Path) -> PathBuf {
 pub(super) fn place(home: &Path) -> io::Result<()> {
     let (data, work) = (Layout::below(home).datadir(), workplace(home));
     let copy = Layout::below(&work).datadir();
-    // Somebody may have deleted it: that is what some rebuilds are for.
+    // The data directory may have been deleted, which is one reason for a rebuild.
     if !data.exists() {
         fs::create_dir(&data)?;
     }
@@ -43,15 +47,14 @@ pub(super) fn place(home: &Path) -> io::Result<()> {
     recover(home)
 }
 
-/// Finishes what an agent that was killed had begun to put in place, or undoes it. Before anything else looks at the data
-/// directory.
+/// Completes or undoes an installation that was interrupted. Must run before anything else reads the data directory.
 ///
-/// | `data` | `rebuild/` | what happened | what is done |
+/// | `data` | `rebuild/` | state | action |
 /// |---|---|---|---|
-/// | old | `data` | not exchanged | nothing: the copy is used if its rebuild goes on |
-/// | new | `data`: the old one | exchanged | into quarantine |
-/// | none | `replaced`, `data` | cut off between two renames | the old one back |
-/// | new | `replaced` | both renamed | into quarantine |
+/// | old | `data` | not exchanged | none; the copy is used if its rebuild continues |
+/// | new | `data` (the old one) | exchanged | quarantine the old one |
+/// | none | `replaced`, `data` | interrupted between the two renames | restore the old one |
+/// | new | `replaced` | both renamed | quarantine the old one |
 pub(crate) fn recover(home: &Path) -> io::Result<()> {
     let (data, work) = (Layout::below(home).datadir(), workplace(home));
     let aside = work.join(ASIDE);

@@ -1,4 +1,7 @@
-//! Replaced data directories, with a note each, kept for a while. Those that alone hold something are kept for good.
+//! Keeps replaced data directories, each with a note that describes it.
+//!
+//! Rule: directories are deleted, oldest first, when they exceed the age or size limit or a rebuild needs the space.
+//! Invariant: a directory that has or may have transactions that the source lacked is never deleted.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,27 +16,28 @@ use serde::{Deserialize, Serialize};
 
 /// Folder in the node's home.
 pub(super) const QUARANTINE: &str = "quarantine";
-/// The transactions that only a replaced directory has, in its folder.
+/// The file, in a quarantined directory, with the transactions that only it has.
 pub(super) const LOST_SQL: &str = "lost.sql";
 const NOTE: &str = "note.json";
 const GIB: u64 = 1024 * 1024 * 1024;
-/// Directories of one name; each incarnation is replaced once.
+/// Maximum number of directories with the same name. Normally each incarnation is replaced once.
 const SAME_NAME_MAX: u32 = 1000;
 
-/// Why a directory is here.
+/// The metadata of a quarantined directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Note {
-    /// For people.
+    /// A human-readable reason.
     pub(super) why: String,
-    /// For people: when it was replaced.
+    /// The time of replacement, human-readable.
     pub(super) when: String,
-    /// The same, to count from.
+    /// The same time, for computing the age.
     pub(super) at: UnixMillis,
     pub(super) operation: OperationId,
     pub(super) source: NodeId,
     pub(super) replaced: Incarnation,
     pub(super) replaced_by: Incarnation,
-    /// Transactions that nobody else has: `lost.sql`. None if that could not be found out.
+    /// The number of transactions that the source lacked, which are in `lost.sql`. `None` if it could not be
+    /// determined.
     pub(super) lost: Option<u64>,
     /// The last of them.
     pub(super) lost_last: GtidSet,
@@ -48,19 +52,19 @@ impl Note {
         }
     }
 
-    /// Appears whole or not at all.
+    /// Writes the note atomically.
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
         let text = serde_json::to_vec_pretty(self)?;
         quorate_fs::replace(&folder.join(NOTE), &text, quorate_fs::Options::DEFAULT)
     }
 
-    /// Whether all that it holds is elsewhere too, for certain.
+    /// Whether the directory is known to have no unique transactions.
     fn expendable(&self) -> bool {
         self.lost == Some(0)
     }
 }
 
-/// Moves a folder with a replaced directory and its note here.
+/// Moves `folder`, which contains a replaced directory and its note, into quarantine.
 pub(super) fn take_in(home: &Path, folder: &Path, note: &Note) -> io::Result<()> {
     let quarantine = home.join(QUARANTINE);
     fs::create_dir_all(&quarantine)?;
@@ -77,7 +81,7 @@ pub(super) fn take_in(home: &Path, folder: &Path, note: &Note) -> io::Result<()>
     Ok(())
 }
 
-/// How much is kept, and for how long.
+/// The retention limits of the quarantine.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Limits {
     pub(super) age: Duration,
@@ -98,7 +102,7 @@ struct Kept {
     note: Note,
 }
 
-/// Deletes what is too old or, the oldest first, too much. Never what alone holds something.
+/// Deletes expendable directories that are too old or exceed the size limit, oldest first.
 pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
     let kept = expendable(home)?;
     let sizes = kept.iter().map(|kept| tree_bytes(&kept.path));
@@ -115,7 +119,7 @@ pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
     Ok(())
 }
 
-/// The same, until so much is free: what others have as well must not stand in the way of a rebuild.
+/// Deletes expendable directories, oldest first, until `needed` bytes are free. Returns the free space.
 pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
     for old in expendable(home)? {
         if free(home)? >= needed {
@@ -137,7 +141,8 @@ fn free(home: &Path) -> io::Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-/// Tells of the newest directory that alone holds something, or may: only a person knows whether that is still wanted.
+/// A finding about the newest directory that has or may have unique transactions. Only an operator can decide whether
+/// they are needed.
 pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
     let mut kept = all(home).ok()?;
     kept.retain(|kept| !kept.note.expendable());
@@ -173,14 +178,14 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
     })
 }
 
-/// The oldest first.
+/// The directories that may be deleted, oldest first.
 fn expendable(home: &Path) -> io::Result<Vec<Kept>> {
     let mut kept = all(home)?;
     kept.retain(|kept| kept.note.expendable());
     Ok(kept)
 }
 
-/// The oldest first.
+/// All quarantined directories, oldest first.
 fn all(home: &Path) -> io::Result<Vec<Kept>> {
     let entries = match fs::read_dir(home.join(QUARANTINE)) {
         Ok(entries) => entries,
@@ -190,7 +195,7 @@ fn all(home: &Path) -> io::Result<Vec<Kept>> {
     let mut kept = Vec::new();
     for entry in entries {
         let path = entry?.path();
-        // Without a note it was put there by somebody else.
+        // A directory without a readable note is not managed by the agent.
         let Ok(Some(note)) = Note::read(&path) else { continue };
         kept.push(Kept { path, note });
     }

@@ -1,7 +1,7 @@
-//! What goes from the donor to the recipient: pieces of the stream, and words.
+//! The frames from the donor to the recipient: data chunks and JSON control messages.
 //!
 //! ```text
-//! u32 length before packing │ u32 length │ bytes       0 as the first length: the bytes are JSON
+//! u32 uncompressed length │ u32 length │ bytes       if the first length is 0, the bytes are JSON
 //! ```
 
 use std::io;
@@ -12,17 +12,17 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::pack::{PACKED_MAX, Packed};
 
-/// What the donor says.
+/// A control message from the donor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Said {
-    /// First: how much data there is, about. The copy begins when the recipient has sent a byte.
+    /// The first message: the estimated size. The copy starts when the recipient replies with one byte.
     Size { bytes: u64 },
-    /// Nothing to send at the moment.
+    /// A keep-alive.
     Alive,
-    /// Last: the copy is whole, and this is the binlog state that it stands at.
+    /// The last message of a complete copy, with its binlog state.
     End { state: GtidSet },
-    /// Last: there will be no copy.
+    /// The last message of a failed copy.
     Failed { why: String },
 }
 

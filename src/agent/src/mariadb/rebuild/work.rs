@@ -1,4 +1,8 @@
-//! Carries out what the machine orders, for as long as it takes.
+//! Runs the rebuild that the state machine requests, retrying until it succeeds or is cancelled.
+//!
+//! Rule: the copy is prepared, given a new `server_id`, and sealed with its identity before it replaces the data
+//! directory. The replacement itself is never cancelled. Invariant: the old directory is quarantined, and is marked as
+//! deletable only if it is known to have no unique transactions.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -28,14 +32,15 @@ use crate::mariadb::machine::{self, Event, Job};
 use crate::mariadb::server::Site;
 use quorate_api::chain;
 
-/// Between two attempts, at first and at most.
+/// The initial delay between attempts, and below it the maximum.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
-/// How often progress is told.
+/// How often progress is reported.
 const TELL_EVERY: Duration = Duration::from_millis(500);
-/// How often the quarantine is looked at.
+/// How often the quarantine's retention limits are applied.
 const TIDY_EVERY: Duration = Duration::from_secs(3600);
-/// Starting on a copy that was made consistent takes seconds; large buffer pools and slow disks longer.
+/// Timeout for starting a server on the prepared copy. It takes seconds, or longer with a large buffer pool or slow
+/// disk.
 const START_MAX: Duration = Duration::from_secs(600);
 
 /// The task that rebuilds. Dropping its future ends every program that it has started.
@@ -47,10 +52,10 @@ pub(crate) struct Worker {
     pub(crate) config: crate::mariadb::config::Rebuild,
 }
 
-/// What an attempt came to.
+/// The outcome of an attempt that did not fail.
 enum Outcome {
     Placed(Identity),
-    /// Something else is wanted.
+    /// The job was cancelled or changed.
     GivenUp,
 }
 
@@ -93,7 +98,7 @@ impl Worker {
         }
     }
 
-    /// Tries until it is done or given up.
+    /// Retries until the rebuild succeeds or is cancelled.
     async fn rebuild(&mut self, mut job: Job) -> Outcome {
         let mut pause = RETRY_AFTER;
         let mut trouble = None;
@@ -109,7 +114,8 @@ impl Worker {
                     tracing::warn!(operation = %job.operation, why, "the rebuild did not succeed; trying again");
                     meter.wait(why.clone()).await;
                     trouble = Some(why);
-                    // Each backup that the donor gives up has held up its commits.
+                    // Keep backing off after a failure on the donor, because each aborted backup has blocked its
+                    // commits.
                     let refused = matches!(error, RebuildError::Donor { .. });
                     if !refused && copied.copied.load(Ordering::Relaxed) > 0 {
                         pause = RETRY_AFTER;
@@ -144,14 +150,14 @@ impl Worker {
                     state = meter.during(RebuildStep::Copying, copying) => state?,
                     () = self.changed_from(|wanted| wanted == job) => return Ok(Outcome::GivenUp),
                 };
-                // From here on it does not matter any more who the source is.
+                // The data has been copied, so a change of source no longer cancels the attempt.
                 tokio::select! {
                     made = self.complete(job, &state, meter) => made?,
                     () = self.changed_from(|wanted| wanted.operation == job.operation) => return Ok(Outcome::GivenUp),
                 }
             }
         };
-        // Not given up in the middle: whoever waits for the end must know which directory is in place.
+        // This cannot be cancelled, because the state machine must learn which directory is in place.
         meter.step = RebuildStep::Placing;
         meter.tell().await;
         blocking(move || place(&home).map_err(RebuildError::files(&home))).await?;
@@ -160,7 +166,7 @@ impl Worker {
         Ok(Outcome::Placed(identity))
     }
 
-    /// Makes a server's data directory of a copy; its identity is written last.
+    /// Turns a raw copy into a usable data directory. Its identity file is written last.
     async fn complete(&self, job: &Job, state: &GtidSet, meter: &mut Meter) -> Result<Identity, RebuildError> {
         let tools = Tools::discover().map_err(BackupError::from)?;
         let work = Layout::below(workplace(&self.home())).with_socket(self.site.launch.layout.socket());
@@ -202,8 +208,8 @@ impl Worker {
         Ok(identity)
     }
 
-    /// Writes the note that goes into quarantine with the old directory, and as SQL what nobody else has. That the old directory
-    /// cannot be read does not stop a rebuild: it is kept for good then.
+    /// Writes the old directory's quarantine note, and exports its errant transactions as SQL. An unreadable old
+    /// directory does not stop the rebuild; it is then never deleted automatically.
     async fn keep_what_only_the_old_has(
         &self,
         job: &Job,
@@ -215,7 +221,7 @@ impl Worker {
         let work = workplace(&self.home());
         let (old, agreed) = (self.site.launch.layout.datadir(), state.clone());
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
-        // What its binlog does not have is not found there.
+        // The comparison reads only the binlog, so check for marks of changes that the binlog lacks.
         let strayed = self.site.connector.local_log().strayed().await;
         let mark = strayed.ok().flatten().as_deref().and_then(DataMark::decode);
         let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.site.durability.unlogged.occurred();
@@ -253,7 +259,7 @@ impl Worker {
         blocking(move || note.write(&work).map_err(RebuildError::files(&work))).await
     }
 
-    /// Ends when something else is wanted.
+    /// Completes when the requested job no longer satisfies `same`.
     async fn changed_from(&self, same: impl Fn(&Job) -> bool) {
         let mut wanted = self.wanted.clone();
         let _agent_is_stopping = wanted.wait_for(|wanted| !wanted.as_ref().is_some_and(&same)).await;
@@ -263,8 +269,9 @@ impl Worker {
         self.site.launch.layout.home().to_owned()
     }
 
-    /// Nothing is wanted: an unfinished copy only takes room, and the quarantine has limits. A complete one may still be asked
-    /// for after a restart of the agent, but not after a long time.
+    /// Cleans up while no rebuild is requested: removes an unfinished copy and applies the quarantine limits. A
+    /// complete copy is kept until the worker has been idle for `TIDY_EVERY`, because it may be requested again after a
+    /// restart of the agent.
     async fn tidy(&self, idle: bool) {
         let (home, config) = (self.home(), self.config);
         let limits = Limits::new(config.quarantine_days, config.quarantine_gib);
@@ -298,7 +305,8 @@ fn why(job: &Job, lost: Option<&Lost>) -> String {
     )
 }
 
-/// A server skips transactions that carry its own id, so no server ever gets one that is in any history.
+/// Chooses a `server_id` that differs from the old directory's and from all in `state`, because a replica skips
+/// transactions that carry its own id.
 fn unused_server_id(state: &GtidSet, replaced: Option<&Identity>) -> u32 {
     let mut random = StdRng::from_os_rng();
     loop {
@@ -309,7 +317,7 @@ fn unused_server_id(state: &GtidSet, replaced: Option<&Identity>) -> u32 {
     }
 }
 
-/// Tells how far it is.
+/// Reports a rebuild's progress to the state machine.
 struct Meter {
     job: Job,
     step: RebuildStep,
@@ -350,7 +358,7 @@ impl Meter {
         self.tell().await;
     }
 
-    /// Tells again and again while the work goes on.
+    /// Runs `work` and reports progress periodically meanwhile.
     async fn during<T>(&mut self, step: RebuildStep, work: impl Future<Output = T>) -> T {
         self.step = step;
         let mut work = std::pin::pin!(work);

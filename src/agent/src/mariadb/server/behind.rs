@@ -1,4 +1,4 @@
-//! Says why a replica falls behind, while it does.
+//! Diagnoses why a replica lags.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,18 +13,18 @@ use super::Site;
 use super::locks::{clock_time, opened};
 use crate::mariadb::machine::Event;
 
-/// Between two looks.
+/// Interval between checks.
 const EVERY: Duration = Duration::from_secs(2);
-/// A lag worth an explanation; the supervisors call a replica lagging from here on.
+/// The lag above which the cause is diagnosed. The supervisors use the same threshold.
 const BEHIND: Duration = Duration::from_secs(5);
-/// A transaction that takes no longer is not the reason: there are too many of them.
+/// A transaction shorter than this is not the cause; the lag then comes from the number of transactions.
 const LONG: Duration = Duration::from_secs(2);
-/// Sessions that a finding names.
+/// Maximum number of sessions named in a finding.
 const NAMED_MAX: usize = 8;
-/// For one look; the lists are in memory.
+/// Timeout of one check, which reads only in-memory tables.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Looks as long as the server is behind, and tells whenever the reason is another one.
+/// Inspects the applier while the replica lags, and reports each change of cause.
 pub(super) async fn work(site: Arc<Site>) {
     let mut session: Option<Session> = None;
     let mut told: Option<Reason> = None;
@@ -50,7 +50,7 @@ pub(super) async fn work(site: Arc<Site>) {
     }
 }
 
-/// What tells one reason from another, however long it lasts.
+/// The identity of a cause, without its duration.
 #[derive(Debug, PartialEq, Eq)]
 struct Reason {
     thread: u64,

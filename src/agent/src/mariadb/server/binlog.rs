@@ -1,7 +1,9 @@
-//! A server that cannot begin its next binlog file goes on without a binlog, and confirms commits that no replica ever gets.
+//! Watches the error log for a server that has disabled its binlog or skipped transactions.
 //!
-//! It says so in its error log before it confirms the first of them. So that log is looked at before anything of a primary reaches a client,
-//! and once the words are there nothing does: the server is killed, and another one leads. Most looks find the log as long as before.
+//! A server that cannot open its next binlog file continues without one, and confirms commits that no replica receives.
+//! It logs an error before the first of them. Rule: the proxy checks the log before it forwards any data of a primary,
+//! which is usually just an `fstat`. Once the error appears, nothing is forwarded, the data is marked as diverged, and
+//! the server is killed. Invariant: no client sees OK for such a commit (I6 in docs/protocol.md).
 
 use std::fs::File;
 use std::io;
@@ -21,18 +23,19 @@ use super::kill::Kill;
 use super::start::has_data;
 use quorate_api::chain;
 
-/// Around the name of the file. A statement that a warning quotes comes after other words.
+/// The text before and after the file name in the server's error. A statement quoted in a warning has a different
+/// prefix.
 const GIVEN_UP: [&str; 2] = ["[ERROR] Could not use ", " for logging"];
-/// What it says once its applier was told to pass over something. It skips without a trace in any position.
+/// Logged when `sql_slave_skip_counter` takes effect. No replication position shows such a skip.
 const SKIPPED: &str = "[Note] 'SQL_SLAVE_SKIP_COUNTER=";
-/// Why such a server is made anew.
+/// The reason recorded for rebuilding such a server.
 const LEFT_OUT: &str = "skipped transactions: an administrator set sql_slave_skip_counter";
-/// A server that was told to stop by its own words needs no second look; this finds what happens while no client is there.
+/// Interval of the background check, which covers the times when no client traffic triggers one.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// A line is looked for again with what follows it.
+/// Each read overlaps the previous one by this much, so that a line split between reads is found.
 const LINE_MAX: u64 = 4096;
 
-/// The end of the error log of the server that runs.
+/// Follows the running server's error log.
 #[derive(Debug, Default)]
 pub(crate) struct BinlogWatch {
     log: RwLock<Option<Log>>,
@@ -44,16 +47,16 @@ pub(crate) struct BinlogWatch {
 #[derive(Debug)]
 struct Log {
     file: File,
-    /// Where the words of this server begin.
+    /// The offset at which this boot's messages start.
     from: u64,
-    /// What the names of its binlog files begin with: the server gives up its other logs in the same words.
+    /// The prefix of the binlog file names. The server uses the same message for its other logs.
     binlog: String,
-    /// How long it was when it was read last.
+    /// The file's length at the last read.
     seen: AtomicU64,
 }
 
 impl BinlogWatch {
-    /// The log of a server that starts, from there on.
+    /// Starts following the log of a new boot at offset `from`.
     pub(super) fn follow(&self, path: &Path, from: u64, index: &Path) -> io::Result<()> {
         let log = Log {
             file: File::open(path)?,
@@ -67,7 +70,7 @@ impl BinlogWatch {
         Ok(())
     }
 
-    /// Whether the server still writes its binlog, as far as it has said.
+    /// Whether the server still writes its binlog, according to its error log.
     pub(crate) fn goes_on(&self) -> bool {
         if self.is_given_up.load(Ordering::Acquire) {
             return false;
@@ -79,14 +82,14 @@ impl BinlogWatch {
         if len == seen {
             return true;
         }
-        // Several may read the same words: that does no harm.
+        // Concurrent callers may read the same range, which is harmless.
         let from = seen.saturating_sub(LINE_MAX).max(log.from);
         let words = log.words(from, len);
         let is_given_up = String::from_utf8_lossy(&words).lines().any(|line| log.gives_up(line));
         if is_given_up {
             self.is_given_up.store(true, Ordering::Release);
         }
-        // Only what was not read before: the mark may have been taken away since, by a term as primary.
+        // Count only new skip messages: a term as primary may have cleared the mark for an earlier one.
         let known = usize::try_from(seen.saturating_sub(from)).unwrap_or_default();
         let mut places = words.windows(SKIPPED.len());
         let last = places.rposition(|place| place == SKIPPED.as_bytes());
@@ -103,7 +106,7 @@ impl BinlogWatch {
 }
 
 impl Log {
-    /// What cannot be read, or was cut meanwhile, says nothing.
+    /// Reads a range of the log. Returns no bytes if it is unreadable or was truncated.
     fn words(&self, from: u64, to: u64) -> Vec<u8> {
         let mut bytes = vec![0; usize::try_from(to.saturating_sub(from)).unwrap_or_default()];
         match self.file.read_exact_at(&mut bytes, from) {
@@ -123,7 +126,8 @@ impl Log {
     }
 }
 
-/// Kills a server that writes no binlog any more, or whose files were deleted under it: it would go on with what it has open.
+/// Kills a server that has disabled its binlog, or whose data files were deleted while it has them open. Marks the data
+/// as diverged if the applier skipped transactions.
 pub(super) async fn work(site: Arc<Site>, kill: Kill) {
     let mut missing = 0;
     let why = loop {

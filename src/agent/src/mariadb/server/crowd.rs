@@ -1,4 +1,7 @@
-//! Whether the server still lets anybody in.
+//! Checks that the server still accepts new connections.
+//!
+//! Rule: a server that answers existing sessions but not three consecutive logins is killed. If `max_connections` was
+//! lowered below the configured value and blocks logins, it is restored.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,27 +16,27 @@ use tokio::time::sleep;
 use super::Site;
 use super::kill::Kill;
 
-/// For one login. Those who are logged in are answered several times meanwhile.
+/// Timeout of one login. Existing sessions are observed several times within it.
 const LOGIN_MAX: Duration = Duration::from_secs(2);
-/// Between two logins.
+/// Interval between logins.
 const EVERY: Duration = Duration::from_secs(1);
-/// Logins in a row that nobody answers, while the server answers those who are in.
+/// The number of consecutive unanswered logins, while existing sessions work, at which the server is killed.
 const UNANSWERED_MAX: u32 = 3;
 /// ER_CON_COUNT_ERROR.
 const TOO_MANY: u16 = 1040;
-/// A server that lost it soon after its start would lose it again.
+/// A server is not killed this soon after its start, because a restart would probably hit the same fault.
 const SOON: Duration = Duration::from_secs(20);
 
-/// Logs in again and again, as clients do. A server without file descriptors, or whose thread for new connections hangs, answers
-/// everybody who is in, and nobody else: it is killed. One that refuses, for whatever reason, says so to its clients.
+/// Logs in periodically, as a client would. A server that is out of file descriptors, or whose accept thread hangs,
+/// serves existing sessions but no new ones, and is killed. A server that refuses logins with an error is not.
 pub(super) async fn work(site: Arc<Site>, kill: Kill) {
-    // Whoever is in can make room for others.
+    // Keep one session open, so that `max_connections` can be raised when logins fail.
     let mut inside = site.connector.connect(LOGIN_MAX).await.ok();
     let (mut unanswered, began) = (0, Clock.now());
     loop {
         sleep(EVERY).await;
         unanswered = match site.connector.connect(LOGIN_MAX).await {
-            // Ours may have been the one place that is kept for administrators.
+            // The login may have succeeded only through the extra slot that is reserved for administrators.
             Ok(mut session) => {
                 make_room(&site, &mut session).await;
                 match &inside {
@@ -52,7 +55,7 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
                 tracing::warn!(error = %chain(&error), "the server answers existing connections but not new logins");
                 unanswered + 1
             }
-            // One that hangs altogether is judged by others.
+            // A server that hangs completely is left to the supervisors' failure detection.
             Err(_) => 0,
         };
         if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > SOON {
@@ -63,7 +66,7 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
     }
 }
 
-/// Lets clients in again if somebody has lowered the limit below those who are there.
+/// Restores `max_connections` if it was lowered and all connections are in use.
 async fn make_room(site: &Site, inside: &mut Session) {
     let configured = site.config.tuning.connections_max;
     if Connections::max(inside, LOGIN_MAX)
@@ -90,18 +93,18 @@ async fn make_room(site: &Site, inside: &mut Session) {
     }
 }
 
-/// What to do about a server whose connections are all in use.
+/// Whether and why the server's connections are exhausted.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Crowd {
-    /// Others can log in.
+    /// New logins are possible.
     Room,
-    /// Somebody has lowered `max_connections` below what is configured.
+    /// `max_connections` was lowered below the configured value.
     Lowered,
-    /// Applications need more, or keep what they do not need.
+    /// All configured connections are in use.
     Full(Finding),
 }
 
-/// `configured`: `max_connections` as the server was started.
+/// Classifies the connection usage. `configured` is the `max_connections` with which the server started.
 pub(super) fn judge(now: Connections, configured: u32) -> Crowd {
     let Connections { used, max } = now;
     if used < max {

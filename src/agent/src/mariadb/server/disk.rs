@@ -1,4 +1,4 @@
-//! Whether the disk below the server takes writes: a small synced write of the agent's own, which no lock in the server holds up.
+//! The disk probe: a small synced write by the agent, which no lock in the server can block.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -11,17 +11,17 @@ use tokio::sync::mpsc;
 
 use crate::mariadb::machine::{Disk, Event};
 
-/// Beside the data, on the same file system.
+/// The probe file, on the same file system as the data.
 const FILE: &str = "quorate-disk-probe";
-/// With less room than this, the server's next writes may already wait.
+/// With less free space than this, the disk counts as full, because the server's writes may already block.
 const ROOM_MIN: u64 = 1024 * 1024;
-/// A full disk counts as full until there is this much room again.
+/// A full disk counts as full until this much space is free.
 const ROOM_AGAIN: u64 = 16 * 1024 * 1024;
-/// As much as the smallest write of the server's.
+/// The probe's data, the size of the server's smallest write.
 const PIECE: [u8; 4096] = [b'\n'; 4096];
 
-/// Writes whenever asked, and tells what came of it. On a thread of its own: a disk that hangs must hold up nothing else, the
-/// end of the process included.
+/// Runs a probe for each request and reports the result. It uses its own thread, so that a hung disk blocks nothing
+/// else, including the agent's exit.
 pub(crate) fn watch(folder: PathBuf, mut asked: mpsc::Receiver<()>, events: mpsc::Sender<Event>) -> io::Result<()> {
     let work = move || {
         let mut full = false;
@@ -44,7 +44,7 @@ pub(crate) fn watch(folder: PathBuf, mut asked: mpsc::Receiver<()>, events: mpsc
 
 fn look(folder: &Path, least: u64) -> Disk {
     let full = || {
-        // `df -h` shows room then.
+        // `df -h` shows free space in this case, so name the cause.
         let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
         let inodes = if lacks_inodes {
             " (no inode is left: `df -i`)"
@@ -71,12 +71,12 @@ fn room(folder: &Path) -> io::Result<u64> {
     })
 }
 
-/// Some file systems count no files; then there is no limit to them.
+/// Whether no inode is free. A file system that reports zero inodes has no limit.
 const fn lacks_inodes(found: &StatVfs) -> bool {
     found.f_files > 0 && found.f_favail == 0
 }
 
-/// Anew each time: overwriting would work on a full disk.
+/// Truncates and rewrites the file, because overwriting in place would succeed on a full disk.
 fn write(folder: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options

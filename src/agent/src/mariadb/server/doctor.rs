@@ -1,4 +1,4 @@
-//! Checks, again and again, everything that the promise rests on.
+//! Periodically checks the server settings and objects that the guarantees depend on, and restores those that it can.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,18 +21,18 @@ use crate::mariadb::rebuild::unclaimed;
 
 /// First check after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(2);
-/// Between two checks.
+/// Interval between checks.
 const EVERY: Duration = Duration::from_secs(10);
-/// What was mended is not shown any longer than this.
+/// Delay before the next check after a repair, so that the finding clears quickly.
 const AFTER_MENDING: Duration = Duration::from_millis(500);
-/// How long clients may wait for somebody's lock of a table before it is told.
+/// How long clients may wait for a table lock before it is reported.
 const LOCKED_MAX: Duration = Duration::from_secs(5);
-/// For one check.
+/// Timeout of one check.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Tells what is found, whenever that changes.
+/// Runs the checks and reports the findings whenever they change.
 pub(super) async fn work(site: Arc<Site>) {
-    // Nothing was told of this boot: what an earlier one found may be mended.
+    // Always report the first result, because the findings of an earlier boot may no longer apply.
     let (mut told, mut alike) = (None, BTreeMap::new());
     let (mut session, mut prepared): (Option<Session>, _) = (None, None);
     let filter = read_filter(&site).await;
@@ -47,7 +47,7 @@ pub(super) async fn work(site: Arc<Site>) {
         let mut mended = false;
         if let Some(open) = &mut open {
             if let Ok(mut found) = examine(open, role, &site.secrets, LIMIT).await
-                // A role that changed meanwhile makes right values look wrong.
+                // If the role changed during the check, correct values would look wrong.
                 && role == site.mood.role()
             {
                 match restore(open, role, &found, LIMIT).await {
@@ -65,7 +65,8 @@ pub(super) async fn work(site: Arc<Site>) {
                 found.extend(unreachable(&site));
                 found.extend(site.durability.unlogged.finding().into_iter().chain(filter.clone()));
                 found.extend(given_up(&site).await);
-                // Once is their normal life.
+                // Transactions are normally prepared for a short time, so report only those seen in two consecutive
+                // checks.
                 let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
                 if now != prepared {
                     found.retain(|finding| finding.code != PREPARED);
@@ -111,7 +112,7 @@ async fn read_filter(site: &Site) -> Option<Finding> {
         .ok()?
 }
 
-/// What a statement of somebody's took from the server, and no failover could do without.
+/// Restores settings and system objects that failover needs and that a client changed or dropped.
 async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
     let identity = Identity::read(&site.config.layout.datadir()).ok().flatten();
     let Some(Identity { server_id, .. }) = identity else {
@@ -124,7 +125,7 @@ async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
     }
 }
 
-/// Sessions that are open go on without the socket, and nobody can open another.
+/// A finding if the server's socket file was deleted. Open sessions keep working, but no new one can connect.
 fn unreachable(site: &Site) -> Option<Finding> {
     let socket = site.config.layout.socket();
     (!socket.exists()).then(|| Finding {
@@ -137,7 +138,7 @@ fn unreachable(site: &Site) -> Option<Finding> {
     })
 }
 
-/// What lies in quarantine and nowhere else. The disk may stall.
+/// A finding about transactions that exist only in quarantine. It has a timeout because the disk may stall.
 async fn given_up(site: &Site) -> Option<Finding> {
     let home = site.config.layout.home().to_owned();
     timeout(LIMIT, spawn_blocking(move || unclaimed(&home)))
@@ -146,7 +147,7 @@ async fn given_up(site: &Site) -> Option<Finding> {
         .ok()?
 }
 
-/// Clients that wait for a table lock do so without an error, and more of them come.
+/// A finding about statements blocked by a table lock, which otherwise pile up without an error.
 async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
     let found = blocker(session, own, LOCKED_MAX, LIMIT).await;
     let found = found.inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"));
@@ -162,7 +163,8 @@ async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
     })
 }
 
-/// Until the next check, which a new role brings forward: other values are right for it.
+/// Waits for the next check. Returns early if the role changes, since other values then apply, or on the first unlogged
+/// write.
 async fn rest(site: &Site, role: Role, span: Duration) {
     let until = Instant::now() + span;
     while Instant::now() < until && site.mood.role() == role {

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tokio_util::sync::CancellationToken;
 
-/// Of one boot. Clones share the decision.
+/// The kill request for one boot. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Kill {
     ordered: CancellationToken,
@@ -12,7 +12,7 @@ pub(super) struct Kill {
 }
 
 impl Kill {
-    /// The first reason stays.
+    /// Requests the kill. Only the first reason is kept.
     pub(super) fn order(&self, why: &'static str) {
         self.why.get_or_init(|| why);
         self.ordered.cancel();

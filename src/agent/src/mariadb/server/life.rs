@@ -1,4 +1,4 @@
-//! From the start of a server to its end.
+//! Runs one boot of the server: starts it, spawns its background tasks, and reports its exit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ use quorate_api::chain;
 
 /// Crash recovery of a large server takes long; the machine and its operators see that it is starting.
 const READY_MAX: Duration = Duration::from_secs(24 * 3600);
-/// The first look at a server that has just let us in.
+/// Timeout of the first queries after the server accepts connections.
 const FIRST_LOOK: Duration = Duration::from_secs(10);
-/// `mariadbd --version`.
+/// Timeout of `mariadbd --version`.
 const VERSION_MAX: Duration = Duration::from_secs(20);
 
 /// One boot.
@@ -72,7 +72,7 @@ impl Life {
         let _agent_is_stopping = self.site.events.send(event).await;
     }
 
-    /// Until the process is gone; says how it ended.
+    /// Supervises the process until it exits, and returns the reason.
     async fn attend(
         &self,
         server: &Server,
@@ -118,7 +118,7 @@ impl Life {
         if let Err(error) = server.kill() {
             tracing::error!(error = %chain(&error), "cannot kill the server");
         }
-        // A process that hangs in the kernel does not end here: then its death is not told either.
+        // A process that hangs in the kernel blocks here, so its death is not reported before it is real.
         server.exited().await;
         format!("killed by its agent, since {why}").into()
     }
@@ -167,7 +167,8 @@ async fn poll_commits(site: Arc<Site>) {
     site.durability.barrier.run(&site.connector).await;
 }
 
-/// Beside the start, which does not wait for it: packages are upgraded while their old program still runs.
+/// Reports the binary's version at each start, because a package upgrade may have replaced it. The start does not wait
+/// for this.
 async fn tell_version(site: Arc<Site>) {
     match site.launch.binaries.check_version(VERSION_MAX).await {
         Ok(version) => {

@@ -1,4 +1,4 @@
-//! Says who holds up the commits, while they are held up; and ends who keeps a server from leading.
+//! Reports the session whose lock blocks commits, and kills sessions whose locks block the applier during a failover.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,18 @@ use tokio::time::sleep;
 use super::Site;
 use crate::mariadb::machine::Event;
 
-/// Between two looks.
+/// Interval between checks.
 const EVERY: Duration = Duration::from_millis(250);
-/// A failover that waits for so long for an applier behind a lock waits for the lock. All writes wait with it, and a backup can be repeated.
+/// How long a failover waits for the applier before the lock's holder is killed. All writes are waiting too, whereas a
+/// backup can be repeated.
 const LOCKED_MAX: Duration = Duration::from_secs(2);
-/// As long again, where the holder is one of several sessions: a replica that knows its holder is ready first, and no bystander is ended.
+/// The same when the holder is one of several sessions. It is longer, so that a replica that knows its holder is ready
+/// first and no unrelated session is killed.
 const SUSPECTED_MAX: Duration = Duration::from_secs(4);
-/// For one look; the lists are in memory.
+/// Timeout of one check, which reads only in-memory tables.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Looks for the culprit as long as commits hang, and tells whenever it is another one.
+/// Finds the lock holder while commits are blocked, and reports each change of holder.
 pub(super) async fn work(site: Arc<Site>) {
     let mut session: Option<Session> = None;
     let mut told: Option<u64> = None;
@@ -55,7 +57,8 @@ pub(super) async fn work(site: Arc<Site>) {
     }
 }
 
-/// Ends the connection whose lock the applier waits for, if it does: a backup's, or a report's that reads a table which is to be altered.
+/// Kills the session whose lock the applier waits for, if any, such as a backup or a long query on a table that is to
+/// be altered.
 async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
     let Some(open) = opened(site, session).await else {
         return;
@@ -80,7 +83,7 @@ async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
     }
 }
 
-/// A session that is kept from look to look.
+/// Returns the cached session, reconnecting if it is missing or broken.
 pub(super) async fn opened<'a>(site: &Site, session: &'a mut Option<Session>) -> Option<&'a mut Session> {
     if session.as_ref().is_none_or(Session::is_broken) {
         *session = site.connector.connect(LIMIT).await.ok();
@@ -95,7 +98,7 @@ async fn look(site: &Site, session: &mut Option<Session>) -> Option<Culprit> {
         .ok()?
 }
 
-/// When something began that has lasted for so long.
+/// The UTC time of day at `lasted` before now.
 pub(super) fn clock_time(lasted: Duration) -> String {
     let lasted = u64::try_from(lasted.as_millis()).unwrap_or(u64::MAX);
     let began = Clock.unix().0.saturating_sub(lasted) / 1000;

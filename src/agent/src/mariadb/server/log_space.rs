@@ -24,7 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const FREE_PERCENT_MIN: u64 = 10;
 /// The share of the disk that the binlogs keep even then. A failover needs the latest ones.
 const KEPT_PERCENT_MIN: u64 = 5;
-/// The server holds the lock of its binlog index while it deletes them.
+/// Limited because the server holds its binlog index lock while it deletes files.
 const FILES_PER_PURGE: usize = 32;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -68,7 +68,7 @@ async fn purge(site: &Site) -> io::Result<()> {
     purged.map_err(io::Error::other)
 }
 
-/// None if all binlogs stay.
+/// The oldest binlog file to keep, or `None` if no file is to be purged.
 fn first_kept(layout: &Layout) -> io::Result<Option<PathBuf>> {
     let files = log_files(&layout.binlog_index()).map_err(io::Error::other)?;
     let sizes = Vec::from_iter(files.iter().map(|file| file.metadata().map_or(0, |it| it.len())));

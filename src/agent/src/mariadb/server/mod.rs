@@ -1,4 +1,4 @@
-//! The server's life: one boot after the other, each with its tasks.
+//! Runs the server process. Each boot has its own set of background tasks.
 
 mod behind;
 mod binlog;
@@ -44,10 +44,10 @@ use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
 pub(crate) use binlog::BinlogWatch;
 pub(crate) use disk::watch as watch_disk;
 
-/// A lag that was read longer ago than this is not the present one. It is read twice a second.
+/// A lag reading older than this is stale. The lag is read twice a second.
 const LAG_FRESH: Duration = Duration::from_millis(1500);
 
-/// What every boot needs.
+/// The configuration and handles that all boots and their tasks share.
 #[derive(Debug)]
 pub(crate) struct Site {
     pub(crate) node: NodeId,
@@ -59,22 +59,22 @@ pub(crate) struct Site {
     pub(crate) source: Source,
     pub(crate) events: mpsc::Sender<Event>,
     pub(crate) tasks: TaskTracker,
-    /// Looks at the server soon, because its stream fell silent.
+    /// Triggers an early observation, when the replication stream becomes idle.
     pub(crate) nudge: Arc<Notify>,
     pub(crate) mood: Mood,
     /// Whether the server still writes its binlog.
     pub(crate) binlog: Arc<BinlogWatch>,
     pub(crate) durability: Durability,
-    /// Whether no other machine can reach this node: then its small sizes are meant.
+    /// Whether the proxy listens only on loopback, as in a lab, where small sizes are intentional.
     pub(crate) laboratory: bool,
     pub(crate) caller: Caller,
-    /// Whom this node replicates from.
+    /// The primary from which this node replicates.
     pub(crate) primary: watch::Receiver<Option<Target>>,
-    /// Told to the relay, which carries nobody else.
+    /// The server's process id, against which the relay checks its connections.
     pub(crate) own: Arc<OwnServer>,
 }
 
-/// What the tasks must know of the machine's state, set after each event.
+/// State shared with the background tasks. The shell updates the state machine's part with each report.
 #[derive(Debug, Default)]
 pub(crate) struct Mood {
     observe_every_ms: AtomicU64,
@@ -88,7 +88,7 @@ pub(crate) struct Mood {
     forgives: AtomicBool,
 }
 
-/// How far behind the server was, and when that was read.
+/// A lag reading and when it was taken.
 #[derive(Debug, Clone, Copy)]
 struct Lag {
     was: Duration,
@@ -96,7 +96,8 @@ struct Lag {
 }
 
 impl Lag {
-    /// What is not read any more grows with the time: the table is locked, and then nothing newer is applied to it either.
+    /// The estimated lag at `now`. A stale reading grows with its age: if the heartbeat table cannot be read, it is
+    /// locked, and no newer heartbeat is applied either.
     fn at(self, now: Moment) -> Duration {
         let age = now.since(self.read);
         if age > LAG_FRESH {
@@ -145,7 +146,7 @@ impl Mood {
             .map(|lag| lag.at(Clock.now()))
     }
 
-    /// Whether commits hang though replicas are there.
+    /// Sets whether commits are blocked by something other than a missing acknowledgement.
     pub(crate) fn set_held_up(&self, held_up: bool) {
         self.held_up.store(held_up, Ordering::Relaxed);
     }
@@ -154,7 +155,7 @@ impl Mood {
         self.held_up.load(Ordering::Relaxed)
     }
 
-    /// Whether a failover may wait for what this server has received and not applied.
+    /// Sets whether a failover may be waiting for this server to apply its relay log.
     pub(crate) fn set_must_apply(&self, must: bool) {
         self.must_apply.store(must, Ordering::Relaxed);
     }
@@ -163,7 +164,7 @@ impl Mood {
         self.must_apply.load(Ordering::Relaxed)
     }
 
-    /// Whether the disk was full until a short while ago.
+    /// Sets whether server threads may still be waiting for disk space that is available again.
     pub(crate) fn set_room_again(&self, again: bool) {
         self.room_again.store(again, Ordering::Relaxed);
     }
@@ -172,7 +173,7 @@ impl Mood {
         self.room_again.load(Ordering::Relaxed)
     }
 
-    /// Whether tables in memory lost their rows with the process before, and have not got them again.
+    /// Sets whether MEMORY tables lost their rows in the restart and have not been refilled.
     fn set_lacks_rows(&self, lacks: bool) {
         self.lacks_rows.store(lacks, Ordering::Relaxed);
     }
@@ -181,7 +182,7 @@ impl Mood {
         self.lacks_rows.load(Ordering::Relaxed)
     }
 
-    /// Whether the agent itself lets the applier pass over changes that do not fit.
+    /// Sets whether the agent itself has enabled `slave_exec_mode=IDEMPOTENT`.
     fn set_forgives(&self, forgives: bool) {
         self.forgives.store(forgives, Ordering::Release);
     }
@@ -194,7 +195,7 @@ impl Mood {
         *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some(Clock.now());
     }
 
-    /// Whether the server has answered somebody who was logged in, this recently.
+    /// Whether an observation on an existing session succeeded within this time.
     fn answers(&self, within: Duration) -> bool {
         let answered = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         answered.is_some_and(|at| Clock.now().since(at) < within)
@@ -206,7 +207,7 @@ impl Mood {
     }
 }
 
-/// A step to do.
+/// A step that is queued for execution.
 #[derive(Debug)]
 struct Job {
     id: u64,
@@ -225,7 +226,7 @@ pub(crate) struct Boot {
 }
 
 impl Boot {
-    /// Starts the server; what comes of it is told in events.
+    /// Starts the server. The outcome is reported in events.
     pub(crate) fn start(site: &Arc<Site>, boot: u64, binlog: Binlog) -> Self {
         let kill = Kill::default();
         let (steps, jobs) = mpsc::channel(4);
@@ -252,7 +253,7 @@ impl Boot {
         }
     }
 
-    /// Hands a step over. The machine has at most one under way, so there is always room.
+    /// Queues a step. The state machine runs one at a time, so this fails only if the boot has ended.
     pub(crate) fn step(&mut self, id: u64, step: Step) -> bool {
         let cancel = CancellationToken::new();
         self.current = Some((id, cancel.clone()));
@@ -267,7 +268,7 @@ impl Boot {
         }
     }
 
-    /// Hands a probe over; false if the earlier ones were not even taken yet.
+    /// Queues a probe. Returns false if the queue is full or the boot has ended.
     pub(crate) fn probe(&self, probe: Probe) -> bool {
         self.probes.try_send(probe).is_ok()
     }

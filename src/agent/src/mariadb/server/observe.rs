@@ -1,4 +1,4 @@
-//! Looks at the server again and again.
+//! Polls the server's state and replication lag.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +14,17 @@ use super::Site;
 use super::refill::end_forgiving;
 use crate::mariadb::machine::Event;
 
-/// A server that does not answer within this is asked again on a new session.
+/// Timeout of an observation, after which it is retried on a new session.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// As long as it goes on not answering, new sessions are opened this rarely: each abandoned one occupies a thread.
+/// The timeout after a failed observation. It is long because each abandoned session occupies a server thread.
 const ANSWER_MAX_HANGING: Duration = Duration::from_secs(60);
-/// After a failure.
+/// Delay after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How often the newest heartbeat is read on a replica.
 const LAG_EVERY: Duration = Duration::from_millis(500);
 
-/// Tells facts at the machine's pace, and soon after the replication stream fell silent.
+/// Reports the server's facts at the interval that the state machine sets, and soon after the replication stream
+/// becomes idle.
 pub(super) async fn facts(site: Arc<Site>, boot: u64) {
     let mut session: Option<Session> = None;
     let mut limit = ANSWER_MAX;
@@ -70,7 +71,7 @@ pub(super) async fn facts(site: Arc<Site>, boot: u64) {
     }
 }
 
-/// Reads how old the newest heartbeat is. On a session of its own: the table may be locked.
+/// Reads the age of the newest heartbeat. It uses its own session, because the table may be locked.
 pub(super) async fn lag(site: Arc<Site>) {
     let mut session: Option<Session> = None;
     loop {
@@ -89,7 +90,7 @@ pub(super) async fn lag(site: Arc<Site>) {
                 session = Some(open);
             }
             Err(error) => {
-                // The last reading stays, and grows.
+                // The last reading is kept, and grows with its age.
                 tracing::debug!(%error, "the heartbeat cannot be read");
             }
         }

@@ -1,4 +1,4 @@
-//! Writes the probes that the machine asks for, each kind on its own.
+//! Executes the commit probes and nudges that the state machine requests, each on its own session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use tokio::sync::mpsc;
 use super::Site;
 use crate::mariadb::machine::{Event, Probe};
 
-/// How long one look at a hanging write takes; the write itself goes on.
+/// How long one poll of a pending write waits. The write itself continues.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Serves the probes of the server until the boot ends. The disk's is not one of them: [`super::disk`].
+/// Runs the server's probes until the boot ends. The disk probe is in [`super::disk`].
 pub(super) async fn work(site: Arc<Site>, mut asked: mpsc::Receiver<Probe>) {
     let (commit, commit_jobs) = mpsc::channel(1);
     let deal = async {
         while let Some(probe) = asked.recv().await {
             match target(probe) {
                 Some(target @ Target::CommitPath { .. }) => {
-                    // Full: the one before still hangs, and its outcome is the answer to this one too.
+                    // If the queue is full, an earlier probe is still pending, and its result also serves for this one.
                     let _hanging = commit.try_send((probe, target));
                 }
                 Some(target @ Target::Nudge { .. }) => {
@@ -49,7 +49,7 @@ async fn write(site: &Arc<Site>, mut jobs: mpsc::Receiver<(Probe, Target)>) {
     }
 }
 
-/// Hangs as long as it takes; the death of the server ends it.
+/// Writes one nudge. It has no timeout, and ends at the latest when the server dies.
 async fn nudge(site: Arc<Site>, probe: Probe, target: Target) {
     let ok = finish(&mut WriteProbe::new(site.connector.clone(), target), probe).await;
     let _stopping = site.events.send(Event::ProbeDone { probe, ok }).await;
@@ -62,14 +62,15 @@ async fn finish(writer: &mut WriteProbe, probe: Probe) -> bool {
             Beat::Hanging => {}
             Beat::Failed(error) => {
                 tracing::debug!(%error, ?probe, "the probe failed");
-                // Whoever took the right or the table away did not stop the commits of others.
+                // A revoked privilege or dropped table affects only the probe, not other commits, so it counts as
+                // success.
                 return is_denied(&error);
             }
         }
     }
 }
 
-/// Whether the server answers, and only refuses the agent: no such account, password, right or table.
+/// Whether the server responded but denied the agent, because of a missing account, password, privilege or table.
 fn is_denied(error: &SqlError) -> bool {
     const DENIED: [u16; 9] = [1044, 1045, 1049, 1142, 1143, 1146, 1227, 1698, 1820];
     error.server_code().is_some_and(|number| DENIED.contains(&number))

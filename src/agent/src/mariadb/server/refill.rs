@@ -1,4 +1,8 @@
-//! A replica that has started gets the rows of its tables in memory, which were lost with the process.
+//! Restores the rows of MEMORY tables, which a restart loses.
+//!
+//! Rule: a restarted replica applies in `IDEMPOTENT` mode until it has caught up and copied the rows from the primary.
+//! A server that is promoted before that empties the tables on all nodes. If anything but the agent enables that mode
+//! on a replica, the data is marked as diverged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +17,17 @@ use super::Site;
 use crate::mariadb::machine::Event;
 use crate::mariadb::memory_tables::{FillError, take};
 
-/// Between two looks whether there is something to do.
+/// Interval between checks for work.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// The primary's tables are locked until the replica has caught up.
+/// The copy starts only below this lag, because the primary's tables stay locked until the replica has caught up.
 const LAG_MAX: Duration = Duration::from_secs(1);
-/// After a failure.
+/// Delay after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(5);
-/// Why a server whose applier was forgiving is made anew. It passes over such changes without a word.
+/// The reason recorded for rebuilding a server whose applier was in `IDEMPOTENT` mode, which skips conflicts silently.
 const FORGAVE: &str = "may have skipped conflicting changes: slave_exec_mode=IDEMPOTENT was set";
 
-/// Before anything is applied: what was lost must not stop the applier.
+/// Runs before anything is applied, so that missing MEMORY rows do not stop the applier.
 pub(super) async fn begin(site: &Site, session: &mut Session) {
     let lost = listed(&site.config.layout).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot check for MEMORY tables");
@@ -48,7 +52,7 @@ pub(super) async fn begin(site: &Site, session: &mut Session) {
     }
 }
 
-/// Says what the applier may pass over, and remembers that it was the agent who said so.
+/// Enables or disables `IDEMPOTENT` mode, and records that the agent did so.
 async fn allow(site: &Site, session: &mut Session, on: bool) -> Result<(), SqlError> {
     if on {
         site.mood.set_forgives(true);
@@ -58,10 +62,10 @@ async fn allow(site: &Site, session: &mut Session, on: bool) -> Result<(), SqlEr
     Ok(())
 }
 
-/// The applier was seen to pass over what does not fit. If that is not the agent's own doing, data may differ already, even if the applier
-/// stands still now.
+/// Handles an applier that was observed in `IDEMPOTENT` mode. Unless the agent enabled it, the mode is turned off, and
+/// a replica is marked as diverged even if its applier is stopped by now.
 pub(super) async fn end_forgiving(site: &Site, session: &mut Session, replicates: bool) -> Result<(), SqlError> {
-    // Read again: the agent may have ended it since it was seen.
+    // Check again, because the agent may have changed the mode since the observation.
     if site.mood.forgives() || !tolerates(session, LIMIT).await? || site.mood.forgives() {
         return Ok(());
     }
@@ -73,7 +77,7 @@ pub(super) async fn end_forgiving(site: &Site, session: &mut Session, replicates
     tolerate(session, false, LIMIT).await
 }
 
-/// Before a new primary opens: its tables in memory are what they are on every server.
+/// Before a new primary opens, empties its unfilled MEMORY tables on all servers so that they agree.
 pub(super) async fn settle(site: &Site, session: &mut Session) {
     if !site.mood.lacks_rows() {
         return;
@@ -100,7 +104,7 @@ pub(super) async fn settle(site: &Site, session: &mut Session) {
     site.mood.set_lacks_rows(false);
 }
 
-/// Until the boot ends.
+/// Refills the tables once the replica has caught up. Runs until the boot ends.
 pub(super) async fn work(site: Arc<Site>) {
     loop {
         sleep(LOOK_EVERY).await;
@@ -123,7 +127,8 @@ pub(super) async fn work(site: Arc<Site>) {
     }
 }
 
-/// Their next change would stop the applier, so it goes on passing over rows that are missing.
+/// A finding about tables that could not be copied. The applier stays in `IDEMPOTENT` mode, or their next change would
+/// stop it.
 fn without_rows(left_out: &[String]) -> Option<Finding> {
     (!left_out.is_empty()).then(|| {
         finding(
@@ -152,7 +157,7 @@ async fn tell(site: &Site, finding: Option<Finding>) {
     let _agent_is_stopping = site.events.send(Event::LacksRows(finding)).await;
 }
 
-/// None if there is no primary, or another one by now.
+/// Copies the rows and returns the tables that were left out. `None` if there is no primary or it changed meanwhile.
 async fn fill(site: &Site) -> Result<Option<Vec<String>>, FillError> {
     let mut primary = site.primary.clone();
     let Some(target) = primary.borrow_and_update().clone() else {

@@ -1,4 +1,4 @@
-//! Finds out whether the server sleeps on though its disk has room again.
+//! Detects a server that is still in its disk-full wait although the disk has space again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use tokio::time::sleep;
 use super::Site;
 use crate::mariadb::machine::Event;
 
-/// Between two looks.
+/// Interval between checks.
 const EVERY: Duration = Duration::from_millis(250);
-/// For one look; the list is in memory.
+/// Timeout of one check, which reads only the process list.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Looks for a short while after the disk was full, and while commits hang.
+/// Checks for a short time after the disk was full, and while commits are stuck.
 pub(super) async fn work(site: Arc<Site>, boot: u64) {
     let mut session: Option<Session> = None;
     loop {

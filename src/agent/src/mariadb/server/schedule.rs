@@ -9,17 +9,17 @@ use tokio::time::sleep;
 
 use super::Site;
 
-/// How soon a new primary is noticed.
+/// How often the role is polled until this server is an open primary.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// How often the events of a primary are looked at: what changes in between is in the binlog.
+/// How often a primary records its enabled events. Changes in between are in the binlog.
 const KEEP_EVERY: Duration = Duration::from_secs(2);
 /// Reading the binlog of a busy primary takes a while. Nothing waits for it.
 const RESUME_MAX: Duration = Duration::from_secs(120);
 const KEEP_MAX: Duration = Duration::from_secs(60);
-/// After a failure.
+/// Delay after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Until the boot ends. A server leads at most once in a boot.
+/// Runs until the boot ends. A server takes the primary role at most once per boot.
 pub(super) async fn work(site: Arc<Site>) {
     while !site.mood.role().is_open() {
         sleep(LOOK_EVERY).await;

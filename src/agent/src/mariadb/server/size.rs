@@ -1,4 +1,4 @@
-//! Measures the data directory now and then: how much a rebuild from this node would copy.
+//! Periodically measures the data directory, which is the amount that a rebuild from this node would copy.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use super::Site;
 use crate::mariadb::machine::Event;
 use crate::mariadb::rebuild::reclaimable;
 
-/// Between two measurements while nothing has changed.
+/// Interval between measurements while nothing changes.
 const EVERY: Duration = Duration::from_secs(300);
-/// Between two looks for a change.
+/// Interval between checks for a change.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Free space that has changed by one part in so many of the data is a reason to measure.
+/// A change in free space of more than the data size divided by this triggers a measurement.
 const CHANGE_PARTS: u64 = 20;
 
-/// A measurement, with what is cheap to look at and tells that it is out of date.
+/// A measurement, with the cheap indicators that show when it is out of date.
 struct Measured {
     at: Moment,
     data: u64,
@@ -29,7 +29,7 @@ struct Measured {
     reclaimable: Vec<PathBuf>,
 }
 
-/// Tells the sizes after each measurement.
+/// Reports the sizes after each measurement.
 pub(super) async fn work(site: Arc<Site>) {
     let mut last = None;
     loop {
@@ -46,7 +46,7 @@ pub(super) async fn work(site: Arc<Site>) {
     }
 }
 
-/// New sizes; none while the last ones hold.
+/// Measures the sizes, or returns `None` if the last measurement is still current.
 fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment) -> Option<Event> {
     let (free, reclaimable) = (disk_space(home).map_or(0, |space| space.free), reclaimable(home));
     if last.as_ref().is_some_and(|last| last.holds(now, free, &reclaimable)) {

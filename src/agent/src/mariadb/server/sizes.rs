@@ -1,4 +1,4 @@
-//! Whether the server was left at the sizes of a laboratory, on a machine that has more to give.
+//! Detects a server that still has the small default sizes on a machine with much more memory.
 
 use std::fs;
 
@@ -12,10 +12,10 @@ const LIMITS: [&str; 2] = [
 ];
 /// Smaller machines have no memory to spare.
 const LARGE_MIB: u64 = 4 * 1024;
-/// A buffer pool below this share of the memory was hardly chosen by anybody. Usual are a half to three quarters.
+/// A buffer pool smaller than the memory divided by this is probably unintentional. Half to three quarters is usual.
 const SHARE_MIN: u64 = 16;
 
-/// What the operator should know of the sizes.
+/// A finding if the buffer pool is far too small for the machine.
 pub(super) fn judge(tuning: &Tuning, memory_mib: u64) -> Option<Finding> {
     let pool = u64::from(tuning.buffer_pool_mib);
     if memory_mib < LARGE_MIB || pool.saturating_mul(SHARE_MIN) >= memory_mib {

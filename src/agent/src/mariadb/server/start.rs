@@ -1,4 +1,8 @@
-//! What is prepared before a server starts, and proven before anybody looks at it.
+//! Starts the server, first truncating a former primary's unreplicated tail if the state machine requires it.
+//!
+//! Rule: the data is durably marked as suspect before the agent truncates the binlog. After crash recovery, the mark is
+//! cleared only if InnoDB had committed nothing beyond the truncation point. Invariant: tables that may contain a
+//! transaction that the binlog no longer shows stay marked, so the node is rebuilt.
 
 use std::fs;
 use std::io;
@@ -17,10 +21,10 @@ use super::Site;
 use crate::mariadb::machine::Binlog;
 use quorate_api::chain;
 
-/// The error log is begun anew at a start when it is larger; one older one is kept.
+/// A larger error log is rotated at the next start; one old file is kept.
 pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 
-/// A binlog was cut, and the engine must not have committed what stood behind the cut.
+/// A binlog truncation that has yet to be verified: InnoDB must not have committed anything beyond it.
 #[derive(Debug)]
 pub(super) struct Doubt {
     cut: Place,
@@ -45,7 +49,7 @@ pub(super) fn exit_reason(error: &ProcessError) -> ExitReason {
     ExitReason::new(kind, chain(error))
 }
 
-/// Starts the server with so much of its binlog.
+/// Starts the server with the given part of its binlog. Also returns any truncation that must be verified.
 pub(super) async fn start(site: &Arc<Site>, binlog: Binlog) -> Result<(Server, Option<Doubt>), ProcessError> {
     let unready = |source| ProcessError::Spawn {
         program: site.launch.binaries.server.clone(),
@@ -71,8 +75,9 @@ pub(super) async fn start(site: &Arc<Site>, binlog: Binlog) -> Result<(Server, O
     }
 }
 
-/// Cuts the binlog if it must be; whether the server keeps what is left, and where it was cut. If anything is in the way, the server
-/// truncates by itself: this node may then lack something that others still apply.
+/// Truncates the binlog if required. Returns whether the server must keep the rest, and the truncation point. If that
+/// is not possible, the server's own truncation applies, and this node may then lack transactions that others have
+/// received.
 async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
     let end = match binlog {
         Binlog::Truncated => return (false, None),
@@ -82,7 +87,7 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
         }
         Binlog::KeptUpTo(end) => end,
     };
-    // On disk before the cut: should this process die before the proof, the next one does not take the data for sound.
+    // Mark the data first, so that a crash of the agent before the verification leaves it suspect.
     let log = site.connector.local_log();
     if !matches!(log.suspect(DataMark::UnverifiedTruncation.encode()).await, Ok(true)) {
         return (false, None);
@@ -100,7 +105,8 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
             return (true, None);
         }
         Ok(Ok(Tail::Lasting)) => {
-            // The server would refuse to start: it cannot truncate that either. With all of it this node's history is visibly another one.
+            // The server cannot truncate this tail either, and would refuse to start. Keeping it makes the divergence
+            // visible.
             tracing::info!("cannot roll back unreplicated transactions; the node needs a rebuild");
             acquit(site).await;
             return (true, None);
@@ -121,13 +127,14 @@ async fn acquit(site: &Site) {
     }
 }
 
-/// Whether the server's own schema is there, without which none starts, wherever its other files are. An agent makes new ones only when it starts itself.
+/// Whether the `mysql` schema exists, without which no server starts, wherever its other files are. An agent
+/// initialises a data directory only at its own startup.
 pub(super) fn has_data(datadir: &Path) -> io::Result<bool> {
     datadir.join("mysql").try_exists()
 }
 
-/// Clears the data of the suspicion if the engine had committed nothing behind the cut. A commit whose session was killed while it
-/// waited is such a one; then the node needs a rebuild, and stays marked.
+/// Clears the suspect mark if InnoDB had committed nothing beyond the truncation point. It has if a session was killed
+/// during its semi-sync wait; the mark then stays, and the node needs a rebuild.
 pub(super) async fn prove(site: &Site, doubt: Doubt) {
     let log = site.config.layout.error_log();
     let cut = doubt.cut.clone();
@@ -158,7 +165,7 @@ fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
         Ok(None) => {}
         Err(error) => tracing::warn!(error = %chain(&error), "the end of the binlog cannot be checked"),
     }
-    // A rebuilt data directory has another server id than the one that the agent began with.
+    // Read the identity again, because a rebuild changes the server id.
     let found = Identity::read(&site.config.layout.datadir()).map_err(io::Error::other)?;
     let mut config = ServerConfig {
         server_id: found.map_or(site.config.server_id, |identity| identity.server_id),

@@ -1,4 +1,4 @@
-//! The steps, one at a time, on a session that is kept.
+//! Executes the state machine's steps one at a time, on a persistent session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,18 +16,19 @@ use super::{Job, Site, refill};
 use crate::mariadb::machine::{Event, Step, StepResult};
 use quorate_api::chain;
 
-/// A statement that normally takes milliseconds; a server that needs longer is looked at again from the beginning.
+/// Timeout of a statement that normally takes milliseconds. After a timeout the step fails and the state machine
+/// decides again.
 const LIMIT: Duration = Duration::from_secs(5);
-/// Longer than the machine waits before it kills a server that does not stop receiving.
+/// Timeout for stopping the I/O thread; longer than the state machine waits before it kills the server.
 const STOP_MAX: Duration = Duration::from_secs(4);
-/// Applying a backlog may take as long as it takes; after this the machine decides again.
+/// Timeout of one drain step. A longer backlog takes several steps.
 const DRAIN_MAX: Duration = Duration::from_secs(60);
-/// For the few transactions that a replica has not applied yet when its primary dies; longer ones are waited for step by step.
+/// How long an attach waits for the few transactions that a replica typically has not applied when its primary dies.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// The epoch row waits for its acknowledgement until the server is killed.
 const ROW_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Works off the jobs until the boot ends.
+/// Executes queued steps until the boot ends.
 pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Receiver<Job>) {
     let mut worker = Worker {
         site,
@@ -46,7 +47,7 @@ pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Rece
             () = cancel.cancelled() => StepResult::Failed("given up".into()),
         };
         if matches!(result, StepResult::Failed(_)) {
-            // A privilege that was granted meanwhile counts for new sessions only.
+            // Reconnect, because a newly granted privilege applies only to new sessions.
             worker.session = None;
         }
         let took_ms = began.elapsed().as_secs_f64() * 1e3;
@@ -77,16 +78,17 @@ fn stuck_reason(error: &ActError) -> StuckReason {
 struct Worker {
     site: Arc<Site>,
     session: Option<Session>,
-    /// Held commits; dropping it lets them go.
+    /// The commit freeze, if any. Dropping it releases the commits.
     frozen: Option<Frozen>,
-    /// Commits wait for an acknowledgement; else it was agreed that they do not.
+    /// Whether commits wait for an acknowledgement. False only if the order allows unprotected commits.
     protected: bool,
-    /// Clients of a primary have InnoDB's strict mode.
+    /// Whether InnoDB's strict mode was on at startup, and so is restored on promotion.
     strict: bool,
 }
 
 impl Worker {
-    /// Appliers carry out whatever the primary did, so strict mode is off until a promotion.
+    /// Prepares the server for replication. The applier must accept whatever the primary did, so strict mode is off
+    /// until a promotion.
     async fn begin_lenient(&mut self) {
         let site = self.site.clone();
         if let Ok(session) = self.session().await {
@@ -119,7 +121,8 @@ impl Worker {
             return Ok(());
         }
         match attach(session, &source, &backlog, LIMIT).await {
-            // A busy replica always lacks a few of the last ones, and the new primary waits for it.
+            // A busy replica is always a few transactions behind. Wait for them here, because the new primary is
+            // waiting for this replica.
             Err(ActError::Unapplied { received, .. }) => {
                 drain(session, &received, CATCH_UP_MAX).await?;
                 attach(session, &source, &backlog, LIMIT).await
@@ -192,7 +195,7 @@ impl Worker {
         Ok(StepResult::Done(self.facts().await?))
     }
 
-    /// What a promotion leaves to do once clients are served.
+    /// Removes the former source's settings, the part of a promotion that can wait until clients are served.
     async fn tidy(&mut self) -> Result<(), ActError> {
         forget_source(self.session().await?, LIMIT).await
     }

@@ -258,7 +258,7 @@ impl Cluster {
         self.router.port(node, &self.door(node), epoch).await
     }
 
-    /// Straight to the server, past the door.
+    /// Connects directly to the server, bypassing the proxy.
     pub(crate) async fn admin(&self, node: &str) -> Conn {
         let socket = self.agents[node].config.server.home.join("mariadbd.sock");
         let opts = OptsBuilder::default()

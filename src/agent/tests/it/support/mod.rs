@@ -1,4 +1,4 @@
-//! What the tests share: agents, a supervisor that does what the test says, clients.
+//! Shared test fixtures: agents, a scripted supervisor, and clients.
 
 mod cluster;
 mod router;

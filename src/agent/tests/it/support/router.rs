@@ -1,4 +1,4 @@
-//! A router for tests: a plain port that leads through one door.
+//! A minimal router for tests: a plain TCP port that forwards to one agent's proxy port.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) struct MiniRouter {
     name: String,
 }
 
-/// A plain port towards one door under one epoch. Connections outlive it.
+/// A plain TCP port that forwards to one agent in one epoch. Its connections outlive it.
 pub(crate) struct Port {
     port: u16,
     _stop: DropGuard,
@@ -33,7 +33,7 @@ impl MiniRouter {
         }
     }
 
-    /// Greets a door and says what it answered.
+    /// Sends a hello message to a proxy port and returns the reply.
     pub(crate) async fn dial(&self, node: &str, door: &str, hello: &DoorHello) -> (TlsStream<TcpStream>, DoorWelcome) {
         let stream = TcpStream::connect(door).await.unwrap();
         stream.set_nodelay(true).unwrap();

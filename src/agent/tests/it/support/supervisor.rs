@@ -1,4 +1,4 @@
-//! A supervisor's end of the links. It keeps the last report of each agent and sends what the test says.
+//! A scripted supervisor. It keeps each agent's last report and sends the frames that the test provides.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

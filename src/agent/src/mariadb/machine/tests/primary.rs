@@ -241,7 +241,7 @@ fn a_freeze_that_does_not_come_is_given_up_and_said() {
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
 }
 
-/// Somebody switched it off by hand, and writes went on without a second copy until a person read the alarm.
+/// If semi-sync is disabled manually, writes must not continue without a second copy until an operator notices.
 #[test]
 fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
     let mut rig = Rig::serving(1);
@@ -256,7 +256,7 @@ fn semi_sync_that_somebody_switched_off_is_switched_on_again() {
     assert_eq!(rig.steps(), ["Protect"]);
 }
 
-/// Every client was refused, and Quorate's own writes went on: nothing was said.
+/// Otherwise every client write is refused while Quorate's own writes succeed, so no fault is reported.
 #[test]
 fn a_primary_that_somebody_made_read_only_is_unlocked_again() {
     let mut rig = Rig::serving(1);
@@ -352,7 +352,8 @@ fn a_role_that_was_begun_before_a_restart_of_the_agent_is_not_continued() {
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
 }
 
-/// Seed 147 of the simulation: the acknowledgement of the epoch row was lost with its connection, and nobody wrote another row.
+/// If the epoch row's acknowledgement is lost with its connection, only another row can release it (simulation seed
+/// 147).
 #[test]
 fn a_commit_that_hangs_alone_is_followed_by_another_row() {
     let mut rig = Rig::booted();
@@ -411,7 +412,7 @@ fn a_primary_that_logs_for_itself_is_killed_and_says_why() {
     assert_eq!(findings[0].code, "primary.local_write");
 }
 
-/// Its epoch row was written while commits waited for nobody, and so proved nothing.
+/// An epoch row that is written without waiting for an acknowledgement proves nothing.
 #[test]
 fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_row() {
     let mut rig = Rig::serving(1);
@@ -436,7 +437,7 @@ fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_
     assert_eq!(rig.steps(), ["Freeze", "Thaw", "Protect", "WriteEpoch"]);
 }
 
-/// Its epoch row waited for an acknowledgement that nobody was left to give, and no other step could begin.
+/// An epoch row that no replica can acknowledge would otherwise block every other step.
 #[test]
 fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
     let mut rig = Rig::booted();
@@ -462,7 +463,7 @@ fn a_primary_that_waits_for_its_epoch_row_opens_alone_once_that_is_agreed() {
     );
 }
 
-/// With a disk that hung, the operator was told of a stranger who acknowledges, and to switch semi-sync off.
+/// While the disk hangs, the operator must not be warned of an unknown acknowledger or advised to disable semi-sync.
 #[test]
 fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
     let mut rig = Rig::serving(1);

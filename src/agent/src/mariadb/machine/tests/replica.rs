@@ -164,7 +164,8 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
     }
 }
 
-/// Both replicas had stopped for good when the primary died. It came back, and nobody could acknowledge its epoch row for ever.
+/// If both replicas' appliers have failed permanently when the primary restarts, one must still acknowledge its epoch
+/// row.
 #[test]
 fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
     let attached = |received: &str| {
@@ -212,7 +213,8 @@ fn an_applier_that_somebody_forgot_goes_on_by_itself() {
     assert_eq!(rig.steps()[..2], ["StopReceiving", "Salvage"], "{:?}", rig.steps());
 }
 
-/// Somebody stopped the applier, then the primary died: this node may be the only one that has its last writes, and nobody led for ever.
+/// The primary dies after the applier was stopped manually. This node may have the only copy of the last writes, so the
+/// failover needs it to apply them.
 #[test]
 fn an_applier_that_somebody_stopped_goes_on_when_the_primary_is_gone() {
     let stopped_at = |rig: &mut Rig, received: &str| {

@@ -1,4 +1,5 @@
-//! A machine with a fake shell: it answers persists, starts, kills and steps at once unless told to hold them back.
+//! A state machine with a fake shell, which completes persists, starts, kills and steps immediately unless the test
+//! holds them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
