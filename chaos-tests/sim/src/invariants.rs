@@ -1,8 +1,7 @@
-//! The twenty promises, one per file: statement, source, a check over the truth about a run, and a planted breach
-//! that the check must catch.
+//! The MariaDB invariants I1 to I20 of docs/protocol.md. Each file has the statement, a check over the [`Trace`] of a
+//! run, and a test with a planted violation.
 //!
-//! Statements and numbers are those of `failover.md` §3.8 (the protocol's reference). [`instant`] checks what must hold
-//! at every instant and is cheap; [`history`] reads the whole run and belongs at its end.
+//! [`instant`] is cheap and checks the current state. [`history`] reads the whole run and is called at its end.
 
 mod trace;
 
@@ -34,12 +33,12 @@ pub use trace::{
     Trace, Write,
 };
 
-/// A promise that was broken.
+/// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Breach {
-    /// Which, for example `I5`.
+    /// The invariant, for example `I5`.
     pub invariant: &'static str,
-    /// How.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -60,17 +59,17 @@ impl fmt::Display for Breach {
 
 impl std::error::Error for Breach {}
 
-/// A check over the truth about a run.
+/// A check over the trace of a run.
 pub type Check = fn(&Trace) -> Result<(), Breach>;
 
-/// What must hold at every instant.
+/// The checks of the current state.
 pub const INSTANT: [Check; 3] = [
     i03_ackers_are_agreed::check,
     i08_one_ack_capable::check,
     i15_barrier_before_service::check,
 ];
 
-/// What a whole run must show.
+/// The checks of a whole run.
 pub const HISTORY: [Check; 17] = [
     i01_epochs_only_grow::check,
     i02_promises_hold::check,
@@ -91,11 +90,11 @@ pub const HISTORY: [Check; 17] = [
     i20_plan_is_pure::check,
 ];
 
-/// Checks what must hold now.
+/// Checks the current state.
 ///
 /// # Errors
 ///
-/// The first promise that is broken.
+/// The first violation.
 pub fn instant(trace: &Trace) -> Result<(), Breach> {
     INSTANT.iter().try_for_each(|check| check(trace))
 }
@@ -104,7 +103,7 @@ pub fn instant(trace: &Trace) -> Result<(), Breach> {
 ///
 /// # Errors
 ///
-/// The first promise that is broken.
+/// The first violation.
 pub fn history(trace: &Trace) -> Result<(), Breach> {
     instant(trace)?;
     HISTORY.iter().try_for_each(|check| check(trace))

@@ -8,7 +8,7 @@
 //!   config ── the seed's choices               faults ── what goes wrong
 //!   world ─── takes the next event
 //!     tier/ ───── the agreed log, links and partitions; shells around the real supervisor and router machines
-//!     nodes/ ──── the agent's shell, clients, and a database that obeys the measured facts M1 to M14
+//!     nodes/ ──── the agent's shell, clients, and a database that models the server facts in docs/protocol.md
 //!   oracle, truth ── the invariants, where they could be broken      liveness ── the way back after the last fault
 //! ```
 //!

@@ -1,6 +1,6 @@
-//! I1. Epochs only grow, one at a time; at most one election and one opening per epoch, of the epoch that began last.
+//! I1: Epochs increase by one. Only the latest epoch can be elected and then opened, each at most once.
 //!
-//! Source: `failover.md` §3.8, I1; the same rule as "at most one leader per term" of Raft (Ongaro 2014, §3.4), for database primaries.
+//! This is Raft's rule of one leader per term, applied to database primaries. See docs/protocol.md.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use quorate_model::{Change, Epoch, NodeId};
 
 use super::{Breach, Trace};
 
-/// Over the decisions of the log.
+/// Checks the committed decisions in log order.
 ///
 /// # Errors
 ///
-/// The first decision out of order.
+/// The first decision that is out of order.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let mut current = Epoch::ZERO;
     let mut elected: BTreeMap<Epoch, &NodeId> = BTreeMap::new();

@@ -1,7 +1,7 @@
-//! I2. An agent's promised epoch never decreases, not even across restarts, and it carries out no order below it.
+//! I2: An agent's promised epoch never decreases, even across restarts, and it executes no order of a lower epoch.
 //!
-//! Source: `failover.md` §3.8, I2; a promise that is forgotten lets a late order of a deposed leader re-attach a replica to the old
-//! primary (Vitess S12: 1,232 acknowledged rows lost).
+//! Otherwise a delayed order from a deposed leader could attach a revoked replica to the old primary again. See
+//! docs/protocol.md.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use quorate_model::{Epoch, NodeId};
 
 use super::{Breach, Trace};
 
-/// Over the promises on disk, in order, and over what agents carried out.
+/// Checks the persisted promises and the executed orders.
 ///
 /// # Errors
 ///
-/// The first promise that shrank or order that was carried out below one.
+/// The first promise that decreased, or order that was executed below the promise.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let mut highest: BTreeMap<&NodeId, Epoch> = BTreeMap::new();
     for (node, promised) in &trace.promises {

@@ -1,14 +1,15 @@
-//! I3. Whoever can acknowledge the primary of epoch e is in the ack set of e as committed, at every instant.
+//! I3: Every replica that can acknowledge a primary is in that epoch's committed ack set, at every instant.
 //!
-//! Source: `failover.md` §3.8, I3; the ack set is an over-approximation, so that revoking all of it silences the primary for certain.
+//! The set may have additional members. Revoking all of it therefore stops every acknowledgement (facts M1 and M15).
+//! See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every node that has the primary role now, deposed ones too.
+/// Checks every node that currently has the primary role, including deposed ones.
 ///
 /// # Errors
 ///
-/// The first acknowledgement that nobody agreed to.
+/// The first replica that can acknowledge from outside the ack set.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for (name, node) in &trace.nodes {
         let Some(epoch) = node.primary else {

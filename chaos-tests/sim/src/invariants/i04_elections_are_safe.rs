@@ -1,18 +1,17 @@
-//! I4. An election implies that Safe(c) was true on evidence of its own epoch: whoever is elected really holds every write that
-//! was acknowledged until then, and the plan that elected it passes the audit.
+//! I4: An election has a safety proof from its own epoch, and the candidate has received every acknowledged write.
 //!
-//! Source: `failover.md` §3.8, I4 and §3.5; revoke, then establish (Sougoumarane, "Consensus algorithms at scale", parts 4 and 5).
+//! The proof relies on facts M1, M8 and M9. See docs/protocol.md.
 
 use quorate_model::Change;
 use quorate_planner::audit;
 
 use super::{Breach, Trace};
 
-/// Over every election, by the truth, and over every plan that elected, by its audit.
+/// Checks the data of each elected node, and audits each plan that contains an election.
 ///
 /// # Errors
 ///
-/// The first election that was not safe.
+/// The first unsafe election.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for election in &trace.elections {
         if let Some(row) = election.acknowledged.difference(&election.holds).next() {

@@ -1,10 +1,10 @@
-//! I5. NoLostAck: every write that a client was told is committed, in epochs up to e, is on the primary of e+1 when e+1 opens.
+//! I5: When an epoch opens, its primary has every write that was acknowledged to a client in an earlier epoch.
 //!
-//! Source: `failover.md` §3.8, I5; the one promise that everything else serves.
+//! This is the durability guarantee that the other safety invariants support. See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every opening. A write of a lower epoch that was acknowledged after it counts as well: nobody will ever see it.
+/// Checks every opening. A write of an earlier epoch counts even if it was acknowledged after the opening.
 ///
 /// # Errors
 ///

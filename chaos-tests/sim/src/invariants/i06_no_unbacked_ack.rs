@@ -1,15 +1,15 @@
-//! I6. NoUnbackedAck: when a client is told that its write is committed, another node holds it; unless the declared policy
-//! allows commits without acknowledgement at that time.
+//! I6: A client receives OK only for a write that another node has, unless unprotected commits are allowed at that
+//! time.
 //!
-//! Source: `failover.md` §3.8, I6; facts M3 and M5: an ended wait looks like an acknowledgement to the client.
+//! MariaDB can also return OK when a semi-sync wait is interrupted (facts M3 and M5). See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every write that a client was told is committed.
+/// Checks every acknowledged write.
 ///
 /// # Errors
 ///
-/// The first that only its primary held.
+/// The first write that only its primary had.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let alone = trace
         .writes

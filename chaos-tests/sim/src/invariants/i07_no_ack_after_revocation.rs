@@ -1,6 +1,7 @@
-//! I7. The primary of e acknowledges nothing after its whole ack set was revoked for a higher epoch.
+//! I7: Once its whole ack set is revoked for a higher epoch, a primary acknowledges no further write.
 //!
-//! Source: `failover.md` §3.8, I7; measured: a deposed primary left alive with four writers acknowledged nothing after the revocation.
+//! Its commits then wait indefinitely (fact M2). The planner's property tests use this check. The full simulation uses
+//! its oracle instead, which allows for a harmless acknowledgement that was already in transit. See docs/protocol.md.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +9,11 @@ use quorate_model::{Epoch, Moment, NodeId};
 
 use super::{Breach, Trace};
 
-/// Over every acknowledged write, against the moment at which the last member of its epoch's ack set was cut.
+/// Compares the time of each acknowledged write with the revocation of the last member of its epoch's ack set.
 ///
 /// # Errors
 ///
-/// The first acknowledgement that came too late.
+/// The first write that was acknowledged after that revocation.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let silenced: BTreeMap<Epoch, Moment> = trace
         .ack_sets

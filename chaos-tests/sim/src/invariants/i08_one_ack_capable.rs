@@ -1,17 +1,17 @@
-//! I8. At most one node can acknowledge writes at any time: it takes writes, and either somebody can acknowledge them or it does
-//! not wait for anyone. Being writable alone is no breach.
+//! I8: At most one node can acknowledge writes at any time.
 //!
-//! Source: `failover.md` §3.8, I8; the usual "read_only on all but one" is neither necessary nor sufficient.
+//! A node can if it is a writable primary, and either a replica can acknowledge it or semi-sync is disabled. A writable
+//! server whose commits wait forever does not count (fact M2). See docs/protocol.md.
 
 use quorate_model::NodeId;
 
 use super::{Breach, Node, Trace};
 
-/// Over all nodes now.
+/// Checks the current state of all nodes.
 ///
 /// # Errors
 ///
-/// Two of them.
+/// Two nodes can acknowledge writes.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let capable: Vec<&NodeId> = trace
         .nodes

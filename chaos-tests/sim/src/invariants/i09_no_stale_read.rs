@@ -1,14 +1,14 @@
-//! I9. In strict mode no routed read of epoch e starts after the first acknowledged write of a later epoch.
+//! I9: With a strict read fence, no routed read starts in an old epoch after a later epoch has acknowledged a write.
 //!
-//! Source: `failover.md` §3.8, I9 and §3.7. Clocks may drift by 1 % at most, or every router confirmed.
+//! If the fence relies on lease expiry, this assumes at most 1% clock drift. See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every read through a router.
+/// Checks every read through a router.
 ///
 /// # Errors
 ///
-/// The first read of an old primary that could have missed a newer write.
+/// The first read from an old primary that could have missed a newer write.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for read in &trace.reads {
         let newer = trace

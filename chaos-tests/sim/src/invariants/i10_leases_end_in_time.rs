@@ -1,15 +1,16 @@
-//! I10. A lease really ends for its holder no later than its grantor, or whoever took over from the grantor, counts it as ended.
+//! I10: A lease expires for its holder no later than for its grantor or the grantor's successor.
 //!
-//! Source: `failover.md` §3.8, I10 and §3.4: the holder counts from its own sending time (Gray and Cheriton 1989), the grantor waits
-//! `TTL (1+ρ)/(1−ρ) + 50 ms`, a new leader as long from its own election.
+//! The holder counts from the time of its request. The grantor waits `ttl * 1.01 / 0.99 + 50 ms`, and a new leader
+//! waits as long from its election. No run records leases; the stale reads that a violation allows are checked by I9.
+//! See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every lease, in true time.
+/// Checks every lease, in simulated real time.
 ///
 /// # Errors
 ///
-/// The first that outlived its grantor's count.
+/// The first lease that expired later for its holder than for its grantor.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     match trace.leases.iter().find(|lease| lease.holder_end > lease.grantor_end) {
         Some(lease) => Err(Breach::new(

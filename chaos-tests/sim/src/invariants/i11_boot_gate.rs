@@ -1,15 +1,16 @@
-//! I11. Boot gate: a server comes up read-only, receiving nothing, with semi-sync off and its door closed, until it is told what
-//! to be.
+//! I11: A server starts behind the boot gate: read-only, without replication or primary-side semi-sync, and with the
+//! agent's proxy port closed.
 //!
-//! Source: `failover.md` §3.8, I11; start first and ask later is the split-brain pattern of bitnami/charts #20998.
+//! It stays so until an order gives it a role. Otherwise a restarted old primary could serve clients (fact M6), or a
+//! replica could delete its relay logs (fact M8). See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every start of a server.
+/// Checks every server start.
 ///
 /// # Errors
 ///
-/// The first that came up as more than nothing.
+/// The first start outside the boot gate.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let ungated = trace
         .boots

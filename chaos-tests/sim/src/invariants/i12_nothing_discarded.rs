@@ -1,15 +1,15 @@
-//! I12. No received but unapplied event is thrown away unless the elected primary or another vouching member of the ack set
-//! holds it. Checked for what was acknowledged to a client.
+//! I12: Unapplied relay log events are discarded only if the elected primary or another vouching ack set member has
+//! them.
 //!
-//! Source: `failover.md` §3.8, I12; fact M8: starting replication in GTID mode after a restart deletes the relay logs.
+//! Starting replication in GTID mode after a restart deletes the relay logs (fact M8). See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over everything that was thrown away.
+/// Checks the acknowledged writes among all discarded events.
 ///
 /// # Errors
 ///
-/// The first acknowledged write of which this may have been the last copy.
+/// The first acknowledged write whose last copy may have been discarded.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for discard in &trace.discards {
         if let Some(row) = discard.rows.difference(&discard.covered).next() {

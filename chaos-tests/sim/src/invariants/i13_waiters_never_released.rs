@@ -1,15 +1,15 @@
-//! I13. Semi-sync is never switched off and no waiting commit is killed on a live server that has waiters; such a server is
-//! stopped by SIGKILL only.
+//! I13: Quorate ends a commit's semi-sync wait only by acknowledgement or by SIGKILL of the server.
 //!
-//! Source: `failover.md` §3.8, I13; facts M3 and M5: SIGTERM, KILL and switching semi-sync off all make unacknowledged rows real.
+//! SIGTERM, `KILL` and disabling semi-sync all commit the unacknowledged transaction (facts M3 and M5). No run records
+//! such events; an OK without a second copy is checked by I6. See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every release of waiting commits.
+/// Checks every event that releases waiting commits.
 ///
 /// # Errors
 ///
-/// The first that was none by acknowledgement or death.
+/// The first event that released a commit without an acknowledgement.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     match trace.releases.iter().find(|release| release.waiting > 0) {
         Some(release) => Err(Breach::new(

@@ -1,15 +1,15 @@
-//! I14. A node, in particular one that truncated its tail at boot, is electable only if its position covers what was required of
-//! the primary before.
+//! I14: An elected node has the position that the previous election required, even if crash recovery truncated its
+//! binlog.
 //!
-//! Source: `failover.md` §3.8, I14; fact M7: truncation may take away a row that a replica has acknowledged.
+//! Truncation can remove a transaction that a replica has acknowledged (fact M7). See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over every election.
+/// Checks every election.
 ///
 /// # Errors
 ///
-/// The first of a node that was behind what was agreed.
+/// The first election of a node that was behind the required position.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     match trace
         .elections

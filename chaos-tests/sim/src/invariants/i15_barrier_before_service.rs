@@ -1,17 +1,18 @@
-//! I15. A door is open to writing clients only under an epoch that was opened on its node, whose first row another node
-//! acknowledged, and only while its lease holds.
+//! I15: A primary serves clients only in an epoch that was opened on it, with its epoch row acknowledged and a valid
+//! lease.
 //!
-//! Source: `failover.md` §3.8, I15; a node restarted in place could otherwise show rows that were never acknowledged (M6).
+//! Otherwise a restarted primary could expose transactions that were never acknowledged (fact M6). See
+//! docs/protocol.md.
 
 use quorate_model::mariadb::DoorState;
 
 use super::{Breach, Trace};
 
-/// Over every door that is open now.
+/// Checks every proxy port that is currently open to clients.
 ///
 /// # Errors
 ///
-/// The first that serves without a barrier or a lease.
+/// The first node that serves without an acknowledged epoch row or a lease.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for (name, node) in &trace.nodes {
         let DoorState::Open { epoch } = node.door else {

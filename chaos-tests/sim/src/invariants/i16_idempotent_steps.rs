@@ -1,15 +1,16 @@
-//! I16. Every step is absolute and idempotent: an order that the node already fulfils changes nothing, and one of a stale epoch is
+//! I16: Orders are idempotent: one that the node already satisfies changes nothing, and one of a stale epoch is
 //! refused.
 //!
-//! Source: `failover.md` §3.8, I16; late and repeated repair commands are behind Vitess B5' and B8.
+//! Messages can be delayed or repeated. No run records executed orders; the oracle checks each step's epoch under I2.
+//! See docs/protocol.md.
 
 use super::{Breach, Trace};
 
-/// Over everything that agents acted on.
+/// Checks every order that an agent processed.
 ///
 /// # Errors
 ///
-/// The first repetition that changed something, or stale order that did.
+/// The first repeated or stale order that changed something.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let broken = trace
         .acts

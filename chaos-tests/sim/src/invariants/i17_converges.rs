@@ -1,16 +1,16 @@
-//! I17. Any prefix of the log with any new leader converges: to one open epoch that stays, or to a stated reason why not.
+//! I17: From any prefix of the log, any leader reaches a stable open epoch or reports what it waits for.
 //!
-//! Source: `failover.md` §3.8, I17; Orchestrator leaves half-done failovers behind (openark #1296).
+//! A change of Raft leader therefore never abandons a failover. See docs/protocol.md.
 
 use quorate_model::mariadb::Phase;
 
 use super::{Breach, Trace};
 
-/// Over the end of a run that was left alone.
+/// Checks the end of a run, after a period without faults.
 ///
 /// # Errors
 ///
-/// It is neither open nor says why, or does not come to rest.
+/// The epoch keeps changing, or it is not open and no reason is reported.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let Some(ending) = &trace.ending else {
         return Ok(());

@@ -1,17 +1,16 @@
-//! I18. Liveness: with a majority of supervisors, the whole ack set and a candidate there, undisturbed for long enough, the
-//! epoch opens.
+//! I18: With a supervisor quorum, the whole ack set and a candidate available for long enough, an epoch opens.
 //!
-//! Source: `failover.md` §3.8, I18.
+//! This is the liveness invariant. See docs/protocol.md.
 
 use quorate_model::mariadb::Phase;
 
 use super::{Breach, Trace};
 
-/// Over the end of a run in which nothing was lost that the protocol needs.
+/// Checks the end of a run that lost nothing that the protocol needs.
 ///
 /// # Errors
 ///
-/// It did not open in time.
+/// No epoch opened in time.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     match &trace.ending {
         Some(ending) if ending.whole && ending.calm >= ending.bound && ending.phase != Phase::Open => Err(Breach::new(

@@ -1,20 +1,19 @@
-//! I19. In a pause the planner begins no epoch and changes no ack set; leases still enforce safety. An epoch that a person began
-//! is brought to its end, since half of one would be an outage.
+//! I19: During a pause, the planner begins no epoch and changes no ack set. Leases still apply, and an epoch that an
+//! operator began is completed, since stopping halfway would be an outage.
 //!
-//! One exception: a primary that died in the pause and came back by itself, with the same data directory and all that the ack set
-//! received, and that no person stopped, opens again. That takes an epoch, and while the pause lasts nobody else may lead it.
-//!
-//! Source: `failover.md` §3.8, I19; whole-cluster pause after patroni #1259.
+//! There is one exception. A primary that crashed and restarted is reopened, if it has the same data directory and
+//! everything that the ack set received, and no operator stopped it. That needs a new epoch, in which no other node may
+//! be elected while the pause lasts. See docs/protocol.md.
 
 use quorate_model::{Cause, Change, NodeId};
 
 use super::{Breach, Trace};
 
-/// Over the decisions of the log.
+/// Checks the committed decisions in log order.
 ///
 /// # Errors
 ///
-/// The first that the planner made in a pause.
+/// The first forbidden decision that the planner made during a pause.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let mut last: Option<&NodeId> = None;
     let mut returns = false;

@@ -1,17 +1,17 @@
-//! I20. `plan` is pure: the same inputs give the same plan, so that the dry run, the explanation and the live decision agree,
-//! and a recorded decision can be made again.
+//! I20: `plan` is pure: the same inputs give the same plan.
 //!
-//! Source: `failover.md` §3.8, I20.
+//! Dry runs, explanations and live decisions therefore agree, and a recorded decision can be reproduced. See
+//! docs/protocol.md.
 
 use quorate_planner::plan;
 
 use super::{Breach, Trace};
 
-/// Over every recorded plan: made again from its inputs, it is the same.
+/// Computes every recorded plan again from its inputs.
 ///
 /// # Errors
 ///
-/// The first that differs.
+/// The first plan that differs.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for planned in &trace.plans {
         if plan(&planned.state, &planned.seen, planned.now) != planned.plan {

@@ -1,7 +1,6 @@
-//! What is checked: the truth about a run, as only someone outside of it can know it.
+//! The input of the invariant checks: what actually happened in a run, regardless of what any component observed.
 //!
-//! The simulation and the real-server runs fill it. A run that cannot know a part leaves it empty; the checks over that
-//! part then hold trivially, so each run says in its report which parts it filled.
+//! The simulation and the planner's property tests fill it. A check passes trivially if its fields are left empty.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,61 +11,61 @@ use quorate_model::{Change, Epoch, Moment, NodeId, RouterId};
 /// A client's write, unique in the run.
 pub type Row = u64;
 
-/// The truth about a run. `at` is always true time, whatever the clocks of the parts show.
+/// The record of a run. `at` is always simulated real time, not a component's clock.
 #[derive(Debug, Clone, Default)]
 pub struct Trace {
-    /// The latest agreed state.
+    /// The latest committed state.
     pub agreed: State,
-    /// Each node now.
+    /// The current state of each node.
     pub nodes: BTreeMap<NodeId, Node>,
     /// The ack set of each epoch, as last committed.
     pub ack_sets: BTreeMap<Epoch, BTreeSet<NodeId>>,
     /// Committed changes that took effect, in the order of the log.
     pub decisions: Vec<Decision>,
-    /// Elections, with what the elected node really held.
+    /// Elections, with the elected node's actual data.
     pub elections: Vec<Election>,
-    /// Openings, with what the primary really held.
+    /// Openings, with the primary's actual data.
     pub openings: Vec<Opening>,
-    /// Promises, each when it was safe on disk, in order.
+    /// Promises, in the order in which they were persisted.
     pub promises: Vec<(NodeId, Epoch)>,
-    /// Orders that agents carried out.
+    /// Orders that agents processed.
     pub acts: Vec<Act>,
-    /// Writes that a client was told are committed.
+    /// Writes that were acknowledged to a client.
     pub writes: Vec<Write>,
-    /// When a node could no longer acknowledge anything below an epoch.
+    /// Revocations of replicas.
     pub revocations: Vec<Revocation>,
     /// Reads through routers.
     pub reads: Vec<Read>,
-    /// Leases, the failsafe ones too.
+    /// Leases, including failsafe leases.
     pub leases: Vec<Lease>,
-    /// Starts of servers.
+    /// Server starts.
     pub boots: Vec<Boot>,
-    /// Events that were received, not applied, and thrown away.
+    /// Relay log events that were discarded unapplied.
     pub discards: Vec<Discard>,
-    /// Live servers whose waiting commits were ended otherwise than by an acknowledgement.
+    /// Waiting commits that were released without an acknowledgement.
     pub releases: Vec<Release>,
-    /// Plans that were carried out, with their inputs.
+    /// Executed plans, with their inputs.
     pub plans: Vec<Planned>,
-    /// How the run ended, once all faults were taken away.
+    /// The final state, after all faults were removed.
     pub ending: Option<Ending>,
 }
 
-/// A node now.
+/// The current state of a node.
 #[derive(Debug, Clone)]
 pub struct Node {
     /// Its promise on disk.
     pub promised: Epoch,
-    /// The epoch in which its server has the primary role, if it has.
+    /// The epoch in which its server has the primary role, if any.
     pub primary: Option<Epoch>,
-    /// Whether the server takes writes of clients.
+    /// Whether the server accepts client writes.
     pub writable: bool,
     /// Whether commits wait for an acknowledgement.
     pub semi_sync: bool,
     /// Nodes whose acknowledgement would reach its server now.
     pub ackers: BTreeSet<NodeId>,
-    /// What its door admits.
+    /// The state of its agent's proxy port.
     pub door: DoorState,
-    /// Whether the lease of its door holds now.
+    /// Whether it has a valid lease.
     pub leased: bool,
 }
 
@@ -90,7 +89,7 @@ impl Default for Node {
 pub struct Decision {
     /// Its log index.
     pub index: u64,
-    /// Who asked: `planner` or a person.
+    /// The requester: `planner` or an operator.
     pub by: String,
     /// Whether the cluster was paused before it.
     pub paused: bool,
@@ -103,82 +102,82 @@ pub struct Decision {
 pub struct Election {
     /// The epoch.
     pub epoch: Epoch,
-    /// Who.
+    /// The node.
     pub node: NodeId,
-    /// What was required of the primary before it.
+    /// The position that the previous election required.
     pub required_before: GtidSet,
-    /// What the elected node said it holds.
+    /// The position that the elected node reported.
     pub position: GtidSet,
-    /// The acknowledged writes that it really held, received or applied.
+    /// The acknowledged writes that it had actually received or applied.
     pub holds: BTreeSet<Row>,
     /// The writes that were acknowledged to clients by then.
     pub acknowledged: BTreeSet<Row>,
 }
 
-/// An opening.
+/// The opening of an epoch.
 #[derive(Debug, Clone)]
 pub struct Opening {
     /// The epoch.
     pub epoch: Epoch,
-    /// On which node.
+    /// The primary.
     pub node: NodeId,
-    /// When.
+    /// The time of the opening.
     pub at: Moment,
     /// Whether another node held the epoch row.
     pub row_acknowledged: bool,
-    /// The writes that its server really held.
+    /// The writes that its server actually had.
     pub holds: BTreeSet<Row>,
 }
 
-/// An order that an agent acted on.
+/// An order that an agent processed.
 #[derive(Debug, Clone)]
 pub struct Act {
-    /// Whose agent.
+    /// The agent's node.
     pub node: NodeId,
-    /// What it was told.
+    /// The order.
     pub order: Order,
-    /// Its promise before.
+    /// Its promise before the order.
     pub promised: Epoch,
-    /// Whether the node was, and did already, what the order says.
+    /// Whether the node already satisfied the order.
     pub was_so: bool,
-    /// Whether anything changed: promise, server, door or relay.
+    /// Whether the promise, server, proxy port or relay changed.
     pub changed: bool,
 }
 
-/// A write that a client was told is committed.
+/// A write that was acknowledged to a client.
 #[derive(Debug, Clone)]
 pub struct Write {
-    /// Which.
+    /// The write.
     pub row: Row,
-    /// In which epoch.
+    /// Its epoch.
     pub epoch: Epoch,
-    /// By which primary.
+    /// The primary that acknowledged it.
     pub node: NodeId,
-    /// When it was told.
+    /// When the client received OK.
     pub at: Moment,
     /// Other nodes that held it then.
     pub held_by: BTreeSet<NodeId>,
-    /// Whether the declared policy allowed commits without acknowledgement then.
+    /// Whether unprotected commits were allowed then.
     pub unprotected: bool,
 }
 
-/// From here on a node can acknowledge nothing below the epoch.
+/// A revocation, after which the node acknowledges nothing in a lower epoch.
 #[derive(Debug, Clone)]
 pub struct Revocation {
-    /// Who.
+    /// The node.
     pub node: NodeId,
-    /// For which epoch.
+    /// The new epoch.
     pub epoch: Epoch,
-    /// When its stream was cut.
+    /// When its replication stream was disconnected.
     pub at: Moment,
 }
 
-/// A read through a router, of a connection of `epoch`.
+/// A read through a router.
 #[derive(Debug, Clone)]
 pub struct Read {
-    /// Through which router.
+    /// The router.
     pub router: RouterId,
-    /// Of which epoch its connection was.
+    /// The epoch of its connection.
     pub epoch: Epoch,
     /// When it started at the server.
     pub at: Moment,
@@ -187,79 +186,79 @@ pub struct Read {
 /// A lease.
 #[derive(Debug, Clone)]
 pub struct Lease {
-    /// Whose.
+    /// The node.
     pub node: NodeId,
-    /// Under which epoch.
+    /// The epoch.
     pub epoch: Epoch,
-    /// When the holder's door closed or would have closed by it.
+    /// When it expires for the holder.
     pub holder_end: Moment,
-    /// When the grantor, or whoever took over from it, counts it as ended.
+    /// When it expires for the grantor or the grantor's successor.
     pub grantor_end: Moment,
 }
 
-/// A start of a server.
+/// A server start.
 #[derive(Debug, Clone)]
 pub struct Boot {
-    /// Whose.
+    /// The node.
     pub node: NodeId,
-    /// Whether it came up read-only.
+    /// Whether it started read-only.
     pub read_only: bool,
     /// Whether a replication thread ran.
     pub replicating: bool,
-    /// Whether semi-sync was armed.
+    /// Whether primary-side semi-sync was enabled.
     pub armed: bool,
-    /// Whether the door was closed.
+    /// Whether the proxy port was closed.
     pub door_closed: bool,
 }
 
-/// Received, not applied, thrown away.
+/// Relay log events that were discarded unapplied.
 #[derive(Debug, Clone)]
 pub struct Discard {
-    /// By whom.
+    /// The node.
     pub node: NodeId,
-    /// Acknowledged writes among it.
+    /// The acknowledged writes among them.
     pub rows: BTreeSet<Row>,
-    /// What the elected primary or another vouching member of the ack set held then.
+    /// The writes that the elected primary or another vouching ack set member had then.
     pub covered: BTreeSet<Row>,
 }
 
-/// A live server whose waiting commits were ended otherwise than by an acknowledgement or by SIGKILL.
+/// An event that released the waiting commits of a running server without an acknowledgement.
 #[derive(Debug, Clone)]
 pub struct Release {
-    /// Whose.
+    /// The node.
     pub node: NodeId,
-    /// How many commits waited.
+    /// The number of waiting commits.
     pub waiting: u64,
-    /// How: `semi-sync off`, `KILL`, `SIGTERM`.
+    /// The cause: `semi-sync off`, `KILL` or `SIGTERM`.
     pub how: String,
 }
 
-/// A plan that was carried out, with its inputs.
+/// An executed plan, with its inputs.
 #[derive(Debug, Clone)]
 pub struct Planned {
-    /// The agreed state.
+    /// The committed state.
     pub state: State,
-    /// What was seen.
+    /// The observations.
     pub seen: Observations,
     /// The leader's clock.
     pub now: Moment,
-    /// What came out.
+    /// The resulting plan.
     pub plan: Plan,
 }
 
-/// The end of a run: all faults were taken away, and it was left alone.
+/// The end of a run, after a period without faults.
 #[derive(Debug, Clone)]
 pub struct Ending {
-    /// For how long it was left alone.
+    /// The length of that period.
     pub calm: Duration,
-    /// Within how much of that it must be open.
+    /// The time within which an epoch must open.
     pub bound: Duration,
-    /// Whether a majority of supervisors, the whole ack set and a candidate were there, with everything they had received.
+    /// Whether a supervisor quorum, the whole ack set and a candidate were available, with all their received data.
     pub whole: bool,
     /// The phase.
     pub phase: Phase,
-    /// How often the epoch changed in the second half of the calm.
+    /// The number of epoch changes in the second half of the period.
     pub restless: u64,
-    /// What is held back, in words.
+    /// The reasons for which the plan waits.
     pub held_back: Vec<String>,
 }

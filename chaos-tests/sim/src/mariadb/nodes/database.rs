@@ -1,4 +1,4 @@
-//! A MariaDB that does what the real one was seen to do (facts M1 to M14 of the protocol's reference).
+//! A model of MariaDB, based on the server facts in docs/protocol.md.
 //!
 //! One replication domain, whose sequence numbers grow. What is engine-committed is a prefix of the binlog, because group commit keeps the order.
 
