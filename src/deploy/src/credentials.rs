@@ -23,9 +23,9 @@ const SECRET_CHARS: usize = 32;
 pub(crate) struct Holder {
     pub(crate) role: Role,
     pub(crate) name: String,
-    /// Names under which people reach it.
+    /// Additional host names or addresses that the certificate must cover.
     pub(crate) hosts: Vec<String>,
-    /// The clusters that it is for.
+    /// The clusters for which the certificate is valid.
     pub(crate) clusters: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn admin_token(token: &Path, records: &Path) -> anyhow::Result<()> {
     replace_private(records, &serde_json::to_vec_pretty(&[record])?)
 }
 
-/// Who may use S3: the account `app`, with everything, and `others`.
+/// The S3 gateways' identities file: the account `app` with all permissions, and `others`.
 pub(crate) fn s3_identities(key: &str, others: Vec<Value>) -> Value {
     let all = [
         vec![s3_identity("app", key, &["Admin", "Read", "Write", "List", "Tagging"])],
@@ -95,7 +95,7 @@ pub(crate) fn ensure(path: &Path) -> anyhow::Result<()> {
     replace_private(path, random_secret().as_bytes())
 }
 
-/// Issues a certificate unless there is one that will do for a while.
+/// Issues a certificate, unless the existing one covers the holder's clusters and hosts and is not yet due for renewal.
 pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
     let Holder {
         role,
@@ -121,7 +121,7 @@ pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A fresh secret.
+/// Generates a random alphanumeric secret.
 pub fn random_secret() -> String {
     rand::rng()
         .sample_iter(Alphanumeric)
@@ -130,7 +130,7 @@ pub fn random_secret() -> String {
         .collect()
 }
 
-/// Writes a file that only this user may read, by writing a draft and renaming it.
+/// Atomically replaces a file with one that only this user can read.
 pub fn replace_private(path: &Path, content: &[u8]) -> anyhow::Result<()> {
     quorate_fs::replace(path, content, quorate_fs::Options::PRIVATE.unsynced()).map_err(|error| {
         Problem::new(

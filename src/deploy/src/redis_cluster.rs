@@ -8,7 +8,7 @@ use quorate_output::{Exit, Problem};
 use quorate_redis::Client;
 use quorate_supervisor::redis::operation::{ErrorKind, Host, OperationError, Session, not_converging, repair};
 
-/// Polls of servers that are starting, and the pause between them.
+/// The maximum number of polls while waiting for servers to start or to converge.
 const STARTS_MAX: usize = 100;
 
 const ATTEMPTS: u32 = 3;
@@ -16,7 +16,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const START_PAUSE: Duration = Duration::from_millis(200);
 
-/// Makes a cluster of empty servers, the first `masters` of which get the slots. Servers that are one already are left alone.
+/// Forms a cluster of empty servers, of which the first `masters` get the slots. Does nothing if they already form a
+/// cluster.
 pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
     // On a busy machine a step can time out, or collide with a supervisor's repair. The next attempt resumes.
     for _ in 1..ATTEMPTS {
@@ -43,7 +44,8 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
             return Ok(());
         }
         if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
-            // `look` lists members under their announced addresses, and drops the names given here.
+            // Polling all nodes lists members under their announced addresses and drops the names given here, so each
+            // node is polled separately.
             let mut named = Sights::new();
             for node in nodes {
                 named.insert(node.clone(), client.look_at(node).await);
@@ -71,7 +73,7 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
     Err(Problem::new("the Redis servers do not answer", "see their logs").into())
 }
 
-/// Whether the servers have met, but hold no key yet, and one of them has neither slots nor a master.
+/// Whether cluster creation is incomplete: no server holds a key, and one has neither slots nor a master.
 fn is_unfinished(sights: &Sights) -> bool {
     let is_idle = |view: &View| view.master().is_none() && view.own().is_some_and(|own| own.slots.is_empty());
     sights
@@ -91,7 +93,7 @@ pub fn planned(nodes: &[String], sights: &Sights, masters: usize) -> anyhow::Res
     })
 }
 
-/// Carries out a creation, and lets the nodes that are left follow a master each.
+/// Executes the creation steps, then attaches each remaining node to a master as a replica.
 pub async fn join(
     client: &Client,
     nodes: &[String],
@@ -103,7 +105,7 @@ pub async fn join(
         host.note(step.to_string());
         client.carry_out(step, sights).await.with_context(|| step.to_string())?;
     }
-    // Until all have heard of each other some seem to belong elsewhere.
+    // Until gossip has reached every node, some appear to belong to another cluster.
     for _ in 0..STARTS_MAX {
         let sights = client.look(nodes).await;
         let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
@@ -133,7 +135,8 @@ pub async fn join(
     Err(problem(not_converging()))
 }
 
-/// A node learns a master's slots some time after its address, and answers `CLUSTERDOWN` for them until then.
+/// Whether the node knows the owner of every slot. It learns a master's slots some time after its address, and replies
+/// `CLUSTERDOWN` for them until then.
 fn knows_all_slots(view: &View) -> bool {
     view.nodes.values().map(|line| line.slots.len()).sum::<usize>() == usize::from(SLOTS)
 }

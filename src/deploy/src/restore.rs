@@ -18,12 +18,12 @@ use quorate_output::{Console, Problem, Progress, interrupted};
 use serde::Serialize;
 
 const PROGRESS_EVERY: Duration = Duration::from_millis(200);
-/// How long step 3 waits for a worker that is still starting.
+/// How long to wait for a backup worker that is still starting.
 const WORKER_WAIT_MAX: Duration = Duration::from_secs(60);
 
 const POLL: Duration = Duration::from_millis(200);
 
-/// The result of step 2.
+/// The result of restoring a cluster's first MariaDB node.
 #[derive(Debug, Serialize)]
 pub struct Seeded {
     lineage: String,
@@ -108,7 +108,7 @@ pub fn seed_node<'a>(
     })
 }
 
-/// Locks out a second restore, and removes what an interrupted one has left.
+/// Takes the lock that excludes a second restore, and removes the files of an interrupted one.
 fn claim(home: &Path, scratch: &Path) -> anyhow::Result<std::fs::File> {
     std::fs::create_dir_all(home)?;
     let lock = std::fs::File::create(scratch.with_extension("lock"))?;
@@ -120,7 +120,8 @@ fn claim(home: &Path, scratch: &Path) -> anyhow::Result<std::fs::File> {
     Ok(lock)
 }
 
-/// Gives a tier that has just started time to connect its worker. The request that follows reports what is still wrong.
+/// Gives a tier that has just started time to connect its worker. If that fails, the caller's next request reports the
+/// error.
 pub async fn wait_for_worker(client: &Client) {
     let is_final = |code| {
         matches!(
@@ -140,7 +141,7 @@ pub async fn wait_for_worker(client: &Client) {
     let _ = tokio::time::timeout(WORKER_WAIT_MAX, connected).await;
 }
 
-/// Runs step 3. Returns no job if it was completed before.
+/// Restores the other engines once the tier is running. Returns no job if that was completed before.
 pub async fn finish(console: Console, client: &Client, request: &RestoreRequest) -> anyhow::Result<Option<JobView>> {
     wait_for_worker(client).await;
     Ok(submit(console, client, "/v1/restore", request, true).await?.job)

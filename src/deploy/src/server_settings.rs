@@ -103,7 +103,8 @@ pub(crate) fn redis_directive(name: &str, value: &str) -> String {
 pub(crate) fn redis_sizes(maxmemory_mib: u32) -> String {
     // With the default backlog of 1 MiB, every short disconnection costs a full synchronization.
     let backlog = (maxmemory_mib / 20).max(1);
-    // It holds all writes during a full synchronization. The default also disconnects a replica after 60 s above 64 MiB.
+    // The replica's output buffer holds all writes during a full synchronization. The default limit also disconnects a
+    // replica after 60 s above 64 MiB.
     let buffer = (maxmemory_mib / 3).max(256);
     // A server with an AOF never loads its snapshots, which would take twice the data on disk and delay each stop.
     format!(

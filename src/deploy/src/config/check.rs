@@ -75,7 +75,7 @@ fn is_address(address: &str) -> bool {
         })
 }
 
-/// Fails with one line per error, if there is any.
+/// Fails with one line per error, unless `errors` is empty.
 fn refuse<T>(path: &Path, parsed: &Parsed<T>, errors: &[String]) -> Result<(), Problem> {
     if errors.is_empty() {
         return Ok(());

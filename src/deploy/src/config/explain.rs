@@ -8,7 +8,7 @@ use super::yaml::{Content, Node};
 /// Longest part of a value that a message quotes.
 const QUOTED_CHARS_MAX: usize = 60;
 
-/// `LINE:COLUMN: field: cause and fix`. `value` is what the file has at `path`.
+/// Formats the error as `LINE:COLUMN: field: cause and fix`. `value` is the file's node at `path`.
 pub(super) fn explain(error: &Error, path: &str, value: Option<&Node>) -> String {
     let position = error.location().map(|at| format!("{}:{}:", at.line(), at.column()));
     let field = match path {

@@ -22,10 +22,10 @@ pub(super) fn directory(path: &Path) -> Result<(), String> {
     path.read_dir().map(drop).map_err(|error| unreadable(path, &error))
 }
 
-/// Reports what an editor adds to a password unnoticed.
+/// Checks a password file for invisible characters that an editor may have added.
 ///
-/// The readers keep a byte order mark: running servers and other nodes may have it in their password, and dropping it on one node
-/// would lock that node out during a rolling upgrade.
+/// The roles do not strip a byte order mark when they read the file: running servers and other nodes may have it in
+/// their password, and dropping it on one node would lock that node out during a rolling upgrade.
 pub(crate) fn password(path: &Path) -> Result<(), String> {
     let text = utf8(path)?;
     let line = text.trim_end_matches(['\r', '\n']);

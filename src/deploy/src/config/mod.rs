@@ -1,4 +1,4 @@
-//! Configuration files: one YAML file per role; a mistake is named by line and field.
+//! Reads the configuration files, one YAML file per role, and reports errors by line and field.
 
 mod check;
 mod explain;

@@ -93,7 +93,7 @@ pub(super) fn load(path: &Path) -> Result<String, Problem> {
     })
 }
 
-/// A mistake in `path`, with what to do.
+/// Builds the usage error for a mistake in the file `path`.
 pub(super) fn parse_failed(path: &Path, mistake: &str) -> Problem {
     Problem::usage(
         format!("{}:{mistake}", path.display()),
@@ -101,15 +101,16 @@ pub(super) fn parse_failed(path: &Path, mistake: &str) -> Problem {
     )
 }
 
-/// The answers for `quorate manifests`.
+/// Reads a site's settings file: `quorate.yaml` or `hosts.yaml`.
 pub(crate) fn read_answers<T: DeserializeOwned>(path: &Path) -> Result<Parsed<T>, Problem> {
     let remedy = "correct that; docs/kubernetes.md has all fields";
     parse(&load(path)?).map_err(|mistake| Problem::usage(format!("{}:{mistake}", path.display()), remedy))
 }
 
-/// Parses a configuration; the error is `LINE:COLUMN: field: what is wrong`.
+/// Parses a configuration. The error has the form `LINE:COLUMN: field: cause`.
 ///
-/// A value is respelled only after its type has refused it, so a valid file never changes its meaning.
+/// A value is converted to its canonical spelling only after its type has rejected it, so a valid file never changes
+/// its meaning.
 pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<Parsed<T>, String> {
     let mut text = text.to_owned();
     // Each round respells one value, and a canonical value has no other spelling.

@@ -1,4 +1,4 @@
-//! What each role's configuration must satisfy beyond its types.
+//! Validation of each role's configuration beyond what its types enforce.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ type NamedFile = (String, PathBuf, Check);
 
 /// A role's configuration.
 pub trait RoleConfig: DeserializeOwned + Serialize {
-    /// What is wrong, each beginning with the field: `server.server_id: must not be 0`.
+    /// The validation errors, each beginning with its field: `server.server_id: must not be 0`.
     fn complaints(&self) -> Vec<String>;
 
     /// A warning for each deprecated setting in use.
@@ -23,10 +23,10 @@ pub trait RoleConfig: DeserializeOwned + Serialize {
         Vec::new()
     }
 
-    /// The other files and folders that it must be able to read, with their fields.
+    /// The other files and directories that the role must be able to read, with their fields.
     fn files(&self) -> Vec<NamedFile>;
 
-    /// The `host:port` addresses that it connects to, with their fields.
+    /// The `host:port` addresses that the role connects to, with their fields.
     fn addresses(&self) -> Vec<(String, &str)>;
 
     /// The server options that will not take effect. A role that starts logs these itself.
@@ -34,17 +34,18 @@ pub trait RoleConfig: DeserializeOwned + Serialize {
         Ok(Vec::new())
     }
 
-    /// Its certificate files, and whose they must be. None for a role that is no member of the tier.
+    /// The role's certificate files and the identity that they must carry. `None` for a role that is not a member of
+    /// the tier.
     fn certificates(&self) -> Option<(&TlsFiles, Expected<'_>)> {
         None
     }
 
-    /// What is wrong with further keys.
+    /// The error from loading any further keys or credentials, such as the CA key for renewal.
     fn key_complaint(&self) -> Option<String> {
         None
     }
 
-    /// Whether the role itself gets its certificate when it starts.
+    /// Whether the role obtains its certificate by enrolment when it starts.
     fn enrols(&self) -> bool {
         false
     }

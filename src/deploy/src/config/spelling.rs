@@ -2,7 +2,7 @@
 
 use jiff::{Span, SpanRelativeTo};
 
-/// The unit that the end of a field's name gives.
+/// The unit implied by the suffix of a field's name.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Unit {
     Size { name: &'static str, bytes: u64 },
@@ -23,7 +23,7 @@ impl Unit {
         }
     }
 
-    /// What a field with this unit accepts.
+    /// Describes the values that a field with this unit accepts.
     pub(super) fn expected(self) -> String {
         match self {
             Self::Size { name, .. } => format!("a whole number of {name}, or a size in binary units such as `4Gi`"),
@@ -56,7 +56,7 @@ impl Unit {
     }
 }
 
-/// The YAML that `text` evidently means in `field`, whose type has refused it.
+/// The canonical spelling of `text`, which the type of `field` has rejected. `None` if its meaning is not evident.
 pub(super) fn canonical(field: &str, text: &str) -> Option<String> {
     match text.split_once(':') {
         Some((host, port)) if host.eq_ignore_ascii_case("localhost") => {

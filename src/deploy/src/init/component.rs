@@ -87,7 +87,8 @@ impl Component {
         Ok(self)
     }
 
-    /// Adds a unit for a server under its agent. systemd runs `before` ahead of each start, and retries if it fails.
+    /// Adds a unit for a server under its agent. systemd runs the command `before` ahead of each start, and retries if
+    /// it fails.
     pub(super) fn server(&mut self, name: &str, before: Option<String>, arguments: &[String], stop_timeout_s: u32) {
         let before = before
             .map(|command| format!("ExecStartPre={command}\n"))

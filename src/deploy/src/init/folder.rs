@@ -23,7 +23,7 @@ const EXAMPLE: &str = include_str!("hosts.yaml");
 /// The list that `install.sh` reads. It also marks a host's directory as generated.
 const CONTENTS: &str = "contents";
 
-/// What `quorate init` has written.
+/// The result of `quorate init`.
 #[derive(Debug, Serialize)]
 pub struct Generated {
     /// The systemd units of each host.

@@ -19,7 +19,7 @@ const SERVERS: [(&str, u16, u16); 3] = [
     ("redis-c", 7381, 9112),
 ];
 
-/// All servers. `redis create` makes masters of the first ones, which are one per host.
+/// The endpoints of all servers. The list begins with one server per host, and `redis create` makes those the masters.
 pub(super) fn nodes(settings: &Settings, redis: &Redis) -> Vec<String> {
     SERVERS
         .iter()

@@ -35,7 +35,7 @@ pub(super) struct Secrets {
 }
 
 impl Secrets {
-    /// Opens `dir` and generates what is missing.
+    /// Opens `dir` and generates the missing secrets.
     pub(super) fn ensure(dir: &Path, settings: &Settings) -> anyhow::Result<Self> {
         create_private_dir(dir)?;
         if !dir.join("pki").join(CA_CERT).exists() {

@@ -113,7 +113,7 @@ impl Settings {
         self.hosts.get(host).map_or("", String::as_str)
     }
 
-    /// The port that takes the place of a standard one.
+    /// A standard port shifted by `port_offset`.
     pub(super) const fn port(&self, standard: u16) -> u16 {
         standard.saturating_add(self.port_offset)
     }

@@ -16,7 +16,7 @@ use crate::manifests::{self, Adoption};
 use crate::platform::inspect::name;
 
 const POLL: Duration = Duration::from_secs(1);
-/// How long the pod may take to start, or stay out of reach.
+/// How long the pod may take to start, or stay unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(300);
 
 /// Runs `adoption` in the tier of the folder `dir`. An interrupt stops the pod.
@@ -170,7 +170,8 @@ fn state(pod: &Value) -> &Value {
     &container(&pod["status"]["containerStatuses"])["state"]
 }
 
-/// The reason names the operator's user and host, and does not count.
+/// The container's arguments without `--why`, which contains the operator's user and host and must not prevent
+/// reattaching.
 fn arguments(pod: &Value) -> Vec<&str> {
     let all = container(&pod["spec"]["containers"])["args"]
         .as_array()

@@ -3,7 +3,7 @@
 use quorate_kubernetes::Kubernetes;
 use quorate_output::Problem;
 
-/// The API server, with the rights of `kubectl` or of this pod.
+/// Connects with the credentials of `kubectl`, or of this pod's service account.
 pub async fn kubernetes(namespace: &str) -> Result<Kubernetes, Problem> {
     Kubernetes::of_user(namespace).await.map_err(|error| {
         Problem::new(

@@ -15,11 +15,11 @@ use tokio::time::{sleep, timeout};
 use crate::manifests;
 use crate::platform::inspect::{name, namespace};
 
-/// For one command.
+/// Timeout of one command.
 const LIMIT: Duration = Duration::from_secs(120);
-/// For a pod to respond to `kubectl exec`.
+/// How long a pod may take to respond to `kubectl exec`.
 const PROBE_LIMIT: Duration = Duration::from_secs(15);
-/// For a former primary to be a replica, and between two looks at that.
+/// How long to wait for a former primary to rejoin as a replica.
 const REJOIN_MAX: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -31,7 +31,7 @@ pub(super) struct Refusal {
 
 impl Refusal {
     fn of(ended: &Output) -> Self {
-        // kubectl repeats a patch that was refused, and that may hold secrets.
+        // kubectl prints a rejected patch, which may contain secrets, so lines with JSON are dropped.
         let printed = String::from_utf8_lossy(&ended.stderr);
         let lines = printed
             .lines()
@@ -45,7 +45,7 @@ impl Refusal {
     }
 }
 
-/// Commands in one namespace.
+/// Runs commands in one namespace.
 #[derive(Debug)]
 pub(super) struct Kubectl {
     namespace: String,
@@ -58,7 +58,7 @@ impl Kubectl {
         }
     }
 
-    /// For the namespace of this object.
+    /// A runner for the namespace of `object`.
     pub(super) fn of(object: &Value) -> Self {
         Self::new(namespace(object))
     }
@@ -67,14 +67,14 @@ impl Kubectl {
         &self.namespace
     }
 
-    /// The objects of a folder.
+    /// Renders the kustomization in `dir`.
     pub(super) async fn render(&self, dir: &Path) -> anyhow::Result<Vec<Value>> {
         let dir = dir.to_str().context("the directory's name is not UTF-8")?;
         let text = self.run(&["kustomize", dir], &[]).await?;
         manifests::kubectl_yaml::parse(&text).context("reading the output of `kubectl kustomize`")
     }
 
-    /// An object as it is; none if there is none.
+    /// The live state of an object, or `None` if it does not exist.
     pub(super) async fn get(&self, kind: &str, name: &str) -> anyhow::Result<Option<Value>> {
         let namespace = self.namespace.as_str();
         let args = [
@@ -142,14 +142,14 @@ impl Kubectl {
         })
     }
 
-    /// An object as it would be, by the API server's own word.
+    /// The object as the API server would store it, from a server-side dry run.
     pub(super) async fn rehearse(&self, object: &Value) -> anyhow::Result<Value> {
         let args = ["apply", "--dry-run=server", "--output", "json", "--filename", "-"];
         let text = self.run(&args, std::slice::from_ref(object)).await?;
         Ok(serde_json::from_str(&text)?)
     }
 
-    /// Why the API server would not apply all of these objects.
+    /// Applies the objects as a server-side dry run, and returns the error if any is rejected.
     pub(super) async fn dry_run(&self, objects: &[Value]) -> anyhow::Result<Option<Refusal>> {
         let ended = output(&["apply", "--dry-run=server", "--filename", "-"], objects, LIMIT).await?;
         Ok((!ended.status.success()).then(|| Refusal::of(&ended)))
@@ -162,7 +162,8 @@ impl Kubectl {
         Ok(())
     }
 
-    /// Makes a database pod the primary of its cluster, and gives the former one time to acknowledge again: its pod looks ready meanwhile.
+    /// Makes a database pod the primary of its cluster, then waits for the former primary to acknowledge writes again.
+    /// The wait is needed because the former primary's pod still appears ready meanwhile.
     pub(super) async fn switch_over(&self, pod: &str, why: &str) -> anyhow::Result<()> {
         let (cluster, _) = pod.rsplit_once('-').unwrap_or_default();
         if self.primary(cluster).await.as_deref() == Some(pod) {
@@ -175,7 +176,8 @@ impl Kubectl {
                 sleep(LOOK_EVERY).await;
             }
         };
-        // `status` may have another complaint. By then readiness tells Kubernetes the truth.
+        // `status` may keep failing for an unrelated reason. After the timeout the pod's readiness is accurate, so the
+        // rollout can continue.
         let _either_way = timeout(REJOIN_MAX, whole).await;
         Ok(())
     }
@@ -187,7 +189,7 @@ impl Kubectl {
         latest.opened_after_ms.and(latest.primary)
     }
 
-    /// An operator's verb, in a supervisor's pod.
+    /// Runs a `quorate` subcommand in a supervisor's pod.
     async fn quorate(&self, verb: &[&str]) -> anyhow::Result<String> {
         self.run(&self.exec_args("statefulset/supervisor", verb), &[]).await
     }
@@ -244,7 +246,7 @@ async fn output(args: &[&str], input: &[Value], limit: Duration) -> anyhow::Resu
         _ => json!({"apiVersion": "v1", "kind": "List", "items": input}).to_string(),
     };
     let feeding = async {
-        // Why it did not read everything, it says itself.
+        // If kubectl stops reading its input, its exit status and stderr report the reason.
         let _ = stdin.write_all(text.as_bytes()).await;
         drop(stdin);
     };

@@ -12,7 +12,7 @@ use crate::platform::workloads::route::{NAME, SERVING};
 /// How long a deleted pod waits for another one on its node.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// For the endpoint controller and kube-proxy, on a busy cluster.
+/// Time for the endpoint controller and kube-proxy to apply a label change on a busy cluster.
 const PROPAGATION: Duration = Duration::from_secs(10);
 
 /// The pod in which a hook runs.

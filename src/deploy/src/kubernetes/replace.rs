@@ -1,4 +1,9 @@
-//! `replace-node`: free what has its disk on a machine that never returns.
+//! `quorate replace-node`: deletes the pods and volume claims of a permanently lost node, so that Kubernetes recreates
+//! them elsewhere.
+//!
+//! Inputs: the node's readiness, the pods with a volume on it, and the readiness of the other pods of their
+//! StatefulSets. Rule: the node must not be Ready, and each affected StatefulSet except Prometheus must have at least
+//! one, and at least half, of its other pods ready. This guards against deleting the only copy of a pod's data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +20,8 @@ use crate::manifests::PART_OF;
 use crate::platform::monitoring::PROMETHEUS;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The longest wait for a place. Later the pods start by themselves.
+/// How long to wait for the new pods to become ready. After a timeout, Kubernetes still starts them once a node is
+/// available.
 const PLACE_WITHIN: Duration = Duration::from_secs(600);
 
 /// The arguments of `quorate replace-node`.
@@ -35,13 +41,13 @@ pub struct ReplaceOptions {
     detach: bool,
 }
 
-/// A pod that starts anew, and what is left of its former self.
+/// A pod that is recreated, with its former claims and volumes.
 #[derive(Debug, Serialize)]
 struct Freed<'a> {
     pod: &'a str,
     claims: &'a [String],
     volumes: &'a [String],
-    /// Where it is ready; none if that was not waited for.
+    /// The node on which the new pod is ready; `None` if the command did not wait.
     machine: Option<&'a String>,
 }
 
@@ -102,7 +108,7 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
     })
 }
 
-/// Why nothing may be freed.
+/// Fails if the node's claims must not be deleted, or if it has none.
 fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem> {
     let refused = |why: String, hint: &str| Err(Problem::new(why, hint).exiting(Exit::Refused));
     if machine.ready == Some(true) {
@@ -116,7 +122,8 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
             hint,
         );
     }
-    // Whoever is the last of its kind may have the only copy. Of supervisors two must agree that a third one joins.
+    // The last pod of a set may have the only copy of its data. A new supervisor can join only if the other two form a
+    // quorum.
     let lonely = machine.bound.iter().find(|bound| {
         let (ready, all) = machine.others.get(&bound.set).copied().unwrap_or_default();
         // Prometheus copies nothing from its peers, and its samples must not block the repair of the databases.
@@ -134,7 +141,7 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
     }
 }
 
-/// Waits until all are ready on other machines, and says where.
+/// Waits until all pods are ready again, and returns the node of each.
 async fn wait(console: Console, kubernetes: &Kubernetes, all: &[Bound]) -> anyhow::Result<BTreeMap<String, String>> {
     let mut progress = Progress::new(console);
     let begun = Instant::now();

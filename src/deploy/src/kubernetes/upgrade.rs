@@ -1,7 +1,10 @@
-//! `upgrade`: take a changed folder of manifests over, one part after the other.
+//! `quorate upgrade`: applies changed manifests one workload at a time.
 //!
-//! `kubectl apply -k` starts all parts anew at once. Nothing is lost then either, but two parts that change at the same moment cannot help each
-//! other, and nobody stops when the first one does not come back.
+//! Inputs: the rendered manifests and the live workloads. Rule: refuse to start while a workload of the tier is
+//! degraded, then roll the workloads out in the order of `turn`, each only after the previous one is ready.
+//!
+//! `kubectl apply -k` restarts all workloads at once. That loses no data either, but components that restart together
+//! cannot cover for each other, and the rollout does not stop when the first one fails to return.
 
 pub(super) mod preflight;
 
@@ -37,23 +40,27 @@ pub struct UpgradeOptions {
     patience: u64,
 }
 
-/// Pods that are made from one template.
+/// The planned rollout of one StatefulSet, Deployment or `DaemonSet`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Part {
     /// For example `statefulset/mariadb`.
     name: String,
-    /// Its pods in the order in which they are started anew.
+    /// Its pods in restart order.
     pods: Vec<String>,
-    /// What changes; nothing if it goes on as it is.
+    /// Descriptions of the changes; empty if the workload is unchanged.
     pub(super) changes: Vec<String>,
-    /// Of a database the last of them. It is made the primary beforehand: Kubernetes goes by number, and replicas shall come first.
+    /// For a MariaDB cluster that restarts, the pod that restarts last. It is made the primary beforehand, because
+    /// Kubernetes restarts pods by ordinal and the replicas must go first.
     primary: Option<String>,
     #[serde(skip)]
     pub(super) object: Value,
 }
 
-/// When a part's turn is. Supervisors first: they understand older agents and routers. Routers before databases, since they must understand
-/// the agents' doors. SeaweedFS's own order is masters, volumes, filers.
+/// A workload's position in the upgrade order.
+///
+/// Supervisors go first because they are compatible with older agents and routers. Routers precede databases because
+/// they must understand the protocol of the agents' proxy ports. SeaweedFS requires the order masters, volume servers,
+/// filers.
 pub(super) fn turn(answers: &Answers, object: &Value) -> usize {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     match (object["kind"].as_str(), name) {
@@ -170,7 +177,8 @@ pub(super) async fn roll(
     for part in parts {
         let is_changed = !part.changes.is_empty();
         if let Some(primary) = &part.primary {
-            // It may be refused, in a pause for instance. That only costs switchovers.
+            // The switchover may be refused, for example during a pause. That only causes additional switchovers during
+            // the rollout.
             progress.milestone(match kubectl.switch_over(primary, "upgrade").await {
                 Ok(()) => format!("{primary} is the primary, so the replicas come first"),
                 Err(error) => format!("the primary hands over when its turn comes, since {error}"),
@@ -179,7 +187,7 @@ pub(super) async fn roll(
         if is_changed {
             kubectl.apply(std::slice::from_ref(&part.object)).await?;
         }
-        // Also for one that an earlier attempt has changed and not waited for.
+        // Also waits for an unchanged workload: an interrupted run may have applied it without waiting.
         until_new(&Kubectl::of(&part.object), part, patience, &mut progress).await?;
         if is_changed {
             progress.milestone(format!("{}: all pods are new and ready", part.name));
@@ -189,7 +197,7 @@ pub(super) async fn roll(
     Ok(())
 }
 
-/// What would become of a part.
+/// Plans a workload's rollout by comparing its live state with a server-side dry run.
 pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
     let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
@@ -220,7 +228,7 @@ pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) ->
     })
 }
 
-/// Why pods must be started anew, by the templates that the API server has and would have.
+/// Describes the differences in pod template and replica count between the live workload and its dry run.
 fn changes(present: &Value, next: &Value) -> Vec<String> {
     let (had, has) = (replicas(present), replicas(next));
     let scaled = (had != has).then(|| format!("{had} pods become {has}"));
@@ -253,7 +261,7 @@ fn images(template: &Value) -> BTreeMap<&str, &str> {
         .collect()
 }
 
-/// Refuses to begin while anything is missing that no upgrade took away: the pods that are there may be the last ones.
+/// Fails if a workload of the tier has unready pods outside a rollout: the remaining pods may be the last working ones.
 pub(super) async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
     for part in parts.iter().filter(|part| is_in_tier(&part.object)) {
         let (kind, name) = part.name.split_once('/').unwrap_or_default();
@@ -261,7 +269,7 @@ pub(super) async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<(
             continue;
         };
         let (ready, all) = (count(&present, "readyReplicas"), replicas(&present));
-        // What an earlier attempt has left half done goes on, or it could never be mended.
+        // An unfinished rollout may continue, or an interrupted upgrade could never be completed.
         if ready < all && is_settled(&present) {
             let why = format!("{}: {ready} of {all} pods are ready", part.name);
             let hint = "restore the other pods first; see `quorate status` and `kubectl get pods`. If the new manifests fix them, run `kubectl apply -k`";
@@ -279,21 +287,22 @@ fn replicas(set: &Value) -> u64 {
     set["spec"]["replicas"].as_u64().unwrap_or(1)
 }
 
-/// Whether every pod is made from the newest template, ready or not.
+/// Whether every pod has the newest template, ready or not.
 fn is_settled(set: &Value) -> bool {
     is_seen(set) && count(set, "updatedReplicas") == replicas(set)
 }
 
-/// Whether every pod is made from the newest template and ready.
+/// Whether every pod has the newest template and is ready.
 fn is_new(set: &Value) -> bool {
     Readiness::of(set).complete
 }
 
-/// Whether what Kubernetes says of the pods is about the newest template.
+/// Whether the workload's status refers to its newest generation.
 fn is_seen(set: &Value) -> bool {
     set["status"]["observedGeneration"] == set["metadata"]["generation"]
 }
 
+/// Waits for a rollout to complete. Fails if it makes no progress for `patience`.
 async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress: &mut Progress) -> anyhow::Result<()> {
     let (kind, name) = part.name.split_once('/').unwrap_or_default();
     let (mut advanced_at, mut most) = (Instant::now(), None);

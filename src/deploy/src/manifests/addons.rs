@@ -1,4 +1,5 @@
-//! The directory `addons`. It is no part of the tier's kustomization or chart, so that deleting those leaves the cluster intact.
+//! The directory `addons`. It is not part of the tier's kustomization or chart, so that deleting those leaves the
+//! cluster intact.
 
 use serde_json::{Value, json};
 

@@ -8,10 +8,10 @@ use super::files::CA;
 use super::objects::{probe, whereabouts};
 use super::supervisors::{self, LINK};
 
-/// Where an agent finds what it needs for its link.
+/// The settings of an agent's link to the supervisors.
 pub(super) struct Link<'a> {
     pub(super) cluster: &'a str,
-    /// The directory with the certificates, and the name of its own.
+    /// The directory with the certificates. `certificate` is the name of the agent's own.
     pub(super) secrets: &'a str,
     pub(super) certificate: &'a str,
     /// A writable directory for the supervisors' last order.

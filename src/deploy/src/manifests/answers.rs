@@ -1,4 +1,4 @@
-//! The short file that says what is wanted.
+//! The settings in `quorate.yaml`, from which the Kubernetes manifests are generated.
 
 mod backup;
 mod check;
@@ -25,14 +25,14 @@ use super::{redis, seaweedfs};
 use crate::config::{check_password_file, read_answers};
 use quorate_output::Problem;
 
-/// Name of the answer file in the folder.
+/// The name of the settings file in the folder.
 pub(super) const FILE: &str = "quorate.yaml";
 /// The default of `tier`.
 const TIER: &str = "main";
 /// Share of a database pod's memory that is its buffer pool, in percent.
 const POOL_PERCENT: u32 = 60;
 
-/// What is wanted in Kubernetes. Everything has a default.
+/// The settings of a Kubernetes deployment. Every field has a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Answers {
@@ -79,30 +79,33 @@ pub struct Answers {
     /// generated file sets it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) istio_annotation: bool,
-    /// Service accounts whose pods may have a router beside them: `NAMESPACE/NAME`, or `NAMESPACE/*`.
+    /// Service accounts whose pods may have a router sidecar: `NAMESPACE/NAME`, or `NAMESPACE/*`.
     pub applications: Vec<String>,
-    /// Supervisors and agents get their certificates renewed automatically. This puts the root's key into the supervisors' Secret.
+    /// Whether the certificates of supervisors and agents are renewed automatically. This puts the root CA's key into
+    /// the supervisors' Secret.
     pub(crate) renew_certificates: bool,
-    /// Where passwords and keys are made and kept.
+    /// Where passwords and keys are generated and stored.
     pub secrets: Custody,
-    /// Supervisors, agents and Redis servers get their certificates from cert-manager. From Quorate's own authority unless set.
+    /// Issues the certificates of supervisors, agents and Redis servers with cert-manager. Unless set, Quorate's own CA
+    /// issues them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cert_manager: Option<CertManager>,
-    /// How a router is put beside an application.
+    /// How the router sidecar is added to an application's pod.
     pub(crate) sidecar: Sidecar,
 }
 
-/// Where passwords and keys are made and kept.
+/// Where passwords and keys are generated and stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Custody {
-    /// In the folder `secrets`. The root's key stays off the cluster.
+    /// In the folder `secrets`. The root CA's key stays off the cluster.
     Folder,
-    /// In the cluster, by a Job that also renews certificates. The folder holds nothing secret, and may go into Git.
+    /// In the cluster, by a Job that also renews certificates. The folder contains no secrets and can be committed to
+    /// Git.
     Cluster,
 }
 
-/// How a router is put beside an application.
+/// How the router sidecar is added to an application's pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Sidecar {
@@ -112,11 +115,12 @@ pub(crate) enum Sidecar {
     Classic,
 }
 
-/// Who signs certificates in cert-manager.
+/// The cert-manager issuer that signs the tier's certificates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CertManager {
-    /// `Issuer/NAME` or `ClusterIssuer/NAME`. Whoever may use it can pose as a supervisor, so give the tier one of its own.
+    /// `Issuer/NAME` or `ClusterIssuer/NAME`. Any user of this issuer can impersonate a supervisor, so give the tier a
+    /// dedicated one.
     pub(crate) issuer: String,
     /// The issuer's root certificate, as PEM.
     pub(crate) ca: String,
@@ -238,7 +242,7 @@ impl Answers {
         name.filter(|_| store.store_secret.is_none()).map(String::as_str)
     }
 
-    /// The router group that is meant. It may be left out while there is one.
+    /// Resolves `--cluster` to a router group. `wanted` may be `None` if there is only one group.
     pub fn cluster(&self, wanted: Option<&str>) -> Result<&str, Problem> {
         let names: Vec<&str> = self.router_groups().collect();
         let meant = names
@@ -256,7 +260,7 @@ impl Answers {
     }
 }
 
-/// The answers in the folder; the usual ones if there are none.
+/// Reads the folder's `quorate.yaml`, or returns the defaults if it does not exist.
 pub fn answers(dir: &Path) -> anyhow::Result<Answers> {
     read(dir).map(|(answers, _)| answers)
 }
@@ -332,7 +336,7 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
     Ok((answers, warnings))
 }
 
-/// The answers in a folder that must have some: a mistyped path is not the usual tier.
+/// Reads the folder's `quorate.yaml`, which must exist: a mistyped path must not select the default tier.
 pub fn written(dir: &Path) -> anyhow::Result<Answers> {
     if !dir.join(FILE).exists() {
         let why = format!("there is no {FILE} in `{}`", dir.display());

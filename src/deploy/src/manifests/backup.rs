@@ -28,7 +28,7 @@ const REDIS_DIR: &str = "/var/lib/redis-scratch";
 /// How long the pod stays on a lost node. The archive stops meanwhile, and Kubernetes' default is five minutes.
 const EVICTION_S: u32 = 20;
 
-/// Its objects. A change of `settings` restarts the pod.
+/// The worker's Deployment and network policy. A change of `settings` restarts the pod.
 pub(super) fn objects(answers: &Answers, backup: &Backup, settings: &str) -> Vec<Value> {
     let name = Backup::NAME;
     let metadata = json!({

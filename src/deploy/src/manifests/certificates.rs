@@ -1,4 +1,4 @@
-//! Who needs a certificate, and how cert-manager is asked for it.
+//! The certificates that a tier needs, and the cert-manager objects that request them.
 
 use quorate_api::tls::{Role, cluster_name};
 use serde_json::{Value, json};
@@ -8,7 +8,8 @@ use super::objects::{issued, labels, pod_host};
 use super::{databases, redis, seaweedfs, supervisors};
 use crate::credentials::Holder;
 
-/// All of them. An agent's certificate is for its own cluster, the others' for all.
+/// Every process that needs a certificate. A MariaDB agent's is valid for its own cluster, the others for all router
+/// groups.
 pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
     let holder = |role, name| Holder {
         role,
@@ -45,7 +46,7 @@ pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
     all
 }
 
-/// cert-manager's `Certificate` of each; none without cert-manager.
+/// One cert-manager `Certificate` per process; empty without cert-manager.
 pub(super) fn requests(answers: &Answers) -> Vec<Value> {
     let issuer = answers.cert_manager.as_ref().and_then(|it| it.issuer.split_once('/'));
     let Some((kind, name)) = issuer else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! The same folder as a Helm chart: its templates take in the files that `kubectl apply -k` takes.
+//! Makes the folder a Helm chart, whose templates include the same files that `kubectl apply -k` applies.
 
 use std::fmt::Write as _;
 
@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 
 use super::objects::{NAME, PART_OF};
 
-/// What Helm must not put into the cluster with the chart: no server needs the authority's key, and `kubectl apply -k` alone the rest.
+/// The content of `.helmignore`. Helm stores the chart in the cluster, where no server needs the CA's key. The
+/// manifests listed here are only for `kubectl apply -k`.
 pub(super) const IGNORED: &str =
     ".gitignore\nsecrets/pki/ca.key\nsecrets/pki/issued/\nnamespace.yaml\nkustomization.yaml\n";
-/// Certificates carry the pods' names, so everything is computed from the answers.
+/// The content of Helm's `values.yaml`. It sets nothing: certificates contain the pods' names, so everything is
+/// computed from `quorate.yaml`.
 pub(super) const VALUES: &str =
     "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
-/// Disks outlive a release, and are of no use without their passwords.
+/// Keeps Secrets after `helm uninstall`: volumes outlive a release and are useless without their passwords.
 const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
 
 /// `Chart.yaml`.
@@ -80,7 +82,7 @@ pub(super) struct Generated {
     /// Its namespace, if that is not the tier's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) namespace: Option<String>,
-    /// Each `PATH`, whose last part is the key, or `KEY=PATH`.
+    /// Each entry is `KEY=PATH`, or a `PATH` whose file name is the key.
     pub(super) files: Vec<String>,
 }
 

@@ -22,7 +22,7 @@ use super::{databases, redis, routers, seaweedfs};
 const FIRST_SERVER_ID: u32 = 11;
 /// Where a pod finds its secrets.
 pub(super) const SECRETS: &str = "/etc/quorate/secrets";
-/// Days that a router's certificate lasts.
+/// Validity of a router's certificate, in days.
 const ROUTER_DAYS: u32 = 7;
 
 fn any(port: u16) -> std::net::SocketAddr {
@@ -38,7 +38,7 @@ pub(super) fn tls(name: &str) -> TlsFiles {
     TlsFiles::new(file(CA), file(&format!("{name}.crt")), file(&format!("{name}.key")))
 }
 
-/// A supervisor's.
+/// The configuration of one supervisor.
 pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> quorate_supervisor::Config {
     let address = |name: &str, port| supervisors::address(answers, name, port);
     let peers = supervisors::names().map(|it| PeerConfig {
@@ -85,7 +85,7 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
         data_dir: PathBuf::from("/var/lib/quorate/raft"),
         tls: tls(name),
         tokens_file: file(ADMIN_TOKENS),
-        // Nodes share their cores with whatever else was scheduled there.
+        // The pods share their node's CPUs with other workloads.
         raft_profile: RaftProfile::Tolerant,
         upgrade_patience_s: UPGRADE_PATIENCE_S,
         cluster: None,
@@ -133,7 +133,7 @@ fn cluster(answers: &Answers, name: &str, database: &Database) -> ClusterConfig 
     }
 }
 
-/// A database node's.
+/// The configuration of one MariaDB agent.
 pub(super) fn agent(
     answers: &Answers,
     (cluster, database): (&str, &Database),
@@ -184,7 +184,7 @@ pub(super) fn agent(
     }
 }
 
-/// A router's: beside an application it listens on loopback, behind a Service on every address.
+/// The configuration of a router. A sidecar listens on loopback, a router behind a Service on all addresses.
 pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_router::Config {
     let listen = if beside { local } else { any };
     let own = |name: &str| Path::new(routers::RUN).join(name);

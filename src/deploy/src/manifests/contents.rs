@@ -56,7 +56,7 @@ pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
             files.extend(PASSWORDS.map(|account| format!("secrets/{group}/{account}")));
             secrets.push(Generated::new(format!("quorate-{group}"), files));
         }
-        // For the sidecars of the filers, and to be shared.
+        // The filers' sidecars use this Secret, and `quorate secrets share` copies it to other namespaces.
         let files = sidecar::files(answers, group).into_iter();
         let files = files.map(|name| sidecar::folder(group).join(name).display().to_string());
         secrets.push(Generated::new(routers::secret(group, true), files));
@@ -75,7 +75,7 @@ pub(super) fn secrets(answers: &Answers) -> Vec<Generated> {
     secrets
 }
 
-/// The roots, and the holders' certificates and keys unless cert-manager issues them.
+/// The CA bundle, and the certificates and keys of `holders` unless cert-manager issues them.
 fn certificates(answers: &Answers, holders: impl IntoIterator<Item = String>) -> Vec<String> {
     let holders = holders.into_iter().filter(|_| answers.cert_manager.is_none());
     let pairs = holders.flat_map(|name| ["crt", "key"].map(|end| format!("secrets/pki/{name}.{end}")));

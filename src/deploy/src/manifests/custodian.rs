@@ -1,4 +1,5 @@
-//! With `secrets: cluster`: the Job that makes the Secrets at every installation, and the `CronJob` that renews their certificates.
+//! With `secrets: cluster`: the Job that generates the Secrets at every installation, and the `CronJob` that renews
+//! their certificates.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +10,16 @@ use super::chart::Generated;
 use super::objects::{container_security, digest, granted, job, labels, pod_security, rule};
 use super::placement::on_nodes_of;
 
-/// Name of both, and of their service account.
+/// The name of the Job, the `CronJob` and their service account.
 const NAME: &str = "quorate-secrets";
-/// The ConfigMap with the answers.
+/// The ConfigMap that holds `quorate.yaml`.
 pub(super) const ANSWERS: &str = "quorate-answers";
-/// The Secret from which all others are made. No pod mounts it.
+/// The Secret from which all others are derived. No pod mounts it.
 pub(super) const ROOT: &str = "quorate-root";
 const USER: u32 = 65_532;
 
-/// Their objects. `secrets`: those that they make; they can read no other.
+/// The Job, the `CronJob` and their RBAC objects. They can read only `secrets`, which they generate, and the root
+/// Secret.
 pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
     let mut arguments = vec!["secrets", "make", "/etc/quorate"];
     if answers.platform.as_ref().is_some_and(|it| !it.has_own_s3_accounts()) {
@@ -29,7 +31,7 @@ pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
         "securityContext": pod_security(USER),
         "containers": [{
             "name": "secrets", "image": answers.image, "args": arguments,
-            // Other answers, another Job.
+            // The Job's name is a digest of its pod, so changed settings create a new Job.
             "env": [{"name": "ANSWERS", "value": format!("sha256-{}", digest(&json!(answers).to_string()))}],
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
             "securityContext": container_security(),
@@ -42,7 +44,8 @@ pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
         "apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": NAME, "labels": labels(NAME)},
         "spec": {"schedule": "17 3 * * *", "concurrencyPolicy": "Replace", "successfulJobsHistoryLimit": 1, "jobTemplate": {"spec": once["spec"]}},
     });
-    // It goes when it is done, so that it runs again when former answers come back. Argo CD must not miss it then.
+    // The finished Job is deleted, so that it runs again if earlier settings are restored. As a hook, Argo CD does not
+    // report it as missing.
     once["spec"]["ttlSecondsAfterFinished"] = 30.into();
     once["metadata"]["annotations"] = json!({"argocd.argoproj.io/hook": "Sync"});
     let mut objects =

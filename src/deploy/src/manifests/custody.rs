@@ -1,8 +1,11 @@
-//! Secrets that are kept in the cluster.
+//! Generates and updates the Secrets of a tier with `secrets: cluster`.
 //!
 //! ```text
-//!   Secret quorate-root ─► a folder `secrets` for a moment ─► what is missing or due is made ─► quorate-root, then the pods' Secrets
+//!   Secret quorate-root ─► temporary `secrets` directory ─► generate or renew ─► quorate-root, then the pods' Secrets
 //! ```
+//!
+//! A password is generated only if neither `quorate-root` nor a Secret in the tier's namespace has it, and it is stored
+//! in `quorate-root` before any pod receives it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,12 +23,12 @@ use super::files::CA;
 use super::{contents, folder, routers};
 use crate::credentials::replace_private;
 
-/// Stands for `/` in the names of a Secret's files, and in no name of ours.
+/// Replaces `/` in the keys of the root Secret. No generated file name contains it.
 const SEPARATOR: &str = "_";
 
 type Files = BTreeMap<String, Vec<u8>>;
 
-/// A Secret that is not as it shall be.
+/// A pending update of a Secret whose content differs from the desired one.
 #[expect(missing_debug_implementations, reason = "it holds secrets")]
 pub struct Change {
     /// `NAMESPACE/NAME`.
@@ -45,14 +48,15 @@ impl Change {
         })
     }
 
-    /// Fails if somebody else has changed it meanwhile.
+    /// Writes the Secret. Fails if another client has changed it since it was read.
     pub async fn apply(self) -> anyhow::Result<()> {
         let stored = self.kubernetes.store(self.present, self.files).await;
         stored.with_context(|| format!("writing the Secret {}", self.name))
     }
 }
 
-/// What must be written, the root first: no pod may get a password that is kept nowhere. A cluster without a root takes `dir/secrets` over.
+/// Computes the pending updates. The root Secret comes first, so that no pod gets a password that is not stored there.
+/// If the cluster has no root Secret, `dir/secrets` is imported.
 pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<Change>> {
     if answers.secrets == Custody::Folder {
         let remedy = "`quorate manifests` makes them; or set `secrets: cluster` in quorate.yaml";
@@ -103,7 +107,8 @@ pub(crate) fn generated(answers: &Answers) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Takes over what a Secret in use has and the root lacks: that may be a backup from before a cluster was added.
+/// Copies into `root` the files that only a Secret in use has: the root may have been restored from a backup that
+/// predates a cluster. Fails if that Secret belongs to another CA.
 fn adopt(root: &mut Files, secret: &Generated, in_use: &Files) -> Result<(), Problem> {
     let own = root.get(&format!("pki{SEPARATOR}{CA_CERT}"));
     if in_use
@@ -126,7 +131,7 @@ fn adopt(root: &mut Files, secret: &Generated, in_use: &Files) -> Result<(), Pro
     Ok(())
 }
 
-/// What must be written so that the sidecars of a cluster can run in another namespace.
+/// The update that copies a cluster's sidecar Secret into another namespace; `None` if the copy is current.
 pub async fn share(from: &Kubernetes, to: &Kubernetes, cluster: &str) -> anyhow::Result<Option<Change>> {
     let name = routers::secret(cluster, true);
     let original = from.secret(&name).await?;
@@ -138,7 +143,7 @@ pub async fn share(from: &Kubernetes, to: &Kubernetes, cluster: &str) -> anyhow:
     Ok(Change::of(to, &name, to.secret(&name).await?, original.files))
 }
 
-/// All files below a folder; none if it is missing.
+/// Reads all files below `dir`, keyed by their flattened paths. Empty if `dir` does not exist.
 fn pack(dir: &Path) -> anyhow::Result<Files> {
     let mut files = Files::new();
     if !dir.exists() {

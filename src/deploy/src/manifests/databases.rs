@@ -9,19 +9,19 @@ use super::objects::{
 };
 use super::placement::place;
 
-/// Port of the agents' doors.
+/// The agent's proxy port.
 pub(super) const DOOR: u16 = 3306;
 /// Port of health and metrics.
 pub(super) const METRICS: u16 = 9104;
-/// Where the program is put that the image lacks.
+/// The directory into which an init container copies the `quorate` binary.
 pub(super) const PROGRAM: &str = "/opt/quorate";
 
-/// The nodes' names, which are the pods'.
+/// The names of the nodes, which are also the pod names.
 pub(super) fn names(cluster: &str, database: &Database) -> Vec<String> {
     (0..database.nodes).map(|nth| format!("{cluster}-{nth}")).collect()
 }
 
-/// `host:port` of a node's door.
+/// `host:port` of the proxy of a node's agent.
 pub(super) fn door(answers: &Answers, cluster: &str, node: &str) -> String {
     format!("{}:{DOOR}", pod_host(answers, node, cluster))
 }
@@ -40,7 +40,7 @@ pub(super) fn options(database: &Database) -> String {
     text
 }
 
-/// Its objects.
+/// The cluster's Service, disruption budget, network policy and StatefulSet.
 pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec<Value> {
     vec![
         service(
@@ -61,7 +61,7 @@ pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec
     ]
 }
 
-/// Puts the program where a server's own image lacks it: the volume `program`.
+/// The init container that copies the `quorate` binary into the volume `program`, because the servers' images lack it.
 pub(super) fn program_container(answers: &Answers) -> Value {
     json!({
         "name": "program",
@@ -78,7 +78,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
     let program = json!({"name": "program", "mountPath": PROGRAM});
     json!({
         "automountServiceAccountToken": false,
-        // A planned stop hands the primary over first.
+        // Allows time for the switchover that precedes a planned stop of the primary.
         "terminationGracePeriodSeconds": 60,
         "securityContext": pod_security(MYSQL),
         "initContainers": [program_container(answers)],
@@ -90,7 +90,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
             ],
             "env": [pod_name()],
             "ports": [{"name": "door", "containerPort": DOOR}, {"name": "metrics", "containerPort": METRICS}],
-            // Liveness asks for the agent's own life only: a replica that waits for its primary must not be restarted.
+            // Liveness covers the agent only: a replica that waits for its primary must not be restarted.
             "startupProbe": probe("/healthz", "metrics", "HTTP", (2, 150)),
             "livenessProbe": probe("/healthz", "metrics", "HTTP", (10, 6)),
             "readinessProbe": probe("/readyz", "metrics", "HTTP", (2, 2)),

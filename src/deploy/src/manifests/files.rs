@@ -1,6 +1,6 @@
 //! Names of the files with secrets.
 
-/// File with both authorities' certificates.
+/// File with the certificates of the root CA and the routers' CA.
 pub(super) const CA: &str = "ca.crt";
 
 /// File with the administrator's token, for `kubectl exec supervisor-0 -- quorate ...`.
@@ -14,5 +14,5 @@ pub(super) const ROUTER: &str = "router";
 
 /// Passwords of a cluster's accounts, one file each.
 pub(super) const PASSWORDS: [&str; 5] = ["agent", "replication", "admin", "app", ROUTER];
-/// A copy of the root's key for supervisors that renew certificates. The original is kept out of every chart.
+/// A copy of the root CA's key for supervisors that renew certificates. The original is excluded from the Helm chart.
 pub(super) const RENEWAL_KEY: &str = "renewal.key";

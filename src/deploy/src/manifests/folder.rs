@@ -1,4 +1,4 @@
-//! The folder that `kubectl apply -k` takes.
+//! Writes the folder of manifests for `kubectl apply -k`.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -25,15 +25,15 @@ use crate::credentials::replace_private;
 #[path = "folder_test.rs"]
 mod folder_test;
 
-/// What stands above every file that is written anew each time.
+/// The header of the manifests that each run overwrites.
 const NOTE: &str = "# Written by `quorate manifests`; change quorate.yaml and run it again.\n";
-/// On its own, since Helm makes the namespace itself.
+/// A separate file, because Helm creates the namespace itself.
 const NAMESPACE: &str = "namespace.yaml";
-/// What stands above the answers.
+/// The header of a generated `quorate.yaml`.
 const ANSWERS_NOTE: &str =
     "# What Quorate sets up in Kubernetes. Change it, run `quorate manifests` again, then `kubectl apply -k`.\n";
 
-/// Writes everything into `dir`, which is made if it is missing. Secrets and answers that are there are kept.
+/// Writes all files into `dir`, creating it if necessary. Existing secrets and an existing `quorate.yaml` are kept.
 pub fn write(dir: &Path) -> anyhow::Result<Answers> {
     let answers = answers(dir)?;
     Previous::read(dir).check(&answers)?;
@@ -41,7 +41,7 @@ pub fn write(dir: &Path) -> anyhow::Result<Answers> {
     Ok(answers)
 }
 
-/// Whether the folder was written from these answers.
+/// Whether the folder was generated from these settings.
 pub(crate) fn is_current(dir: &Path, answers: &Answers) -> bool {
     fs::read_to_string(dir.join("kustomization.yaml")).is_ok_and(|text| text.ends_with(&written_from(answers)))
 }
@@ -50,7 +50,7 @@ fn written_from(answers: &Answers) -> String {
     format!("# From the answers {}.\n", digest(&json!(answers).to_string()))
 }
 
-/// Writes the files of a tier's Secrets into `dir`, wherever it keeps them.
+/// Writes the source files of a tier's Secrets into `dir`, even with `secrets: cluster`.
 pub(super) fn write_secrets(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
     fill(
         dir,
@@ -174,7 +174,8 @@ impl Folder<'_> {
     }
 
     fn database(&self, cluster: &str, database: &Database) -> anyhow::Result<Vec<Value>> {
-        // The first node's are enough: they differ in names only, and one more node must not start the others anew.
+        // Only the first node's configuration is hashed: the others differ only in name and server id, and adding a
+        // node must not restart them.
         let mut settings = None;
         for (nth, node) in (0..).zip(databases::names(cluster, database)) {
             let config = configs::agent(self.answers, (cluster, database), (nth, &node));
@@ -219,7 +220,7 @@ impl Folder<'_> {
 
     fn sidecar(&self, cluster: &str) -> anyhow::Result<()> {
         let dir = sidecar::folder(cluster);
-        // What an earlier run has put there may be secret.
+        // Files of an earlier run may contain secrets.
         if self.dir.join(&dir).exists() {
             fs::remove_dir_all(self.dir.join(&dir)).with_context(|| format!("emptying `{}`", dir.display()))?;
         }
@@ -244,8 +245,11 @@ impl Folder<'_> {
         Ok(())
     }
 
-    /// The Secrets that are installed with the folder. Their type names this folder's root, and Kubernetes lets nobody change a type: so
-    /// another folder cannot replace the passwords of a tier that runs. The sidecars' have none, since applications bring them along too.
+    /// The Secrets that are installed with the folder.
+    ///
+    /// Their type contains a digest of this folder's root CA. A Secret's type is immutable, so another folder cannot
+    /// replace the passwords of a running tier. The sidecars' Secrets keep the default type, because applications also
+    /// install them.
     fn installed_secrets(&self) -> anyhow::Result<Vec<Generated>> {
         if self.answers.secrets == Custody::Cluster {
             return Ok(Vec::new());
@@ -260,7 +264,7 @@ impl Folder<'_> {
         Ok(secrets)
     }
 
-    /// The files with objects that are no ConfigMaps and no Secrets.
+    /// The manifest files with objects other than ConfigMaps and Secrets.
     fn resources(&self) -> Vec<String> {
         let has_objects = |group: &&str| self.answers.routers > 0 || self.answers.clusters.contains_key(*group);
         ["supervisors"]
@@ -282,7 +286,7 @@ impl Folder<'_> {
             "resources": resources,
             "configMapGenerator": contents::configs(self.answers),
             "secretGenerator": self.installed_secrets()?,
-            // Certificates, tokens and router settings are taken up without a restart; a new name would force one.
+            // Certificates, tokens and router settings are reloaded without a restart, which a hashed name would force.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
         });
         platform::extend_kustomization(&mut kustomization, self.answers)?;
@@ -292,7 +296,7 @@ impl Folder<'_> {
         )
     }
 
-    /// The same folder is a chart.
+    /// Adds the files that make the folder a Helm chart.
     fn chart(&self) -> anyhow::Result<()> {
         self.make("templates")?;
         self.config("Chart.yaml", &chart::description())?;

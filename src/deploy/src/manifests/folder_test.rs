@@ -22,7 +22,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, String> {
     found
 }
 
-/// What is wrong with a configuration, and with the certificates that its pod will have.
+/// The errors in a configuration and in the certificates that its pod will mount.
 fn complaints<T: RoleConfig>(dir: &Path, name: &str) -> Vec<String> {
     let config: T = read_checked(&dir.join(format!("config/{name}.yaml"))).unwrap();
     let (_, expected) = config.certificates().unwrap();
@@ -58,7 +58,7 @@ fn every_pod_has_a_configuration_with_certificates_that_fit() {
     }
 }
 
-/// `make test-kubernetes` compares what Helm makes of it with what `kubectl` does.
+/// `make test-kubernetes` compares the objects that Helm and `kubectl` render.
 #[test]
 fn the_folder_is_a_chart_that_finds_its_files_and_keeps_the_authority_out() {
     let home = tempfile::tempdir().unwrap();
@@ -171,8 +171,8 @@ fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
     assert!(config.s3[0].filers_tls);
 }
 
-/// Kubernetes refuses to change a Job, so the second version could not be installed. And whoever changed a server's settings had to start its
-/// pods anew by hand.
+/// Jobs are immutable, so another version needs new ones. Changed server settings must restart the pods without manual
+/// action.
 #[test]
 fn another_version_makes_new_jobs_and_changed_settings_start_pods_anew() {
     let home = tempfile::tempdir().unwrap();

@@ -1,16 +1,16 @@
-//! `quorate manifests`: everything that a Kubernetes cluster needs, as a folder for `kubectl apply -k`.
+//! `quorate manifests`: generates a tier's Kubernetes objects as a folder for `kubectl apply -k`.
 //!
 //! ```text
-//!   quorate.yaml (answers) ─► secrets   certificates, passwords, tokens; made once, kept afterwards
-//!                          ─► configs   one configuration file per pod, as the roles' own types
-//!                          ─► objects   StatefulSets, Services, rights; one file per part
-//!                          ─► chart     templates that take the same files in, for Helm
-//!                          ─► sidecar   a kustomize component that puts a router beside an application
-//!                          ─► backup    the backup worker, and the Jobs that restore a lost tier
-//!                          ─► custodian with `secrets: cluster`, a Job that makes the secrets there instead (custody)
+//!   quorate.yaml (values) ─► secrets      certificates, passwords, tokens; generated once, then kept
+//!                         ─► configs      one configuration file per pod, as the roles' own types
+//!                         ─► objects      StatefulSets, Services, RBAC; one file per component
+//!                         ─► chart        Helm templates that include the same files
+//!                         ─► sidecar      a kustomize component that adds a router to an application
+//!                         ─► backup       the backup worker, and the Jobs that restore a lost tier
+//!                         ─► secrets_job  with `secrets: cluster`, generates the secrets there (secret_storage)
 //! ```
 //!
-//! Start reading at [`mod@answers`]; [`folder`] writes the files.
+//! Start reading at [`Answers`]; [`folder`] writes the files.
 
 pub(crate) mod addons;
 mod adoption;

@@ -1,4 +1,4 @@
-//! What the parts' Kubernetes objects have in common.
+//! Builders for the Kubernetes objects that all components use.
 
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -8,26 +8,27 @@ use super::placement::tolerate;
 
 /// Label of every object.
 pub(crate) const PART_OF: &str = "app.kubernetes.io/part-of";
-/// Label with the part's name, by which Services and policies find its pods.
+/// Label with the component's name, by which Services and policies select its pods.
 pub(super) const NAME: &str = "app.kubernetes.io/name";
 /// The user of the official MariaDB image.
 pub(super) const MYSQL: u32 = 999;
 /// Annotation of pods: a digest of the settings that they were started with.
 pub(super) const SETTINGS: &str = "quorate.io/settings";
-/// Everything runs before what merely uses it.
+/// Gives the tier's pods a higher scheduling priority than the applications that depend on them.
 pub(super) const PRIORITY_CLASS: &str = "quorate-data";
 
-/// Labels of a part and its pods.
+/// Labels of a component and its pods.
 pub(super) fn labels(name: &str) -> Value {
     json!({PART_OF: "quorate", NAME: name})
 }
 
-/// Pods of a part.
+/// The label selector for a component's pods.
 pub(super) fn selector(name: &str) -> Value {
     json!({NAME: name})
 }
 
-/// A Service with the ports given as `(name, port, target port)`. Without a cluster address it gives every pod a DNS name, ready or not.
+/// A Service with the ports given as `(name, port, target port)`. A headless Service gives every pod a DNS name, ready
+/// or not.
 pub(super) fn service(name: &str, pods: &str, headless: bool, ports: &[(&str, u16, &str)]) -> Value {
     let ports: Vec<Value> = ports
         .iter()
@@ -46,7 +47,7 @@ pub(super) fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
     json!({"apiGroups": [group], "resources": [resource], "verbs": verbs})
 }
 
-/// A `Role` or a `ClusterRole`, and what binds a service account to it.
+/// A `Role` or a `ClusterRole`, and its binding to a service account.
 pub(super) fn granted(kind: &str, name: &str, (namespace, account): (&str, &str), rules: &[Value]) -> [Value; 2] {
     let metadata = json!({"name": name, "labels": labels(account)});
     [
@@ -59,7 +60,7 @@ pub(super) fn granted(kind: &str, name: &str, (namespace, account): (&str, &str)
     ]
 }
 
-/// Lets a drain take one pod at a time.
+/// Lets a drain evict one pod at a time.
 pub(super) fn disruption_budget(name: &str) -> Value {
     json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
@@ -68,7 +69,8 @@ pub(super) fn disruption_budget(name: &str) -> Value {
     })
 }
 
-/// Lets nothing in but these ports. Many networks enforce no policies; mutual TLS is what protects the ports.
+/// Allows ingress only to these ports. Many networks do not enforce policies, so the ports rely on mutual TLS for
+/// protection.
 pub(super) fn network_policy(name: &str, ports: &[&str]) -> Value {
     let ports: Vec<Value> = ports
         .iter()
@@ -81,10 +83,10 @@ pub(super) fn network_policy(name: &str, ports: &[&str]) -> Value {
     })
 }
 
-/// Three or more pods with disks of their own, each on another node.
+/// A StatefulSet whose pods each have their own volume and run on different nodes.
 ///
-/// They stay where they are when their node is lost: a local disk cannot follow, and the others have taken over long before Kubernetes
-/// notices.
+/// The pods are not evicted from a lost node: a local volume cannot move, and the other pods have taken over long
+/// before Kubernetes detects the loss.
 pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk, mut pod: Value) -> Value {
     pod["affinity"] = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
         {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(name)}},
@@ -125,18 +127,19 @@ pub(super) fn claim(disk: &Disk) -> Value {
     claim
 }
 
-/// A toleration: small sites have no three machines without a GPU.
+/// A toleration for GPU nodes: small sites do not have three nodes without a GPU.
 pub(super) fn on_gpu_nodes() -> Value {
     json!({"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"})
 }
 
-/// Notes the settings that the pods of a set read only when they start, so that changed ones start them anew, one after the other.
+/// Annotates the pods of each StatefulSet with a digest of the settings that they read only at start, so that a change
+/// causes a rolling restart.
 pub(super) fn started_with(objects: &mut [Value], settings: &str) {
     let sets = objects.iter_mut().filter(|object| object["kind"] == "StatefulSet");
     sets.for_each(|set| set["spec"]["template"]["metadata"]["annotations"][SETTINGS] = digest(settings).into());
 }
 
-/// A pod that does something once. Kubernetes lets nobody change a Job, so one that shall do something else has another name.
+/// A Job that runs `pod` once. Jobs are immutable, so its name contains a digest of the pod.
 pub(super) fn job(name: &str, pod: &Value) -> Value {
     let mut pod = pod.clone();
     tolerate(&mut pod, [on_gpu_nodes()]);
@@ -148,13 +151,13 @@ pub(super) fn job(name: &str, pod: &Value) -> Value {
     })
 }
 
-/// Tells texts apart; eight digits.
+/// A short hash of `text`: eight hexadecimal digits.
 pub(super) fn digest(text: &str) -> String {
     let digest = Sha256::digest(text);
     digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// As `restricted` pod security wants it, with this user.
+/// A pod's security context for the `restricted` Pod Security level, running as `user`.
 pub(super) fn pod_security(user: u32) -> Value {
     json!({
         "runAsNonRoot": true, "runAsUser": user, "runAsGroup": user, "fsGroup": user,
@@ -162,17 +165,17 @@ pub(super) fn pod_security(user: u32) -> Value {
     })
 }
 
-/// The same for a container.
+/// A container's security context for the `restricted` level.
 pub(super) fn container_security() -> Value {
     json!({"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}})
 }
 
-/// The pod's name, by which it finds its configuration.
+/// The variable `POD_NAME`, by which a pod finds its configuration.
 pub(super) fn pod_name() -> Value {
     json!({"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}})
 }
 
-/// The same with its address and its machine.
+/// The variables `POD_NAME`, `POD_IP` and `NODE_NAME`.
 pub(super) fn whereabouts() -> [Value; 3] {
     let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     [
@@ -187,7 +190,8 @@ pub(super) fn issued(pod: &str) -> String {
     format!("quorate-tls-{pod}")
 }
 
-/// The volume `secrets` of these pods. Certificates from cert-manager appear in it under the names that they have without.
+/// The volume `secrets` of these pods. Certificates from cert-manager are projected to the same file names as Quorate's
+/// own.
 pub(super) fn secrets_volume(answers: &Answers, secret: &str, pods: impl IntoIterator<Item = String>) -> Value {
     if answers.cert_manager.is_none() {
         return json!({"name": "secrets", "secret": {"secretName": secret, "defaultMode": 0o440}});
@@ -213,7 +217,7 @@ pub(super) fn pod_host(answers: &Answers, pod: &str, service: &str) -> String {
     format!("{pod}.{service}.{}.svc.{}", answers.namespace, answers.cluster_domain)
 }
 
-/// Objects as one file.
+/// Renders objects as one YAML file.
 pub fn yaml(objects: &[Value]) -> anyhow::Result<String> {
     super::kubectl_yaml::render(objects)
 }

@@ -1,4 +1,5 @@
-//! What the last run wrote into a folder. Defaults must not change under a tier that may be installed from it.
+//! Reads the previous run's output from a folder. Defaults must not change for a tier that may have been installed from
+//! it.
 
 use std::fs;
 use std::path::{Path, PathBuf};

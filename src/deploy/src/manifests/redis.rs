@@ -17,16 +17,16 @@ use super::objects::{
 use super::placement::{on_nodes_of, place};
 use crate::server_settings;
 
-/// For clients and for each other.
+/// The port for clients and replication.
 pub(super) const PORT: u16 = 6379;
 const BUS: u16 = 16_379;
 /// Loads the modules of the official image, whose entrypoint the pods bypass.
 pub(super) const MODULES: &str = "--module-dir=/usr/local/lib/redis/modules";
 /// More nodes than a cluster can have. With this `minDomains`, `maxSkew` is the number of pods that one node may run.
 const UNREACHABLE_DOMAINS: u32 = 100_000;
-/// File with the password, for whoever logs in.
+/// File with the password, for clients.
 pub(super) const PASSWORD: &str = "redis";
-/// The same as settings of the servers.
+/// File with the same password as `redis.conf` directives.
 pub(super) const LOGIN: &str = "redis-login.conf";
 
 /// The Service that gives each pod its DNS name. The one with the cluster's own name leads to the routers.
@@ -57,7 +57,7 @@ pub(super) fn addresses(answers: &Answers, redis: &Redis) -> Vec<String> {
         .collect()
 }
 
-/// How supervisors and routers speak to them: with their own certificate.
+/// The TLS settings with which supervisors and routers connect to the servers, using their own certificates.
 pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
     RedisTls {
         ca,
@@ -67,7 +67,7 @@ pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
     }
 }
 
-/// Settings of the servers. What differs between them is in their command lines.
+/// The `redis.conf` that all servers share. Per-server settings are on their command lines.
 pub(super) fn settings(redis: &Redis) -> String {
     let sizes = server_settings::redis_sizes(redis.maxmemory_mib());
     let mut text = format!(
@@ -83,7 +83,7 @@ pub(super) fn settings(redis: &Redis) -> String {
     text
 }
 
-/// Its objects.
+/// The cluster's Service, disruption budget, network policy, StatefulSet and creation Job.
 pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
     let (name, peers) = (&redis.name, peers(redis));
     let ports = [
@@ -122,7 +122,7 @@ fn spread(pod: &mut Value, redis: &Redis) {
     }]);
 }
 
-/// Certificates of all servers; each finds its own by its name.
+/// The TLS flags for the pod `name`. The Secret holds the certificates of all servers.
 fn certificates(name: &str) -> [String; 6] {
     let file = |end: &str| format!("/etc/quorate/secrets/{name}.{end}");
     let (cert, key) = (file("crt"), file("key"));
@@ -153,7 +153,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         "redis".to_owned(),
         "serve".to_owned(),
         "--fence-writes".to_owned(),
-        // The Service's name, not the pods': further servers then restart nobody.
+        // The Service's name instead of a list of pods, so that adding servers restarts no pod.
         format!(
             "--nodes={}.{}.svc.{}:{PORT}",
             peers(redis),
@@ -174,7 +174,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         ("--tls-cert-file", "/etc/quorate/secrets/$(POD_NAME).crt"),
         ("--tls-key-file", "/etc/quorate/secrets/$(POD_NAME).key"),
         ("--cluster-announce-ip", "$(POD_IP)"),
-        // By this a replica is kept off its master's machine.
+        // The host name is used to keep a replica off its master's node.
         ("--cluster-announce-hostname", "$(NODE_NAME)"),
     ] {
         command.extend([setting.to_owned(), value.to_owned()]);
@@ -212,7 +212,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
     pod
 }
 
-/// Makes one cluster of the servers, once. Repeated it finds that there is one.
+/// The Job that forms the cluster. It changes nothing if the cluster already exists.
 fn create(answers: &Answers, redis: &Redis) -> Value {
     let mut command = vec!["redis".to_owned(), "create".to_owned(), "--wait".to_owned()];
     command.extend(

@@ -1,4 +1,4 @@
-//! Routers in pods: beside an application, or behind the Services `NAME-rw` and `NAME-ro`.
+//! Router containers: as an application's sidecar, or behind the Services `NAME-rw` and `NAME-ro`.
 
 use quorate_router::S3Cache;
 use serde_json::{Value, json};
@@ -11,15 +11,15 @@ use super::placement::{place, resize};
 
 /// The audience of the tokens by which routers get their certificates.
 pub(super) const AUDIENCE: &str = "quorate";
-/// Folder for the certificate and the last routes; gone with the pod.
+/// Directory for the certificate and the last route table; deleted with the pod.
 pub(super) const RUN: &str = "/run/quorate";
-/// Folder with what the router is given: its configuration, the authorities, its password at the databases.
+/// Mount point of the router's Secret: its configuration, the CA bundle and its passwords.
 pub(super) const GIVEN: &str = "/etc/quorate";
 /// File of the service account token.
 pub(super) const TOKEN: &str = "/var/run/secrets/quorate/token";
-/// Port of a router beside an application that leads straight to the primary.
+/// A sidecar's `tunnel` port, which connects directly to the primary.
 pub(super) const TUNNEL: u16 = 3308;
-/// Folder for uploads under way.
+/// Directory for the spools of uploads in progress.
 pub(super) const SPOOL: &str = "/var/spool/quorate";
 /// Port of health and metrics.
 pub const ADMIN: u16 = 9105;
@@ -39,13 +39,14 @@ pub(super) fn accounts(answers: &Answers) -> Vec<String> {
     applications.chain([own(ACCOUNT)]).chain(filers).collect()
 }
 
-/// Name of the Secret with what the routers of a cluster are given.
+/// The name of the Secret that a cluster's routers or sidecars mount.
 pub(super) fn secret(cluster: &str, beside: bool) -> String {
     let kind = if beside { "sidecar" } else { "router" };
     format!("quorate-{kind}-{cluster}")
 }
 
-/// Copies of objects. Only sidecars keep any: nobody checks signatures while they are served.
+/// The S3 object cache. Only sidecars have one, because request signatures are not checked when cached objects are
+/// served.
 pub(super) fn cache(store: &Seaweedfs, beside: bool) -> Option<S3Cache> {
     (beside && !store.cached_buckets.is_empty()).then(|| S3Cache {
         buckets: store.cached_buckets.clone(),
@@ -77,7 +78,7 @@ pub(super) fn container(answers: &Answers, beside: bool) -> Value {
         "image": answers.image,
         "args": ["route", "--config", format!("{GIVEN}/router.yaml"), "--log-format", "json"],
         "ports": [{"name": "quorate-admin", "containerPort": ADMIN}],
-        // Holds back the application's start until the router has its certificate and takes connections.
+        // Delays the application's start until the router has its certificate and accepts connections.
         "startupProbe": probe("/healthz", "quorate-admin", "HTTP", (1, 300)),
         "resources": {"requests": {"cpu": "20m", "memory": "32Mi"}, "limits": {"memory": "256Mi"}},
         "securityContext": {
@@ -100,7 +101,7 @@ pub(super) fn container(answers: &Answers, beside: bool) -> Value {
     container
 }
 
-/// Its volumes.
+/// The volumes of the router's container.
 pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
     let token = json!({"audience": AUDIENCE, "expirationSeconds": 3600, "path": "token"});
     let mut volumes = json!([
@@ -202,7 +203,7 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
     objects
 }
 
-/// Their service account, for the routers of all clusters.
+/// The service account that the routers of all clusters share.
 pub(super) fn account() -> Value {
     json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,

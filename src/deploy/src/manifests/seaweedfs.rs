@@ -1,6 +1,7 @@
-//! A SeaweedFS: masters, volume servers and filers with S3 gateways, each with `quorate storage serve` as its first process.
+//! A SeaweedFS cluster: masters, volume servers and filers with S3 gateways, each with `quorate storage serve` as its
+//! first process.
 //!
-//! The filers share one metadata [`store`], so a lost filer takes no object with it.
+//! The filers share one metadata [`store`], so losing a filer loses no object.
 
 mod gateway;
 mod store;
@@ -30,23 +31,24 @@ use super::supervisors;
 pub(super) const PASSWORD: &str = "seaweedfs";
 /// File with the secret key of S3's account `app`.
 pub(super) const KEY: &str = "s3";
-/// Files that are made of these: the filers' store, how its database is made, and who may use S3.
+/// Files derived from these secrets: the filers' store settings, the SQL that creates its database, and the S3
+/// identities.
 pub(super) const STORE: &str = "filer.toml";
 pub(super) const DATABASE: &str = "database.sql";
 pub(super) const IDENTITIES: &str = "s3.json";
 /// The file that turns on mutual TLS.
 pub(super) const SECURITY: &str = "security.toml";
-/// Where they find it. SeaweedFS looks there, and in /etc/seaweedfs, which only filers have.
+/// The directory of that file. SeaweedFS searches it as well as /etc/seaweedfs, which only filers mount.
 const TLS_FOLDER: &str = "/usr/local/etc/seaweedfs";
 
 const MASTERS: u16 = 3;
 const FILERS: u16 = 2;
 /// The user that the servers run as; any but root will do.
 const USER: u32 = 1000;
-/// Not 8333: there a router listens beside the filers.
+/// The gateways' port. The router sidecar in the filers' pods uses 8333.
 const S3: u16 = 8334;
 
-/// One kind of server, with its port for HTTP. That for gRPC is ten thousand above.
+/// One kind of server, with its HTTP port. Its gRPC port is 10,000 higher.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Kind {
     verb: &'static str,
@@ -121,7 +123,7 @@ pub(super) fn volume_hosts(answers: &Answers, config: &Seaweedfs) -> String {
     pod_host(answers, "*", &VOLUME.set(config))
 }
 
-/// How whoever has the certificate `name` in `folder` calls the servers.
+/// The TLS settings of a client whose certificate `name` is in `folder`.
 pub(super) fn tls(folder: &str, name: &str) -> SeaweedfsTls {
     let file = |name: &str| Path::new(folder).join(name);
     SeaweedfsTls {
@@ -165,7 +167,7 @@ pub(super) fn environment(answers: &Answers) -> Vec<Value> {
     all
 }
 
-/// Its objects.
+/// All Kubernetes objects of the cluster.
 pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     let peers = masters(answers, config).join(",");
     let small = Disk {
@@ -174,11 +176,11 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     };
     let words = |words: &[&str]| -> Vec<String> { words.iter().map(|word| (*word).to_owned()).collect() };
     let mut master = words(&["-mdir=/data", "-defaultReplication=010", "-telemetry=false"]);
-    // Shorter ones elect anew when a machine is busy, and after each election nothing can be written for 15 s.
+    // Shorter timeouts cause elections on a busy machine, and each election blocks writes for 15 s.
     master.extend(words(&["-electionTimeout=3s", "-heartbeatInterval=300ms"]));
-    // Or masters that all start anew give out the ids of volumes whose servers come later.
+    // Otherwise, after all masters restart, they reassign the ids of volumes whose servers have not yet reconnected.
     master.push("-resumeState=true".to_owned());
-    // Or whoever reaches that port deletes a bucket's volumes with one request.
+    // Otherwise any client that reaches the HTTP port can delete a bucket's volumes with one request.
     master.push("-disableHttp".to_owned());
     master.extend([
         format!("-peers={peers}"),
@@ -194,7 +196,8 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
         stateful_set(&name, &name, count, disk, pod(answers, config, kind, further))
     };
     let mut filers = set(FILER, FILERS, &small, filer);
-    // The first one makes the store; two at once would give it two names. They have nothing of their own.
+    // The first filer initializes the store; two at once would give it two ids. Filers have no local state, so they
+    // need no volume claim.
     filers["spec"]["podManagementPolicy"] = "OrderedReady".into();
     filers["spec"]["volumeClaimTemplates"] = json!([]);
     gateway::split_off(&mut filers["spec"]["template"], answers, config);
@@ -221,7 +224,9 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     objects
 }
 
-/// Routers, which may be in any pod, reach the gateways and the filers' HTTP, and Prometheus the agents. All else is for the servers and the supervisors.
+/// The network policy of one kind of server. The gateways, the filers' HTTP port and the agents' metrics are open,
+/// because routers may run in any pod and Prometheus scrapes the agents. The other ports admit only the servers and the
+/// supervisors.
 fn ingress(config: &Seaweedfs, kind: Kind) -> Value {
     let is_filer = kind == FILER;
     let mut policy = network_policy(&kind.set(config), if is_filer { &["grpc"] } else { &["http", "grpc"] });
@@ -234,7 +239,7 @@ fn ingress(config: &Seaweedfs, kind: Kind) -> Value {
     let mut own = policy["spec"]["ingress"][0].take();
     own["from"] = json!(callers.map(|set| json!({"podSelector": {"matchLabels": selector(&set)}})));
     if let Some(ports) = own["ports"].as_array_mut().filter(|_| is_filer) {
-        // Supervisors ping a gateway at its gRPC.
+        // Supervisors ping a gateway on its gRPC port.
         ports.push(json!({"protocol": "TCP", "port": S3 + 10_000}));
     }
     let open: &[&str] = if is_filer {
@@ -250,7 +255,7 @@ fn ingress(config: &Seaweedfs, kind: Kind) -> Value {
     policy
 }
 
-/// Lets a rolling restart wait until writes go on after one election, before it causes the next.
+/// Slows the masters' rolling restart, so that writes resume after one election before the next begins.
 fn slowly(mut masters: Value) -> Value {
     masters["spec"]["minReadySeconds"] = 30.into();
     masters
@@ -265,13 +270,14 @@ fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<Strin
             .filter(|_| kind == VOLUME)
             .map(|seconds| format!("--fsync-interval={seconds}")),
     );
-    // A master must miss a lost filer at once, or the other one asks it for locks for 80 s.
+    // A master must detect a lost filer immediately, or the other filer keeps requesting locks from it for 80 s.
     let bind = if kind == MASTER {
         command.extend([
             "--front=$(POD_IP)".to_owned(),
             format!("--ports={},{}", kind.port, kind.port + 10_000),
         ]);
-        // A name: newer versions dial from an address that is given here, and would reach nobody.
+        // A name, not an address: newer versions also use an address given here as the source of outgoing connections,
+        // which would then fail.
         "localhost"
     } else {
         "0.0.0.0"

@@ -1,4 +1,4 @@
-//! Certificates, passwords and tokens. What exists is kept, so that the command can be repeated.
+//! Certificates, passwords and tokens. Existing ones are kept, so that the command can be repeated.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,7 +34,7 @@ impl Secrets {
         }
     }
 
-    /// Makes what is missing.
+    /// Generates the missing secrets, and rewrites the files derived from them.
     pub(super) fn ensure(&self, answers: &Answers) -> anyhow::Result<()> {
         let pki = self.dir.join("pki");
         if !pki.join(CA_KEY).exists() {

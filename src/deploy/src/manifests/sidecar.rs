@@ -1,4 +1,4 @@
-//! A router beside an application: as a kustomize component, or written into given manifests.
+//! Adds a router sidecar to applications, with a kustomize component or by rewriting their manifests.
 
 mod lint;
 
@@ -41,7 +41,8 @@ pub(super) fn files(answers: &Answers, cluster: &str) -> Vec<String> {
     ["router.yaml".to_owned()].into_iter().chain(keys).collect()
 }
 
-/// Workloads, and where they have their pod template. The last two end, which a pod with a classic sidecar never does.
+/// The workload kinds and the JSON pointers of their pod templates. The last two must terminate, which a pod with a
+/// classic sidecar never does.
 const KINDS: [(&str, &str); 5] = [
     ("Deployment", TEMPLATE),
     ("StatefulSet", TEMPLATE),
@@ -50,9 +51,9 @@ const KINDS: [(&str, &str); 5] = [
     ("CronJob", "/spec/jobTemplate/spec/template"),
 ];
 const TEMPLATE: &str = "/spec/template";
-/// Files of the patches for these two places.
+/// The patch files for these two template locations.
 const PATCHES: [&str; 2] = ["patch.yaml", "patch-cronjob.yaml"];
-/// Annotation that tells `kubectl logs` and `exec` which container is meant.
+/// Annotation that selects the default container of `kubectl logs` and `exec`.
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// Istio's CNI plugin redirects all other ports to Envoy, which may start only after the router has its certificate.
 const MESH_BYPASS: &str = "traffic.sidecar.istio.io/excludeOutboundPorts";
@@ -64,7 +65,7 @@ fn kinds(answers: &Answers) -> impl Iterator<Item = (&'static str, &'static str)
         .filter(|(kind, _)| answers.sidecar == Sidecar::Native || !kind.ends_with("Job"))
 }
 
-/// Puts a router into a pod's specification, in place of one that is there. It starts before the application and ends after it.
+/// Adds a router to a pod spec, replacing an existing one. It starts before the application and stops after it.
 pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
     let mut ours = container(answers, true);
     for list in ["initContainers", "containers"] {
@@ -151,7 +152,7 @@ pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = 
     ])
 }
 
-/// Puts a router into every workload of some manifests, and adds the Secret that it needs if the folder has it. `dir` is the folder that
+/// Adds a router to every workload in `manifests`, along with its Secret if the folder has it. `dir` is the folder that
 /// `quorate manifests` has written. Returns the manifests and warnings.
 pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<(String, Vec<String>)> {
     let answers = written(dir)?;
@@ -172,7 +173,8 @@ pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Res
     for mut object in parsed.filter(|object| !is_ours(object)) {
         let namespace = object["metadata"]["namespace"].clone();
         if equip(&mut object, &answers, cluster, &mut warnings)? && !namespaces.contains(&namespace) {
-            // Just before its first user: the namespace itself may stand further above.
+            // The Secret goes directly before the first workload that uses it, because an earlier object may create the
+            // namespace.
             if answers.secrets == Custody::Folder {
                 objects.push(given(&answers, dir, cluster, &namespace)?);
             }
@@ -188,7 +190,7 @@ pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Res
     Ok((yaml(&objects)?, warnings))
 }
 
-/// False if the object is no workload.
+/// Adds a router to `object`. Returns false if it is not a workload.
 fn equip(object: &mut Value, answers: &Answers, cluster: &str, warnings: &mut Vec<String>) -> Result<bool, Problem> {
     let Some((kind, template)) = KINDS.into_iter().find(|(kind, _)| object["kind"] == *kind) else {
         return Ok(false);

@@ -11,11 +11,11 @@ use super::placement::place;
 
 /// Name of the StatefulSet; its pods are `supervisor-0` to `supervisor-2`.
 pub(super) const SET: &str = "supervisor";
-/// Service that gives each its DNS name.
+/// The headless Service that gives each supervisor its DNS name.
 pub(super) const PEERS: &str = "supervisors";
 /// Name of their service account.
 const ACCOUNT: &str = "quorate-supervisor";
-/// How many there are.
+/// The number of supervisors.
 pub(super) const COUNT: u16 = 3;
 /// Their ports.
 pub(super) const RAFT: u16 = 7001;
@@ -41,7 +41,7 @@ pub(super) fn apis(answers: &Answers) -> Vec<String> {
         .collect()
 }
 
-/// Their objects.
+/// Their RBAC objects, Services, disruption budget, network policy and StatefulSet.
 pub(super) fn objects(answers: &Answers) -> Vec<Value> {
     let ports = [("raft", RAFT, "raft"), ("link", LINK, "link"), ("api", API, "api")];
     let mut objects = rights(&answers.namespace);
@@ -61,7 +61,8 @@ pub(super) fn objects(answers: &Answers) -> Vec<Value> {
     objects
 }
 
-/// The least that they need: `make test-kubernetes` takes each right away and sees something fail.
+/// Their priority class, service account and minimal RBAC rules. `make test-kubernetes` removes each permission and
+/// checks that something fails.
 fn rights(namespace: &str) -> Vec<Value> {
     let mut objects = vec![
         json!({
@@ -77,7 +78,7 @@ fn rights(namespace: &str) -> Vec<Value> {
         rule("", "events", &["create"]),
     ];
     objects.extend(granted("Role", ACCOUNT, (namespace, ACCOUNT), &here));
-    // Named after the namespace, or a second tier would take the right away from the first.
+    // The name includes the namespace, or a second tier would overwrite the first one's binding.
     let everywhere = [rule("authentication.k8s.io", "tokenreviews", &["create"])];
     objects.extend(granted(
         "ClusterRole",
@@ -116,7 +117,7 @@ fn pod(answers: &Answers) -> Value {
             "startupProbe": probe("/healthz", "api", "HTTPS", (2, 150)),
             "livenessProbe": probe("/healthz", "api", "HTTPS", (10, 6)),
             "readinessProbe": probe("/readyz", "api", "HTTPS", (5, 3)),
-            // No CPU limit: throttling looks like a dead leader.
+            // No CPU limit: a throttled leader would be mistaken for a dead one.
             "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}},
             "securityContext": container_security(),
             "volumeMounts": [

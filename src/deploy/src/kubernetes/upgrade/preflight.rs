@@ -1,4 +1,4 @@
-//! What is looked at before anything is changed.
+//! Checks that run before an installation or upgrade changes anything.
 
 use std::path::Path;
 
@@ -14,7 +14,8 @@ use crate::platform::workloads::{
     CACHE_PASSWORD, DATABASE_PASSWORD, OPERATOR_TOKEN, S3_KEY, SYNCER_TOKEN, registry, triton,
 };
 
-/// Refuses a folder that does not fit what runs. If Helm has installed the tier, the objects become its own, or it would refuse them later.
+/// Fails if the manifests do not match the running deployment. If Helm installed the tier, adds its ownership metadata
+/// to `objects`, without which Helm would later refuse to manage them.
 pub(in crate::kubernetes) async fn prepare(
     kubectl: &Kubectl,
     answers: &Answers,
@@ -88,8 +89,8 @@ fn is_foreign(live: &Value) -> bool {
     !inspect::is_ours(live) && !generated
 }
 
-/// With `secrets: cluster`, what the tier's Job would write. It is written here, so that no new pod starts with the former Secrets. A tier
-/// whose root is neither in the cluster nor in the folder is refused.
+/// With `secrets: cluster`, returns the Secret changes that the tier's Job would make. Applying them first ensures that
+/// no new pod starts with outdated Secrets. Fails if the tier's root CA is neither in the cluster nor in the folder.
 pub(super) async fn secrets(kubectl: &Kubectl, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<custody::Change>> {
     if answers.secrets == Custody::Folder || kubectl.get("secret", "quorate-supervisors").await?.is_none() {
         return Ok(Vec::new());
@@ -97,7 +98,8 @@ pub(super) async fn secrets(kubectl: &Kubectl, dir: &Path, answers: &Answers) ->
     custody::make(&kubernetes(&answers.namespace).await?, dir, answers).await
 }
 
-/// Why an object that is there cannot become what the folder says, and what to do.
+/// The problem and its remedy if a live object conflicts with the manifests: a Secret from another folder, or a
+/// workload that the manifests lack.
 fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
     let (kind, name) = (present["kind"].as_str()?, present["metadata"]["name"].as_str()?);
     let namespace = present["metadata"]["namespace"].as_str().unwrap_or_default();

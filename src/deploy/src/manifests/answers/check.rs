@@ -1,4 +1,4 @@
-//! Answers that parse and cannot work.
+//! Rejects settings that parse but cannot work.
 
 use std::fmt::Display;
 
@@ -8,7 +8,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use super::{Answers, CertManager, FILE};
 
-/// Servers need room beside the buffer pool: connections, the copy of a rebuild, the agent.
+/// The minimum leaves memory beside the buffer pool for connections, a rebuild's copy and the agent.
 const MEMORY_MIN_MIB: u32 = 384;
 /// No Redis or SeaweedFS pod starts with less; such a number was meant as GiB.
 const POD_MEMORY_MIN_MIB: u32 = 16;
@@ -43,7 +43,7 @@ pub(super) const TAKEN: [&str; 13] = [
 ];
 
 impl Answers {
-    /// Checks what the types cannot say.
+    /// Checks the constraints that the types cannot express.
     pub(in crate::manifests) fn check(&self) -> Result<(), Problem> {
         self.check_composition()?;
         self.check_together()?;
@@ -171,7 +171,7 @@ impl Answers {
         }
     }
 
-    /// Checks answers that depend on each other.
+    /// Checks settings that depend on each other.
     fn check_together(&self) -> Result<(), Problem> {
         let mut stores = self.seaweedfs.with_paths("seaweedfs");
         if let Some((path, _)) = stores.find(|(_, store)| store.encrypt_content && !store.tls) {

@@ -9,7 +9,7 @@ use super::{Answers, Sidecar};
 
 /// With its suffixes, a name must fit into a certificate's common name.
 const NAME_MAX: usize = 32;
-/// What is appended to a cluster's name in the names of its objects.
+/// The suffixes that a cluster's objects append to its name.
 const SUFFIXES: [&str; 11] = [
     "create", "database", "filer", "master", "nodes", "ro", "router", "rw", "servers", "tls", "volume",
 ];

@@ -37,7 +37,7 @@ pub(crate) struct Redis {
     pub(crate) memory_mib: u32,
     /// What happens when a master and all its replicas are lost: `store` waits for their data, `cache` gives it up.
     pub(crate) policy: RedisPolicy,
-    /// What a server does that has no room for another key, in Redis's own words: `noeviction`, or for a cache `allkeys-lru`.
+    /// Redis's `maxmemory-policy`, which applies when a server is full: `noeviction`, or `allkeys-lru` for a cache.
     pub(crate) maxmemory_policy: String,
     /// The disk of each pod. Unless set, a new cluster gets four times the memory for keys, and at least 10Gi.
     pub(crate) disk: Disk,
@@ -52,7 +52,7 @@ pub(crate) struct Redis {
     pub(crate) settings: BTreeMap<String, String>,
 }
 
-/// A SeaweedFS with three masters and two filers.
+/// A SeaweedFS cluster with three masters and two filers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Seaweedfs {
@@ -73,20 +73,22 @@ pub(crate) struct Seaweedfs {
     pub(crate) repair: RepairConfig,
     /// SeaweedFS's official image, or one with the same program.
     pub(crate) image: String,
-    /// Volume servers, each on a node of its own. With three, one may be lost and everything still gets two copies.
+    /// Volume servers, each on a separate node. With three, new data still gets two copies while one is lost.
     pub(crate) volumes: u16,
     /// Size of a volume in MiB. A bucket begins with several, each of which has two copies.
     pub(crate) volume_mib: u32,
     /// Memory of a pod in MiB.
     pub(crate) memory_mib: u32,
-    /// Buckets of which sidecars keep copies on their node, so that models stay loaded while the store is away.
+    /// Buckets that sidecars cache on their node, so that models stay loaded while the store is unavailable.
     pub(crate) cached_buckets: Vec<String>,
-    /// The size of each sidecar's copies in GiB; 10 unless set.
+    /// The size of each sidecar's cache in GiB; 10 unless set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cache_gib: Option<NonZeroU16>,
-    /// Mutual TLS for all calls to and between its servers. Servers with it and without cannot reach each other: after a change delete all their pods at once.
+    /// Mutual TLS for all calls to and between its servers. Servers with different settings cannot reach each other, so
+    /// after a change delete all their pods at once.
     pub(crate) tls: bool,
-    /// The same for the content of objects; needs `tls`, and the same restart. With it SeaweedFS cannot read ranges of objects that have server-side encryption.
+    /// Also uses TLS for the content of objects. Requires `tls`, and the same restart. With it, SeaweedFS cannot read
+    /// ranges of objects that have server-side encryption.
     pub(crate) encrypt_content: bool,
     /// Whether routers refuse uploads with server-side encryption. Set it together with `encrypt_content`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -251,7 +253,7 @@ fn secret_file(name: &str, default: &str, file: &str) -> String {
 }
 
 impl Redis {
-    /// A master and its replicas.
+    /// The number of nodes in a shard: a master and its replicas.
     pub(crate) fn shard_size(&self) -> u16 {
         self.replicas.unwrap_or(1).saturating_add(1)
     }

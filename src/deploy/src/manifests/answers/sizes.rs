@@ -10,7 +10,7 @@ use crate::platform::quantity::Quantity;
 const REDIS_COPIES: u64 = 4;
 const REDIS_GIB_MIN: u64 = 10;
 const SCRATCH_GIB_MIN: u64 = 100;
-/// For any other disk without a size.
+/// The default size of any other disk.
 pub(super) const SMALL: &str = "2Gi";
 /// The flags of `weed volume` that keep space free.
 const MIN_FREE_FLAGS: [&str; 2] = ["minFreeSpace", "minFreeSpacePercent"];
@@ -28,7 +28,8 @@ impl Disk {
 }
 
 impl Answers {
-    /// Fills in what is not set. Kubernetes cannot change a claim template, so one that the folder has keeps its size.
+    /// Fills in the sizes that are not set. Kubernetes cannot change a claim template, so a Redis cluster that the
+    /// folder already has keeps its size.
     pub(super) fn derive_sizes(&mut self, dir: &Path) {
         let previous = Previous::read(dir);
         let databases = self.clusters.values_mut().map(|it| &mut it.disk);
@@ -53,7 +54,8 @@ impl Answers {
                 .settings
                 .get("volume")
                 .is_some_and(|it| MIN_FREE_FLAGS.iter().any(|flag| it.contains_key(*flag)));
-            // A cluster that has filled its disks further would turn read-only.
+            // An existing cluster without the flag does not get it: if its disks are already fuller than the limit, it
+            // would become read-only.
             if !is_set && previous.has_flag(&store.name, MIN_FREE_FLAGS[0]) != Some(false) {
                 let flags = store.settings.entry("volume".to_owned()).or_default();
                 flags.insert(

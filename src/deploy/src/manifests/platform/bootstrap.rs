@@ -12,7 +12,7 @@ pub(super) const SECRET: &str = "quorate-model-registry";
 /// The script's file.
 pub(super) const SCRIPT: &str = "database.sql";
 
-/// Can be repeated. A restored database may already have the account, with another password.
+/// The idempotent SQL script. A restored database may already have the account, with another password.
 pub(super) fn script(password: &str) -> String {
     let account = format!("'{DATABASE}'@'%'");
     let password = password.replace('\\', "\\\\").replace('\'', "''");

@@ -1,4 +1,4 @@
-//! Settings that are on for a new platform, while a folder that was written without them keeps what it has.
+//! Settings that are enabled for a new platform, but stay disabled in a folder that was generated without them.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::platform::workloads::triton;
 /// The annotation of Triton's service account that records `own_s3_accounts`.
 pub(super) const OWN_S3_ACCOUNTS: &str = "quorate.io/own-s3-accounts";
 
-/// Sets those that `quorate.yaml` leaves open.
+/// Fills in those of these settings that `quorate.yaml` does not set.
 pub(in crate::manifests) fn fill(platform: &mut Platform, dir: &Path) {
     let file = dir.join(DIR).join("triton.yaml");
     let (is_new, previous) = (!file.exists(), documents(&file));

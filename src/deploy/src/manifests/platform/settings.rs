@@ -1,4 +1,4 @@
-//! What the `platform` section requires of the data tier, and adds to it.
+//! Checks the `platform` section against the data tier, and adds the settings that it implies.
 
 use quorate_output::Problem;
 

@@ -31,7 +31,8 @@ pub(super) fn volume(config: &Seaweedfs) -> Value {
     ]}})
 }
 
-/// Connects the filers' pod to MariaDB, and returns the further objects that this takes. An external store needs none.
+/// Connects the filers' pod to MariaDB, and returns the additional objects that this needs. An external store needs
+/// none.
 pub(super) fn connect(pod: &mut Value, answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     let Some(cluster) = answers.filer_database(config) else {
         return Vec::new();
@@ -52,7 +53,7 @@ fn add_router(pod: &mut Value, answers: &Answers, config: &Seaweedfs, cluster: &
     sidecar::add(pod, answers, cluster);
 }
 
-/// A container that runs a client of the database through a router, until that succeeds.
+/// A container that runs the `mariadb` client through a router, and retries until it succeeds.
 fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&str, &str, &str), end: &str) -> Value {
     let image = answers.clusters.get(cluster).map(|database| database.image.clone());
     let server = match answers.sidecar {
@@ -70,7 +71,8 @@ fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&s
     })
 }
 
-/// Holds back a filer until its database is there: without it a filer ends, and Kubernetes starts it again ever more slowly.
+/// The init container that waits for the filers' database. Without the database a filer exits, and Kubernetes restarts
+/// it with growing backoff.
 fn waits(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
     let schema = schema(config);
     client(
@@ -82,7 +84,7 @@ fn waits(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
     )
 }
 
-/// Makes the filers' database, once.
+/// The Job that creates the filers' database.
 fn prepare(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
     let account = ("admin", format!("quorate-{cluster}"), "admin");
     let create = client(
