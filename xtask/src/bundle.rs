@@ -1,12 +1,12 @@
-//! `cargo xtask bundle`: what a site without internet access needs, as one archive.
+//! `cargo xtask bundle`: one archive for installing at a site without internet access.
 //!
 //! ```text
 //!   program ─┬─► image
 //!            ├─► Debian package with systemd units
-//!            └─► beside both: scripts for images, kubectl plugin, guides, alert rules, list of parts, checksums
+//!            └─► beside both: scripts for images, kubectl plugin, guides, alert rules, SBOM, checksums
 //! ```
 //!
-//! The same source gives the same bytes: owners, modes, order and times are fixed.
+//! The build is reproducible: owners, modes, order and times are fixed.
 
 mod package;
 mod parts;
@@ -23,11 +23,11 @@ use crate::build::{self, Linkage, Profile};
 use crate::context::{Context, describe};
 use crate::image;
 
-/// The version that everything in the bundle has.
+/// The version of everything in the bundle.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The ready folders in `manifests/overlays`.
+/// The prepared configurations in `manifests/overlays`.
 const OVERLAYS: [&str; 2] = ["three-node", "ai-platform"];
-/// Taken over as they are, for people: from the repository to the bundle.
+/// Documentation and examples that are copied unchanged, as `(path in the repository, path in the bundle)`.
 const GUIDES: [(&str, &str); 8] = [
     ("manifests/node", "node"),
     ("manifests/examples", "examples"),
@@ -82,7 +82,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
     Ok(())
 }
 
-/// Everything that goes into the archive.
+/// Writes the archive's contents into `dir`.
 fn fill(context: &Context, dir: &Path, program: &[u8], with_images: Option<&str>) -> anyhow::Result<()> {
     let root = context.root();
     put(&dir.join("quorate"), program, 0o755)?;
@@ -147,7 +147,7 @@ fn add_overlay(root: &Path, dir: &Path, name: &str) -> anyhow::Result<()> {
     put(&dir.join(format!("images/{name}.txt")), &listed.stdout, 0o644)
 }
 
-/// Writes a file and the folders above it.
+/// Writes a file, creating its parent directories.
 fn put(path: &Path, content: &[u8], mode: u32) -> anyhow::Result<()> {
     let folder = path.parent().context("every file is in a folder")?;
     fs::create_dir_all(folder)
@@ -156,7 +156,7 @@ fn put(path: &Path, content: &[u8], mode: u32) -> anyhow::Result<()> {
         .with_context(|| format!("writing `{}`", path.display()))
 }
 
-/// Copies a file or a folder. Who may execute a file stays as it is, everything else of its mode does not.
+/// Copies a file or a directory. Modes are normalized to 755 for executables and 644 for other files.
 fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     if !from.is_dir() {
         let content = fs::read(from).with_context(|| format!("reading `{}`", from.display()))?;

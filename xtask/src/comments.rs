@@ -1,4 +1,4 @@
-//! Finds the comments of a Rust file; the lexers of the ecosystem throw them away.
+//! Finds the comments of a Rust file, which the usual lexers discard.
 
 /// A comment with the line on which it starts.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! Where the repository is and how its tools are called.
+//! Locates the repository and runs its tools.
 
 use std::ffi::OsString;
 use std::hash::{BuildHasher as _, RandomState};
@@ -31,7 +31,7 @@ pub(crate) struct Context {
 impl Context {
     /// `quiet_stdout` keeps stdout free for a JSON report: tools then write to stderr only.
     pub(crate) fn discover(quiet_stdout: bool) -> anyhow::Result<Self> {
-        // Asked when it runs: clones share the folder of builds, and this program may have been built from another.
+        // Read at run time: clones share the build directory, so this program may have been compiled in another clone.
         let manifest = std::env::var_os("CARGO_MANIFEST_DIR").context("run it as `cargo xtask`")?;
         let root = Path::new(&manifest)
             .parent()
@@ -74,7 +74,7 @@ impl Context {
     pub(crate) fn test_environment(&self) -> Environment {
         let mut variables = vec![
             ("PROPTEST_RNG_SEED", self.seed().to_string().into()),
-            // Labs on a busy machine would otherwise hold elections that no test has asked for.
+            // Labs on a busy machine would otherwise have spurious Raft elections.
             ("QUORATE_LAB_RAFT_PROFILE", "tolerant".into()),
         ];
         variables.extend((self.level < Level::Verify).then(|| ("QUORATE_CASES_PERCENT", "20".into())));
@@ -91,7 +91,7 @@ impl Context {
         &self.root
     }
 
-    /// Where build output goes.
+    /// Cargo's target directory.
     pub(crate) fn target(&self) -> PathBuf {
         self.root
             .join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
@@ -163,7 +163,7 @@ pub(crate) fn is_root() -> io::Result<bool> {
     Ok(std::fs::metadata("/proc/self")?.uid() == 0)
 }
 
-/// The command as one could type it.
+/// Formats the command line for messages.
 pub(crate) fn describe(command: &Command) -> String {
     let mut words = vec![command.get_program().to_string_lossy().into_owned()];
     words.extend(command.get_args().map(|arg| arg.to_string_lossy().into_owned()));

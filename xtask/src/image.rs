@@ -1,7 +1,7 @@
-//! `cargo xtask image`: the container image, written without a container engine.
+//! `cargo xtask image`: writes the container image without a container engine.
 //!
-//! One layer with one static program. Owner, mode and time are fixed, so that the same source gives the same bytes. The archive is the one of
-//! `docker save`: `ctr images import`, `docker load` and `skopeo` take it.
+//! The image has one layer with one static program. Owner, mode and time are fixed, so that the build is reproducible.
+//! The archive has the format of `docker save`, which `ctr images import`, `docker load` and `skopeo` accept.
 
 use std::fs;
 use std::io::Write as _;
@@ -49,7 +49,7 @@ pub(crate) fn image(context: &Context, options: &ImageOptions) -> anyhow::Result
     Ok(())
 }
 
-/// The archive: a layer, the image's configuration, and the list of both.
+/// Builds the archive: the layer, the image's configuration and the manifest.
 pub(crate) fn archive(program: &[u8], tag: &str) -> anyhow::Result<Vec<u8>> {
     let layer = tar(&[("quorate", program, 0o755)])?;
     let digest = hex(&layer);

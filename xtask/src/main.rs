@@ -88,14 +88,14 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            // Nothing is left to be done when the terminal is gone.
+            // If stderr is closed, the error cannot be reported.
             let _ = writeln!(std::io::stderr(), "xtask: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// Whether everything that was asked for holds.
+/// Runs a subcommand, and returns whether all selected checks passed.
 fn run(verb: &Verb) -> anyhow::Result<bool> {
     match verb {
         Verb::Check(selection) => gate(Level::Check, selection),

@@ -1,4 +1,4 @@
-//! What a step found.
+//! The result of a stage.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -47,15 +47,15 @@ impl AddAssign for Tally {
 /// The verdict of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Holds.
+    /// The check passed.
     Passed,
-    /// Broken; each line names one place and its remedy.
+    /// The check failed. Each entry names one location and its remedy.
     Failed(Vec<String>),
-    /// Could not be looked at, and why.
+    /// The check did not run, for this reason.
     Skipped(String),
 }
 
-/// A verdict with what was counted and a remark for the summary.
+/// A verdict with its counts and a note for the summary.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) verdict: Verdict,
@@ -89,7 +89,7 @@ impl Outcome {
         }
     }
 
-    /// Passed when there is nothing to complain about.
+    /// Passes if `findings` is empty.
     pub(crate) fn from_findings(findings: Vec<String>, note: impl Into<String>) -> Self {
         if findings.is_empty() {
             return Self::passed(note);
@@ -105,8 +105,8 @@ impl Outcome {
         }
     }
 
-    /// A test run: the tally is its own, and an exit code that the tally does not explain counts as
-    /// one failure more (a crash, a target that does not compile).
+    /// The outcome of a test run. A failing exit code without a failed test counts as one failure: a crash, or a target
+    /// that does not compile.
     pub(crate) fn from_tests(mut tally: Tally, exit_ok: bool) -> Self {
         if !exit_ok && tally.failed == 0 {
             tally.failed = 1;
@@ -124,7 +124,7 @@ impl Outcome {
         }
     }
 
-    /// A suite, with each failed test as a finding.
+    /// The outcome of a suite, with one finding per failed test.
     pub(crate) fn from_results(tests: Vec<TestResult>, exit_ok: bool) -> Self {
         let (mut tally, mut findings) = (Tally::default(), Vec::new());
         for test in &tests {

@@ -28,7 +28,7 @@ pub(crate) struct Done {
 pub(crate) struct Report<'a> {
     context: &'a Context,
     done: Vec<Done>,
-    /// Tests of higher levels.
+    /// The number of tests that run only at higher levels.
     left_out: u64,
 }
 

@@ -1,7 +1,7 @@
-//! The report `scenarios.md`: what can happen to the tier, the test that shows it, and how that test ended in this run.
+//! The report `scenarios.md`: each failure scenario, the test that covers it, and that test's result in this run.
 //!
-//! A test is a scenario if a paragraph of its doc comment begins with `Scenario:`. The routers' numbered scenarios are read from their
-//! lists of cases.
+//! A test is a scenario if a paragraph of its doc comment begins with `Scenario:`. The routers' numbered scenarios are
+//! read from their lists of cases.
 
 mod find;
 mod page;

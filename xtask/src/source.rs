@@ -24,7 +24,7 @@ impl Source {
         syn::parse_file(&self.text).with_context(|| format!("parsing {}", self.path.display()))
     }
 
-    /// `path:line: what`
+    /// Formats a finding as `path:line: message`.
     pub(crate) fn finding(&self, line: usize, what: &str) -> String {
         format!("{}:{line}: {what}", self.path.display())
     }
@@ -35,7 +35,7 @@ pub(crate) fn rust_files(root: &Path) -> anyhow::Result<Vec<Source>> {
     files(root, ".rs")
 }
 
-/// All files below `root` whose names end so, sorted by path; build output and hidden folders are left out.
+/// All files below `root` whose names end with `suffix`, sorted by path. Build output and hidden entries are skipped.
 pub(crate) fn files(root: &Path, suffix: &str) -> anyhow::Result<Vec<Source>> {
     let mut paths = Vec::new();
     collect(root, suffix, &mut paths)?;

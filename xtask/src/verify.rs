@@ -23,7 +23,7 @@ enum Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    /// Level by level, the steps first.
+    /// All stages in running order: by level, and within a level the steps, the suites, then the system tests.
     fn all(suites: &'a [Suite]) -> Vec<Self> {
         let mut all: Vec<Self> = steps::ALL.iter().map(Self::Step).collect();
         all.extend(suites.iter().map(Self::Suite));

@@ -21,7 +21,8 @@ const COMPLETIONS: [(&str, &str); 3] = [
 /// Attempts to run a program that was just written, and the pause between them.
 const BUSY_LOOKS: u32 = 100;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
-/// Makes the user as whom supervisors and routers run. Nothing is started, and nothing that runs is restarted: that has an order.
+/// The `postinst` script. It creates the user that runs supervisors and routers. It starts and restarts no service,
+/// because an upgrade must restart them in a specific order.
 const AFTER_INSTALL: &str = "#!/bin/sh
 set -e
 [ \"$1\" = configure ] || exit 0
@@ -50,7 +51,8 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
         let mut asking = Command::new(tree.join("usr/bin/quorate"));
         asking.args(["completions", shell]);
         let mut said = asking.output();
-        // Another thread that starts a process holds the file open for a moment, as tests do.
+        // When another thread forks, as in tests, the child briefly holds the file open for writing, and running it
+        // fails with ETXTBSY.
         for _ in 0..BUSY_LOOKS {
             if !matches!(&said, Err(error) if error.kind() == ErrorKind::ExecutableFileBusy) {
                 break;
@@ -74,7 +76,7 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
     );
     put(&tree.join("DEBIAN/control"), control.as_bytes(), 0o644)?;
     fs::create_dir_all(dir)?;
-    // Files are dated to the beginning of time, so that the same source gives the same bytes.
+    // All files are dated to the Unix epoch, so that the build is reproducible.
     let mut build = Command::new("dpkg-deb");
     build
         .env("SOURCE_DATE_EPOCH", "0")

@@ -1,4 +1,4 @@
-//! The list of parts (SBOM), in CycloneDX's JSON: every crate that is in the program.
+//! The software bill of materials in CycloneDX JSON: every crate that is linked into the program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::VERSION;
 use crate::context::Context;
 
-/// The document. Its parts stand in the order of their names.
+/// Builds the document, with its components sorted by name.
 pub(super) fn list(context: &Context) -> anyhow::Result<Value> {
     let platform = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
     let metadata = MetadataCommand::new()

@@ -1,4 +1,4 @@
-//! Finds the tests that stand for a scenario.
+//! Finds the tests that represent a scenario.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,9 +8,9 @@ use syn::{Attribute, Expr, ItemConst, ItemFn, Lit, Meta};
 
 use crate::source::Source;
 
-/// What begins the paragraph of a doc comment that makes a test a scenario.
+/// The prefix of the doc comment paragraph that makes a test a scenario.
 const MARK: &str = "Scenario:";
-/// Each test in here must say what it stands for.
+/// Every test in this directory must describe its scenario.
 const LAB: &str = "chaos-tests/tests/lab";
 /// Cases whose names begin with a number are scenarios here, too.
 const ROUTERS: [&str; 3] = [
@@ -22,7 +22,7 @@ const ROUTERS: [&str; 3] = [
 /// One scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Scenario {
-    /// What happens, in an operator's words.
+    /// The description for operators.
     pub(super) what: String,
     /// Name of the test, as a test run prints it.
     pub(super) test: String,
@@ -66,7 +66,7 @@ pub(super) fn of_suite(file: &Source) -> impl Iterator<Item = Scenario> {
     })
 }
 
-/// Tests on the lab that do not say what they stand for.
+/// A finding for each lab test without a scenario paragraph.
 pub(crate) fn unexplained(files: &[Source]) -> anyhow::Result<Vec<String>> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| file.path.starts_with(LAB)) {
@@ -85,12 +85,13 @@ fn is_of_router(file: &Source) -> bool {
     ROUTERS.iter().any(|folder| file.path.starts_with(folder))
 }
 
-/// Parsing every file takes seconds.
+/// A cheap filter, because parsing every file takes seconds.
 fn may_hold(file: &Source) -> bool {
     is_of_router(file) || file.text.contains(&format!("/// {MARK}"))
 }
 
-/// `faults::` for `chaos-tests/tests/lab/faults.rs`, as test runs print it; nothing for a file that is its own program.
+/// The module prefix that test runs print: `faults::` for `chaos-tests/tests/lab/faults.rs`, and empty for a file that
+/// is its own test program.
 fn module(path: &Path) -> String {
     let parts: Vec<&str> = path.iter().filter_map(|part| part.to_str()).collect();
     let below = parts.iter().position(|part| *part == "tests");
@@ -125,9 +126,9 @@ struct Test {
 #[derive(Debug, Default)]
 struct Tests {
     functions: Vec<Test>,
-    /// Cases of the router that have a number or say what they stand for: name and function.
+    /// The name and function of each router case that has a number or a scenario paragraph.
     cases: Vec<(String, String)>,
-    /// What functions that are no tests by themselves say.
+    /// The scenario paragraphs of functions without a test attribute, by function name.
     explained: BTreeMap<String, String>,
 }
 

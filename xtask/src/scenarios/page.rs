@@ -1,11 +1,11 @@
-//! The page as text.
+//! Renders the scenario report as Markdown.
 
 use std::fmt::Write as _;
 
 use super::find::Scenario;
 use crate::suites::TestResult;
 
-/// Where scenarios are shown, by the folder of their tests; the last one takes what is left.
+/// Each section's title and the directory of its tests. The last section takes the remaining scenarios.
 const SECTIONS: [(&str, &str); 11] = [
     ("The whole tier", "chaos-tests/tests/lab"),
     ("One node: a server under its agent", "src/agent"),

@@ -1,4 +1,4 @@
-//! Alert rules and dashboard: the rules do what their tests say, and every metric that they name exists.
+//! Checks that the alert rules pass their tests, and that every metric in the rules and dashboards exists.
 
 use std::process::{Command, Stdio};
 

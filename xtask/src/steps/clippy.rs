@@ -8,7 +8,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     lint(context, &[&["--workspace", "--all-targets", "--features", OPTIONAL]])
 }
 
-/// The code behind features for which other crates are checked a second time.
+/// Lints the code behind features that require a second check of other crates.
 pub(super) fn run_variants(context: &Context) -> anyhow::Result<Outcome> {
     // With an example, dependencies have the features of the first run and are not checked again.
     let next = [

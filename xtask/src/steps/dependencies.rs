@@ -1,8 +1,7 @@
-//! Who may know whom.
+//! Checks which crates may depend on which.
 //!
-//! The table is §"The crates" of `docs/architecture.md`. Only direct dependencies are listed there and
-//! checked here, for normal and build dependencies as for those of tests. Crates that must not be in
-//! the program at all are looked for in the whole resolved graph.
+//! The table mirrors "The crates" in `docs/architecture.md`. It covers direct dependencies only: normal, build and dev.
+//! Banned crates are searched for in the whole resolved graph.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -174,7 +173,7 @@ const ARROWS: [(&str, &[&str]); 27] = [
 /// Any crate may have it as a dev-dependency.
 const TEST_KIT: &str = "quorate-testkit";
 
-/// The composition of the program, and the tools around it; they may use anything.
+/// The crates that compose the program, and the tools. They may depend on any workspace crate.
 const UNBOUND: [&str; 6] = [
     "quorate",
     "quorate-cli",
@@ -184,13 +183,13 @@ const UNBOUND: [&str; 6] = [
     "xtask",
 ];
 
-/// Pure crates and all the foreign crates they may name outside tests.
+/// Pure crates, and the only external crates that they may use outside tests.
 const PURE: [(&str, &[&str]); 2] = [
     ("quorate-model", &["serde", "thiserror"]),
     ("quorate-planner", &["serde", "thiserror"]),
 ];
 
-/// Foreign crates and the only crates that may name them.
+/// External crates, and the only workspace crates that may depend on them.
 const OWNED: [(&str, &[&str]); 6] = [
     ("openraft", &["quorate-raft"]),
     ("redb", &["quorate-raft"]),
@@ -200,7 +199,7 @@ const OWNED: [(&str, &[&str]); 6] = [
     ("k8s-openapi", &["quorate-kubernetes", "quorate-deploy"]),
 ];
 
-/// Of these, what the tests of any crate may name too: they are clients.
+/// The entries of `OWNED` that any crate's tests may use as clients.
 const CLIENTS: [&str; 1] = ["redis"];
 
 /// Crates that must not be in the graph of the build target, and why.
@@ -236,7 +235,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     Ok(Outcome::from_findings(findings, note))
 }
 
-/// What one crate of the workspace names, split into ours and foreign.
+/// The direct dependencies of one workspace crate, split into workspace and external crates.
 #[derive(Debug, Clone, Default)]
 struct Links {
     name: String,

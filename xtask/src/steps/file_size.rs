@@ -1,4 +1,4 @@
-//! A file that is read in one sitting.
+//! Limits the length of source files.
 
 use crate::context::Context;
 use crate::outcome::Outcome;

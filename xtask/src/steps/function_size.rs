@@ -1,7 +1,7 @@
-//! Functions that fit on a screen, or say why not.
+//! Limits the length of functions.
 //!
-//! Clippy's `too_many_lines` holds the same limit where it looks; this step also sees code that is
-//! configured out on this machine and demands that an exception carries its reason.
+//! Clippy's `too_many_lines` enforces the same limit on compiled code. This step also covers code that `cfg` excludes
+//! on this machine, and requires a reason for each exception.
 
 use syn::Meta;
 use syn::punctuated::Punctuated;
@@ -25,7 +25,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
     Ok(Outcome::from_findings(findings, format!("{functions} functions")))
 }
 
-/// Number of functions and what is wrong with them.
+/// Returns the number of functions in the file, and the findings.
 fn check(file: &Source) -> anyhow::Result<(usize, Vec<String>)> {
     let syntax = file.syntax()?;
     let mut functions = Functions {

@@ -7,9 +7,9 @@ use crate::context::Context;
 use crate::outcome::{Outcome, Tally};
 use crate::stopwatch::Stopwatch;
 
-/// Unless `FUZZ_S` says otherwise.
+/// The duration, unless `FUZZ_S` is set.
 const SECONDS: u64 = 60;
-/// Of each test in one round, which takes a few seconds.
+/// Cases per test in one round, which takes a few seconds.
 const CASES: u64 = 3000;
 const TESTS: [&str; 8] = [
     "test",

@@ -1,4 +1,4 @@
-//! Reference pages come from the code; this step generates them anew and compares.
+//! Regenerates the reference pages from the code and compares them with the committed ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,4 @@
-//! What must not stay behind in a finished change.
+//! Finds leftovers of unfinished work: to-do marks, debugging macros and tests that are ignored without a reason.
 
 use proc_macro2::{Delimiter, TokenTree};
 
@@ -10,7 +10,7 @@ use crate::source::{self, Source};
 /// Words that postpone work; the tracker is the place for it.
 const MARKS: [&str; 3] = ["TODO", "FIXME", "XXX"];
 
-/// Macros for the time of writing only.
+/// Macros that must not be committed.
 const MACROS: [&str; 3] = ["dbg", "todo", "unimplemented"];
 
 pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
@@ -47,7 +47,7 @@ fn marks(file: &Source) -> Vec<String> {
     findings
 }
 
-/// Looks at the first tokens only.
+/// Checks whether `tokens` begins with a forbidden macro call or a bare `#[ignore]`.
 fn offence(tokens: &[TokenTree]) -> Option<(usize, String)> {
     match tokens {
         [TokenTree::Ident(name), TokenTree::Punct(bang), TokenTree::Group(_), ..]

@@ -1,4 +1,4 @@
-//! A page that points nowhere was written for somebody who then finds nothing.
+//! Checks that the relative links in Markdown pages point to existing files.
 
 use std::path::Path;
 
@@ -26,7 +26,7 @@ fn check(page: &Source, exists: &dyn Fn(&Path) -> bool) -> Vec<String> {
     findings
 }
 
-/// Where the links of a line lead, as far as that is a file of ours.
+/// The targets of a line's relative links, without their anchors.
 fn targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](")
         .skip(1)

@@ -1,4 +1,4 @@
-//! The stages of the gate that are no suites of tests, cheap ones first.
+//! The stages of the gate other than test suites, cheap ones first.
 
 mod alerts;
 mod clippy;

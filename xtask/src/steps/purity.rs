@@ -1,6 +1,6 @@
-//! Model and planner decide; they must decide the same thing every time.
+//! Checks that the model and the planner are deterministic.
 //!
-//! No clock, no chance, no iteration order of a hash map, no IO. Time and identity are inputs there.
+//! They must not use clocks, randomness, hash map iteration order or IO. Time and identifiers are passed in as inputs.
 
 use std::path::Path;
 
@@ -11,13 +11,13 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 use crate::source::{self, Source};
 
-/// Folders that hold nothing but decisions.
+/// The crates that must be deterministic.
 const PURE: [&str; 2] = ["src/model", "src/planner"];
 
-/// Folder in which even the word for waiting is out of place; the model declares asynchronous ports.
+/// The crate in which `async` is also forbidden. The model is exempt because it declares asynchronous ports.
 const SYNCHRONOUS: &str = "src/planner";
 
-/// Names that have no innocent meaning, and what to use.
+/// Forbidden identifiers, with the reason or the alternative.
 const NAMES: [(&str, &str); 11] = [
     ("HashMap", "its order differs between runs: BTreeMap"),
     ("HashSet", "its order differs between runs: BTreeSet"),
@@ -73,7 +73,7 @@ fn check(file: &Source) -> anyhow::Result<Vec<String>> {
     Ok(findings)
 }
 
-/// Finds `std::fs` and its like in paths and in imports, nested ones included.
+/// Finds the modules in `MODULES` in paths and in imports, nested ones included.
 struct StdModules<'a> {
     file: &'a Source,
     findings: &'a mut Vec<String>,

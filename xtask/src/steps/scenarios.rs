@@ -1,4 +1,4 @@
-//! Every test on the MariaDB lab says what happens to the tier.
+//! Checks that every test on the MariaDB lab describes its scenario.
 
 use crate::context::Context;
 use crate::outcome::Outcome;

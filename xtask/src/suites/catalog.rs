@@ -34,7 +34,7 @@ pub(super) struct Test {
     pub(super) skipped: bool,
 }
 
-/// All of them.
+/// All test programs and their tests.
 #[derive(Debug)]
 pub(crate) struct Catalog {
     binaries: BTreeMap<String, Binary>,

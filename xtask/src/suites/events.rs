@@ -16,7 +16,7 @@ pub(crate) enum Ending {
     Passed,
     /// Passed after its set-up was repeated.
     Flaky,
-    /// With the end of its output.
+    /// Failed, with the last lines of its output.
     Failed(String),
     Skipped,
 }
@@ -30,7 +30,7 @@ pub(crate) struct TestResult {
     pub(crate) took: Duration,
 }
 
-/// What has ended so far, by `package::target$name`.
+/// The results so far, keyed by `package::target$name`.
 #[derive(Debug, Default)]
 pub(super) struct Events(BTreeMap<String, (Ending, Duration)>);
 

@@ -37,7 +37,7 @@ pub(super) fn list(context: &Context) -> anyhow::Result<Value> {
     serde_json::from_slice(&output.stdout).context("reading nextest's list")
 }
 
-/// Runs these tests, each in a process of its own. Returns whether nextest ended well.
+/// Runs these tests, each in a process of its own. Returns whether nextest exited successfully.
 pub(super) fn run(
     context: &Context,
     suite: &Suite,

@@ -14,7 +14,7 @@ use super::table::Suite;
 use crate::context::Environment;
 use crate::stopwatch::Stopwatch;
 
-/// Runs `tests`, which are all of one program. Returns whether that ended well.
+/// Runs `tests`, which all belong to one program. Returns whether it exited successfully.
 pub(super) fn run(
     catalog: &Catalog,
     suite: &Suite,

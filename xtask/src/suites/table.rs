@@ -87,7 +87,8 @@ impl Table {
         Ok(())
     }
 
-    /// The rule of each `(binary, name)`. Fails if a test has none, or if a rule decides nothing, as after a test was renamed.
+    /// The rule of each `(binary, name)`. Fails if a test has none, or if a rule selects no test, as after a test was
+    /// renamed.
     pub(super) fn assign(&self, tests: &[(&str, &str)]) -> anyhow::Result<Vec<&Rule>> {
         let rule_of = |&(binary, name): &(&str, &str)| {
             let matching = self.rules.iter().filter(|rule| rule.matches(binary, name));
