@@ -1,4 +1,6 @@
-//! Which replica takes the next reader: the one with the fewest, unless its door has just failed.
+//! Least-connections balancing of readers over the replicas.
+//!
+//! A replica whose proxy has just failed is tried last, and ties are broken round-robin.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +11,8 @@ use quorate_model::{Moment, NodeId};
 
 use crate::route::{Access, Route};
 
-/// How long a node whose door failed is tried last. The supervisors take it off the table in about the same time.
+/// How long a node is tried last after its proxy failed. The supervisors remove it from the route table in about the
+/// same time.
 const SHUN: Duration = Duration::from_secs(1);
 
 /// Open connections and recent failures by node.
@@ -28,7 +31,7 @@ struct Use {
     shunned_until: Moment,
 }
 
-/// A connection counted for its node; given back when dropped.
+/// Counts one open connection to a node until it is dropped.
 #[derive(Debug)]
 pub struct Share {
     balance: Arc<Balance>,
@@ -36,7 +39,8 @@ pub struct Share {
 }
 
 impl Balance {
-    /// Whom to dial, in order; the primary is the last resort of readers, and the leader the only one of writers.
+    /// The endpoints to dial, in order. Writers get only the primary or the elected node; readers get the replicas,
+    /// then the primary.
     pub fn targets(&self, route: &Route, access: Access, now: Moment) -> Vec<Endpoint> {
         if access == Access::Write {
             return route.leader().into_iter().cloned().collect();
@@ -71,7 +75,7 @@ impl Balance {
         }
     }
 
-    /// The node's door failed.
+    /// Records a failure of the node's proxy, so that the node is tried last for `SHUN`.
     pub fn failed(&self, node: &NodeId, now: Moment) {
         let mut inner = self.lock();
         inner.nodes.retain(|_, node| node.open > 0 || node.shunned_until > now);

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::ClientTls as Files;
 
-/// How often the files are looked at; certificates are replaced days before they end.
+/// How often the certificate files are reloaded. Certificates are replaced days before they expire.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
 /// The certificate that clients see; replaced as a whole.
@@ -36,7 +36,7 @@ enum Source {
     SelfSigned { fingerprint: [u8; 32] },
 }
 
-/// The files cannot be used.
+/// A certificate or key file cannot be used.
 #[derive(Debug, Error)]
 #[error("`{}` (`client_tls.{field}`) cannot be used: {why}", path.display())]
 pub struct ClientTlsError {
@@ -98,7 +98,7 @@ impl ClientTls {
         Ok(())
     }
 
-    /// Looks at the files now and then until `stop`; files that cannot be used leave the present certificate in place.
+    /// Reloads the files periodically until `stop`. If they are unusable, the current certificate stays in place.
     pub async fn keep_fresh(self: Arc<Self>, stop: CancellationToken) {
         let mut failing = false;
         while !self.is_self_signed() {
@@ -121,12 +121,12 @@ impl ClientTls {
         }
     }
 
-    /// For the next client.
+    /// An acceptor with the current certificate.
     pub fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(self.current.load_full())
     }
 
-    /// Whether clients without TLS are sent away.
+    /// Whether clients without TLS are refused.
     pub const fn required(&self) -> bool {
         matches!(&self.source, Source::Files(files) if files.required)
     }

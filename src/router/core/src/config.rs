@@ -1,4 +1,4 @@
-//! How a router is set up.
+//! The router's configuration.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,10 +32,10 @@ pub use self::list::OneOrMany;
 pub use self::redis::{Durability, RedisSide, ReplicaReads};
 pub use self::s3::{S3Cache, S3Side, S3Verify};
 
-/// The settings as of now: replaced as a whole when they are read again, and looked at wherever one is needed.
+/// The current settings. A reload replaces them as a whole, so load them at each use.
 pub type Live = Arc<ArcSwap<Config>>;
 
-/// The same for one entry of `redis`.
+/// The current settings of one `redis` entry.
 pub type LiveRedis = Arc<ArcSwap<RedisSide>>;
 
 /// One router's settings.
@@ -120,17 +120,17 @@ const fn one() -> usize {
     1
 }
 
-/// Where to listen. Applications speak plain MySQL here, so it should stay on loopback.
+/// Listen addresses. Applications use unencrypted MySQL here, so keep them on loopback.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Listen {
-    /// For reading and writing: statement by statement, reads to replicas and everything else to the primary.
+    /// Read/write splitting listener: reads go to replicas, all other statements to the primary.
     pub rw: SocketAddr,
     /// Read-only listener. Each connection goes to a replica, or to the primary if none accepts it and `reads.primary` allows it.
     /// Statements are not inspected: replicas refuse writes, but the primary does not.
     pub ro: SocketAddr,
-    /// For reading and writing at connection level: every byte goes to the primary untouched, and the connection ends with
-    /// its epoch. None unless set.
+    /// Pass-through listener: all bytes go to the primary unparsed, and a connection is closed when its epoch ends.
+    /// None unless set.
     pub tunnel: Option<SocketAddr>,
     /// For `/healthz`, `/readyz` and `/metrics`; none unless set.
     pub admin: Option<SocketAddr>,
@@ -223,14 +223,14 @@ impl Limits {
     }
 }
 
-/// Most threads: more than any sidecar may take.
+/// Upper bound of `threads`, far above what a sidecar needs.
 const THREADS_MAX: usize = 64;
 
-/// Most that a semaphore-backed limit may be; far above any machine's sockets.
+/// Upper bound of the connection limits, far above any machine's socket capacity.
 const LIMIT_MAX: usize = 1_000_000;
 
 impl Config {
-    /// Checks what the types cannot say.
+    /// Checks the constraints that the types cannot express.
     ///
     /// # Errors
     /// [`Error::Config`] with the field and the remedy.
@@ -297,7 +297,7 @@ impl Config {
 }
 
 impl Listen {
-    /// What is wrong with it: the field and the remedy.
+    /// The first invalid field, and its problem.
     fn wrong(&self) -> Option<(String, String)> {
         let bad = self.proxy_from.iter().find(|it| Network::parse(it).is_none())?;
         let problem = format!("has `{bad}`, which is no network such as `10.0.0.0/8`");

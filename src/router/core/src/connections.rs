@@ -1,4 +1,8 @@
-//! Which connections live under which epoch, and how an epoch's connections are ended together.
+//! Tracks server connections by epoch, and closes those of ended epochs.
+//!
+//! Inputs: registrations, and a cut for each new epoch. Rule: a cut raises the floor, cancels every connection below it
+//! and refuses new ones below it. Invariant: `drained` reaches an epoch only when no connection of a lower epoch is
+//! left, which the router's confirmation relies on.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -7,8 +11,8 @@ use quorate_model::{Epoch, NodeId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Every connection to a door, by epoch. A seat is taken *before* a door is dialled, so that none is missed by a cut
-/// that comes in between.
+/// All connections to agents' proxies, by epoch. A connection is registered *before* it is dialled, so that a
+/// concurrent cut cannot miss it.
 #[derive(Debug)]
 pub struct Connections {
     inner: Mutex<Inner>,
@@ -26,11 +30,11 @@ struct Inner {
 struct Term {
     seats: u64,
     end: CancellationToken,
-    /// Children of `end`, each shared with the seats at that node.
+    /// Child tokens of `end`, each shared with the guards of the connections to that node.
     nodes: BTreeMap<NodeId, Arc<CancellationToken>>,
 }
 
-/// A connection's place under its epoch; given back when dropped.
+/// Registers a connection under its epoch until it is dropped.
 #[derive(Debug)]
 pub struct Seat {
     connections: Arc<Connections>,
@@ -48,7 +52,7 @@ impl Connections {
         })
     }
 
-    /// Takes a seat; none if the epoch has ended.
+    /// Registers a connection. Returns `None` if the epoch has ended.
     pub fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<Seat> {
         self.seat(epoch, |term| Arc::new(term.end.clone()))
     }
@@ -70,7 +74,7 @@ impl Connections {
         end.is_some_and(|end| Arc::strong_count(end) > 1)
     }
 
-    /// Ends the connections that clients have to a node now.
+    /// Closes the current client connections to a node.
     pub fn end_at(&self, epoch: Epoch, node: &NodeId) {
         if let Some(end) = self
             .lock()
@@ -96,7 +100,7 @@ impl Connections {
         })
     }
 
-    /// Ends every epoch below `below` for good. Says how many connections that ends.
+    /// Permanently ends every epoch below `below`. Returns the number of connections that this closes.
     pub fn cut(&self, below: Epoch) -> u64 {
         let mut inner = self.lock();
         inner.floor = inner.floor.max(below);
@@ -111,7 +115,7 @@ impl Connections {
         seats
     }
 
-    /// The highest epoch below which no seat is taken any more.
+    /// The highest epoch below which no connection is left.
     pub fn drained(&self) -> watch::Receiver<Epoch> {
         self.drained.subscribe()
     }
@@ -121,7 +125,7 @@ impl Connections {
         self.floor.subscribe()
     }
 
-    /// Seats taken.
+    /// The number of registered connections.
     pub fn count(&self) -> u64 {
         self.lock().terms.values().map(|term| term.seats).sum()
     }
@@ -153,7 +157,7 @@ impl Connections {
 }
 
 impl Seat {
-    /// Resolves when the epoch has ended: then drop everything that was opened under it, and the seat last.
+    /// Resolves when the epoch has ended. The caller must then drop everything opened under it, and this guard last.
     pub async fn ended(&self) {
         self.end.cancelled().await;
     }

@@ -1,4 +1,4 @@
-//! Runs the [`Machine`]: the only task that decides.
+//! Runs the [`Machine`]: feeds it events and executes its effects. No other task makes routing decisions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::state_file::StateFile;
 
 /// Pause after a failure to write the state file.
 const DISK_PAUSE: Duration = Duration::from_secs(1);
-/// Tables are rare, and a disk that is full shall be known before a failover needs it.
+/// How often the disk is probed. Tables are rare, and a full disk must be noticed before a failover needs it.
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 
 /// The machine and everything that its effects act on.
@@ -39,19 +39,19 @@ pub struct Driver {
     pub routes: Routes,
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
-    /// To the links.
+    /// Passes reports to the supervisor links.
     pub reports: watch::Sender<Option<RouterReport>>,
-    /// To the disk.
+    /// Passes tables to the state file's writer.
     pub to_disk: watch::Sender<Option<RouteTable>>,
-    /// From the disk.
+    /// The writer's latest failure.
     pub disk_fault: watch::Receiver<Option<String>>,
-    /// From the reader of the servers' accounts.
+    /// Why the servers' accounts cannot be read.
     pub login_fault: watch::Receiver<Option<String>>,
-    /// From the probes that run while the primary is unreachable.
+    /// The results of the probes that run while the primary is unreachable.
     pub alternatives: watch::Receiver<BTreeSet<NodeId>>,
 }
 
-/// What the driver listens to.
+/// The driver's event sources.
 #[derive(Debug)]
 pub struct Inputs {
     /// The incoming route tables.
@@ -63,12 +63,12 @@ pub struct Inputs {
 }
 
 impl Driver {
-    /// Takes up an earlier run's table, before anything is accepted.
+    /// Restores the table of an earlier run. Call it before accepting clients.
     pub fn restore(&mut self, table: RouteTable) {
         self.handle(Event::Restored(table));
     }
 
-    /// Takes up a table that came in another way than from a supervisor.
+    /// Applies a table that did not come from a supervisor link.
     pub fn follow(&mut self, table: RouteTable) {
         self.handle(Event::Table(table));
     }
@@ -140,7 +140,7 @@ impl Driver {
     }
 }
 
-/// Puts tables on disk.
+/// Writes route tables to the state file.
 #[derive(Debug)]
 pub struct Writer {
     /// Where the table is stored.
@@ -156,7 +156,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Writes the latest table, again and again until it is on disk, and probes the disk between tables.
+    /// Writes the latest table, retrying until it is on disk, and probes the disk between tables.
     pub async fn run(mut self, stop: CancellationToken) {
         loop {
             let table = tokio::select! {
@@ -181,7 +181,7 @@ impl Writer {
         }
     }
 
-    /// Without a table it is a probe. Says whether it worked.
+    /// Writes the table, or probes the disk if there is none. Returns whether it succeeded.
     async fn write(&self, table: Option<RouteTable>) -> bool {
         let file = self.file.clone();
         let write = move || table.map_or_else(|| file.probe(), |table| file.replace(&table));

@@ -1,4 +1,4 @@
-//! Why a router cannot start or go on.
+//! Fatal errors of the router.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,53 +8,53 @@ use quorate_api::tls::TlsError;
 use quorate_model::ClusterId;
 use thiserror::Error;
 
-/// Why a router cannot start or go on.
+/// Why a router cannot start or continue.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// The configuration contradicts itself.
+    /// The configuration is invalid.
     #[error("configuration: `{field}` {problem}")]
     Config {
         /// Which field.
         field: String,
-        /// What is wrong and what to do.
+        /// The problem and its remedy.
         problem: String,
     },
-    /// An address is not to be had.
+    /// An address cannot be bound.
     #[error("cannot listen on {address} (`{field}`); {remedy}")]
     Listen {
         /// The setting: `listen.rw`, for example.
         field: &'static str,
         /// Which address.
         address: SocketAddr,
-        /// What to do.
+        /// The advice for the operator.
         remedy: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The system gives no thread.
+    /// The worker threads cannot be started.
     #[error("cannot start the worker threads (`threads`); raise the process or memory limit")]
     Threads(#[source] io::Error),
-    /// The router that runs already gives nothing away.
+    /// The running router did not hand over.
     #[error("cannot take over from the router that runs with `{}` (`state_file`); stop that one and start this one without `--take-over`", path.display())]
     TakeOver {
         /// Which state file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The certificates are unusable.
     #[error("cannot use the certificates under `tls`")]
     Tls(#[source] TlsError),
-    /// The certificate belongs to somebody else.
+    /// The certificate was issued to another identity.
     #[error("`{}` is the certificate of `{found}`, but this is router `{expected}`; issue one with `quorate pki` or correct `router`", path.display())]
     WrongCertificate {
         /// Which file.
         path: PathBuf,
-        /// Whose it is.
+        /// The identity in the certificate.
         found: String,
-        /// Whose it should be.
+        /// The configured identity.
         expected: String,
     },
     /// The route table on disk cannot be read or replaced.
@@ -62,18 +62,18 @@ pub enum Error {
     StateFile {
         /// Which file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// The route table on disk is of another deployment.
+    /// The route table on disk belongs to another deployment.
     #[error("`{}` belongs to cluster `{found}`, but `cluster` is `{expected}`; correct `cluster` or `state_file`, or delete the file if the router moved for good", path.display())]
     ForeignStateFile {
         /// Which file.
         path: PathBuf,
-        /// Its cluster.
+        /// The cluster named in the file.
         found: ClusterId,
-        /// Ours.
+        /// The configured cluster.
         expected: ClusterId,
     },
 }

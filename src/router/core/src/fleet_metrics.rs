@@ -1,10 +1,10 @@
-//! What is counted of servers and of connections to them. Label values are closed sets; nodes are none of them.
+//! Metrics of MariaDB servers and the connections to them. Label values are closed sets and never node ids.
 
 use std::time::Duration;
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
-/// Handles, made once.
+/// Metric handles, registered once.
 #[derive(Debug)]
 pub struct FleetMetrics {
     reads_on_primary: [Counter; 6],
@@ -38,11 +38,11 @@ pub enum OnPrimary {
 /// Why a position could not be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MonitorFailure {
-    /// No connection.
+    /// The connection attempt failed.
     Connect,
-    /// No answer on it.
+    /// The query failed.
     Query,
-    /// The position went back: another state than before.
+    /// The position moved backwards, so the server's state is not the one seen before.
     WentBack,
 }
 
@@ -55,7 +55,7 @@ pub enum Granted {
     Dial,
 }
 
-/// Why it got none.
+/// Why a session got no connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NotGranted {
     /// The queue of waiting sessions is full.
@@ -66,7 +66,7 @@ pub enum NotGranted {
     Ended,
 }
 
-/// Replicas of the table by what may be read there.
+/// The route table's replicas, counted by eligibility for reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Replicas {
     /// Replicas that serve reads.
@@ -82,7 +82,7 @@ pub struct Replicas {
 }
 
 impl FleetMetrics {
-    /// Registers with the recorder that is in place.
+    /// Registers the metrics with the current recorder.
     pub(crate) fn new() -> Self {
         Self {
             reads_on_primary: ["no_replicas", "lag", "failed", "shared", "light", "consistency"]
@@ -133,7 +133,7 @@ impl FleetMetrics {
         }
     }
 
-    /// A session got none.
+    /// Counts a session that got no connection.
     pub fn not_granted(&self, why: NotGranted) {
         let [full, too_long, ended] = &self.not_granted;
         match why {
@@ -157,7 +157,7 @@ impl FleetMetrics {
         self.lag_max.set(now.lag_max.as_secs_f64());
     }
 
-    /// Connections to servers: on the shelf, in all, and sessions that wait for one.
+    /// Sets the numbers of idle connections, of all open connections, and of sessions that wait for one.
     pub fn backends(&self, (idle, open, waiting): (usize, usize, usize)) {
         let [resting, busy] = &self.backends;
         let count = |value: usize| gauge_value(u64::try_from(value).unwrap_or(u64::MAX));
@@ -166,13 +166,13 @@ impl FleetMetrics {
         self.waiters.set(count(waiting));
     }
 
-    /// Client sessions.
+    /// Sets the number of client sessions.
     pub fn sessions(&self, count: usize) {
         self.sessions.set(gauge_value(u64::try_from(count).unwrap_or(u64::MAX)));
     }
 }
 
-/// Help texts.
+/// Registers the help texts.
 pub fn describe() {
     describe_counter!(
         "quorate_router_reads_on_primary_total",

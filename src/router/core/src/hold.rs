@@ -1,4 +1,4 @@
-//! New connections that wait for a primary instead of failing: so many, so long.
+//! Holds new connections while there is no primary, up to `limits.hold_max` of them for `limits.hold_wait_ms`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,14 +8,14 @@ use tokio::time::Instant;
 use crate::config::Live;
 use crate::room::{Room, Slot};
 
-/// The waiting room.
+/// Counts and limits the held connections.
 #[derive(Debug)]
 pub struct Hold {
     room: Arc<Room>,
     config: Live,
 }
 
-/// A place in the waiting room, given back when dropped.
+/// Counts one held connection until it is dropped.
 #[derive(Debug)]
 pub struct Ticket {
     _place: Slot,
@@ -32,7 +32,7 @@ impl Hold {
         }
     }
 
-    /// Takes a place; none if all are taken.
+    /// Starts holding a connection. Returns `None` if the limit is reached.
     pub fn enter(&self) -> Option<Ticket> {
         let config = self.config.load();
         let place = self.room.enter(config.limits.hold_max)?;
@@ -43,19 +43,19 @@ impl Hold {
         })
     }
 
-    /// Places taken.
+    /// The number of held connections.
     pub fn held(&self) -> u64 {
         u64::try_from(self.room.taken()).unwrap_or(u64::MAX)
     }
 
-    /// Places there are.
+    /// The maximum number of held connections.
     pub fn max(&self) -> usize {
         self.config.load().limits.hold_max
     }
 }
 
 impl Ticket {
-    /// Resolves when the wait has been long enough to say so.
+    /// Resolves when the hold times out.
     pub async fn expired(&self) {
         tokio::time::sleep_until(self.since + self.wait).await;
     }

@@ -1,4 +1,5 @@
-//! What every protocol of the router needs: the configuration, the decision code, connections by epoch, holding, limits, links.
+//! The parts of the router that all protocols share: configuration, the epoch state machine, connection tracking,
+//! holding, limits and links.
 
 pub mod balance;
 pub mod client_tls;

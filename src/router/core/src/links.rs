@@ -1,6 +1,7 @@
-//! Links to every supervisor: tables come in, reports go out.
+//! Links to all supervisors, which deliver route tables and carry the router's reports.
 //!
-//! All links are alike. The router does not know who leads; the order of issue of the tables says which one counts.
+//! All links are treated equally. The router does not know the leader; the tables' issue order decides which one
+//! applies.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -35,9 +36,9 @@ use crate::config::Live;
 use crate::metrics::Metrics;
 use crate::socket;
 
-/// Longest attempt to connect and greet.
+/// Timeout for connecting and the handshake.
 const GREET_WITHIN: Duration = Duration::from_secs(2);
-/// Unacknowledged reports after which a link is dead. Several reports are under way in that time.
+/// How long sent data may stay unacknowledged before the link counts as dead. Several reports are sent in that time.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// How often the configured supervisors are compared with those that are linked.
@@ -83,11 +84,11 @@ struct Link {
     dials: Arc<Dials>,
     identity: Arc<Tls>,
     connected: watch::Sender<()>,
-    /// Our certificate was replaced.
+    /// Signals that the router's certificate was replaced.
     renewed: watch::Receiver<()>,
 }
 
-/// Why a link ended or did not come about.
+/// Why a link ended or could not be established.
 #[derive(Debug, Error)]
 enum Broken {
     #[error("cannot connect")]
@@ -119,7 +120,7 @@ fn hello(cluster: &ClusterId, router: &RouterId, build: &BuildInfo) -> Hello {
 }
 
 impl Links {
-    /// Keeps them up until `stop`.
+    /// Maintains one link to each configured supervisor until `stop`.
     pub async fn run(self, stop: CancellationToken) {
         let tasks = TaskTracker::new();
         let mut linked: BTreeMap<SupervisorId, (String, CancellationToken)> = BTreeMap::new();
@@ -200,7 +201,7 @@ impl Link {
         }
     }
 
-    /// One life of the link. It ends only by an error. Tells since when it was up.
+    /// Connects and runs the link until it fails. Sets `up` to the time at which it was established.
     async fn session(&mut self, up: &mut Option<Instant>) -> Broken {
         let mut stream = match self.greet_in_time().await {
             Ok(stream) => stream,
@@ -219,7 +220,8 @@ impl Link {
                 error = revoked => break Broken::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
-            // The supervisor shall see the new certificate; the old link stands until the new one does.
+            // Reconnect so that the supervisor sees the new certificate. The old connection stays open until the new
+            // one is up.
             stream = match self.greet_in_time().await {
                 Ok(stream) => stream,
                 Err(broken) => break broken,
@@ -266,7 +268,7 @@ async fn receive(
             }
             Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
             Ok(FromSupervisor::Redis(mut maps)) => {
-                // Each supervisor sends them, and one may be behind.
+                // Every supervisor sends the maps, and one may be behind, so only newer generations are accepted.
                 redis_maps.send_if_modified(|known| {
                     maps.retain(|name, map| known.get(name).is_none_or(|known| known.generation < map.generation));
                     let is_news = !maps.is_empty();
@@ -290,7 +292,7 @@ async fn receive(
     }
 }
 
-/// Sends the latest report whenever it is replaced; the machine repeats it, so that this is the heartbeat too.
+/// Sends the latest report whenever it is replaced. The state machine repeats it, so it also serves as the heartbeat.
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,

@@ -1,4 +1,4 @@
-//! Accepts clients: so many at a time, and never in a spin when the process runs out of files.
+//! The accept loop. It enforces the connection limit and backs off when the process runs out of file descriptors.
 
 use std::future::Future;
 use std::io;
@@ -18,7 +18,7 @@ use crate::route::Access;
 /// Pause after a failure that concerns the process and not one client.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What applications connect to.
+/// A MySQL listener for applications.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Port {
     /// `listen.rw`
@@ -39,7 +39,7 @@ impl Port {
         }
     }
 
-    /// What its connections are for.
+    /// The access that its connections need.
     pub const fn access(self) -> Access {
         match self {
             Self::Rw | Self::Tunnel => Access::Write,
@@ -48,7 +48,7 @@ impl Port {
     }
 }
 
-/// One listening socket. Several may share their room.
+/// One listening socket. Several may share a connection limit.
 #[derive(Debug)]
 pub struct Listener {
     /// The listener's name in logs.
@@ -57,14 +57,14 @@ pub struct Listener {
     pub socket: TcpListener,
     /// The limit on client connections.
     pub room: Arc<Room>,
-    /// How many fit into it.
+    /// Provides `limits.max_connections`.
     pub config: Live,
-    /// Who serves them.
+    /// The threads that serve the clients.
     pub plane: Arc<Plane>,
 }
 
 impl Listener {
-    /// Accepts until `stop`. A client that finds no room is served without a slot, and should be told so.
+    /// Accepts until `stop`. A client over the limit is passed to `serve` without a slot, and should get an error.
     pub async fn run<F>(
         self,
         tasks: TaskTracker,
@@ -100,7 +100,7 @@ impl Listener {
         }
     }
 
-    /// Gives a client to a data thread, whose reactor watches its socket from then on.
+    /// Moves a client to a worker thread, whose reactor then polls its socket.
     fn deal<F>(
         &self,
         client: TcpStream,
@@ -110,7 +110,7 @@ impl Listener {
         F: Future<Output = ()> + Send,
     {
         let slot = self.room.enter(self.config.load().limits.max_connections);
-        // Fails only for a client that is gone, or for want of memory.
+        // Fails only if the client has disconnected or memory is exhausted.
         let (Some(berth), Ok(client)) = (self.plane.berth(), client.into_std()) else {
             return;
         };

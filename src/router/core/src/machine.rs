@@ -1,4 +1,4 @@
-//! What a router decides: event and time in, effects out.
+//! The router's epoch state machine, without I/O: it turns events and the time into effects.
 //!
 //! ```text
 //!   supervisors ── Table ──► ┌─────────┐ ──► Cut{below}   close every connection of a lower epoch
@@ -7,23 +7,27 @@
 //!   disk ───── Persisted ──► └─────────┘ ──► Report       the confirmation, to every supervisor
 //! ```
 //!
-//! A confirmation is a promise about the past *and* the future: no connection of a lower epoch is left, and none will
-//! be opened, not even after a restart. So it waits for both, the last old connection and the disk. Serving under
-//! the new epoch waits for neither.
+//! Rule: a table is followed only if it belongs to this cluster and was issued after the current one. A higher epoch
+//! first cuts the connections of all lower epochs.
+//!
+//! Invariant: once an epoch is confirmed, no connection of a lower epoch is left, and none will be opened, even after a
+//! restart. The confirmation therefore waits until the last old connection has closed and the table is on disk. Serving
+//! under the new epoch waits for neither.
 
 use std::time::Duration;
 
 use quorate_model::mariadb::{RouteTable, RouterReport};
 use quorate_model::{ClusterId, Epoch, Moment, RouterId};
 
-/// How often the machine looks at its load.
+/// How often the load is sampled.
 pub const TICK_EVERY: Duration = Duration::from_millis(250);
-/// How often the report is repeated when nothing is new in it but the load.
+/// How often the report is repeated when only the load has changed.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// The same where nobody waits for it: ten thousand routers may report to one supervisor, and it has better things to do in a failover.
+/// The report interval when no failover waits for confirmations. Ten thousand routers may report to one supervisor, and
+/// must not load it during a failover.
 const REPORT_SELDOM: Duration = Duration::from_secs(3);
 
-/// What happened.
+/// An input of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// The table that an earlier run left on disk. Only as the first event.
@@ -40,11 +44,11 @@ pub enum Event {
         /// As in [`Effect::Cut`].
         below: Epoch,
     },
-    /// Time passed; comes at least every [`TICK_EVERY`].
+    /// Time passed. Sent at least every [`TICK_EVERY`].
     Tick(Load),
 }
 
-/// How busy the router is; reported, never decided on.
+/// The router's load. It is reported, but no decision depends on it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Load {
     /// Client connections open.
@@ -53,23 +57,23 @@ pub struct Load {
     pub held: u64,
 }
 
-/// What to do.
+/// An action for the driver to execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
-    /// Close every connection of an epoch below this one, refuse to open another, then say [`Event::Drained`].
+    /// Close every connection of a lower epoch, refuse new ones, then send [`Event::Drained`].
     Cut {
-        /// The lowest epoch that may go on.
+        /// The lowest epoch that stays valid.
         below: Epoch,
     },
     /// Follow this table from now on: hold new connections if nothing is writable, release them if something is.
     Use(RouteTable),
-    /// Put this table on disk, then say [`Event::Persisted`]. A later one replaces an earlier one not yet written.
+    /// Write this table to disk, then send [`Event::Persisted`]. A later table replaces one that is not yet written.
     Persist(RouteTable),
-    /// Tell every supervisor.
+    /// Send this report to every supervisor.
     Report(RouterReport),
 }
 
-/// The router's decision code.
+/// The router's epoch state machine.
 #[derive(Debug, Clone)]
 pub struct Machine {
     router: RouterId,
@@ -92,7 +96,7 @@ pub const fn report_every(table: &RouteTable) -> Duration {
 }
 
 impl Machine {
-    /// A router that knows nothing yet.
+    /// A state machine without a route table.
     #[must_use]
     pub const fn new(router: RouterId, cluster: ClusterId) -> Self {
         Self {
@@ -109,7 +113,7 @@ impl Machine {
         }
     }
 
-    /// Takes one event and says what to do, in this order.
+    /// Handles one event. The effects must be executed in order.
     pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
         let mut effects = match event {
             Event::Restored(table) => self.restored(table),
@@ -143,13 +147,14 @@ impl Machine {
         self.table.as_ref().map_or(Epoch::ZERO, |table| table.epoch)
     }
 
-    /// What may be promised: no connection of a lower epoch now or ever.
+    /// The epoch that may be confirmed: no connection of a lower epoch exists or will ever be opened.
     #[must_use]
     pub fn confirmed(&self) -> Epoch {
         self.persisted.min(self.drained)
     }
 
-    /// The connections of the earlier run died with it, so its epoch is confirmed as it stands.
+    /// Restores the stored table. The earlier run's connections ended with it, so the cut drains at once and confirms
+    /// the epoch.
     fn restored(&mut self, table: RouteTable) -> Vec<Effect> {
         if self.table.is_some() || table.cluster != self.cluster {
             return Vec::new();
@@ -191,7 +196,8 @@ impl Machine {
             login_fault: None,
             alternatives: None,
         };
-        // Ten thousand that confirm within the same instant would keep the supervisor from sending the next table.
+        // Confirm at once only if a failover waits for it: ten thousand simultaneous reports would delay the
+        // supervisor's next table.
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);
         let every = self.table.as_ref().map_or(REPORT_EVERY, report_every);
         let due = self.reported.as_ref().is_none_or(|(at, last)| {

@@ -204,7 +204,7 @@ impl Shell {
         }
     }
 
-    /// What a confirmation says must be so now, and what it said must stay so over restarts.
+    /// Checks that a confirmation is true now, and that earlier ones stay true across restarts.
     fn promise(&mut self, confirmed: Epoch) {
         assert!(self.open.iter().all(|epoch| *epoch >= confirmed));
         assert!(confirmed <= self.disk.as_ref().map_or(Epoch::ZERO, |table| table.epoch));

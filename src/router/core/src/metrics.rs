@@ -1,4 +1,4 @@
-//! What the router counts. Label values are closed sets, so their number is bounded.
+//! The router's metrics. Label values are closed sets, which bounds their cardinality.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ const HOLD_BUCKETS_S: [f64; 10] = [0.001, 0.005, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0
 pub struct Metrics {
     recorder: Arc<PrometheusRecorder>,
     handle: PrometheusHandle,
-    /// What becomes of split sessions.
+    /// Outcomes in read/write splitting sessions.
     pub sessions: SessionMetrics,
     /// Servers and connections to them.
     pub fleet: FleetMetrics,
@@ -35,7 +35,7 @@ pub struct Metrics {
     pub(crate) confirmed: Gauge,
     /// Links up.
     pub links: Gauge,
-    /// End of the router's own certificate.
+    /// Expiry time of the router's own certificate.
     pub certificate_expiry: Gauge,
     /// From accepting a client until it has a server.
     pub hold_seconds: Histogram,
@@ -58,7 +58,7 @@ impl fmt::Debug for Metrics {
     }
 }
 
-/// Why a client was sent away with an error.
+/// Why a client was refused with an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused {
     /// `max_connections`.
@@ -67,20 +67,20 @@ pub enum Refused {
     HoldFull,
     /// `hold_wait_ms`.
     HoldExpired,
-    /// The router stops.
+    /// The router is shutting down.
     Stopping,
 }
 
-/// Why a door was not passed.
+/// Why a connection through an agent's proxy failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DoorFailure {
-    /// No TCP connection.
+    /// The TCP connection failed.
     Connect,
-    /// No TLS session or frame.
+    /// The TLS handshake or the exchange of frames failed.
     Talk,
-    /// The door said no.
+    /// The proxy refused the connection.
     Refused,
-    /// Too slow.
+    /// The attempt timed out.
     Timeout,
 }
 
@@ -134,7 +134,7 @@ impl Metrics {
             .collect()
     }
 
-    /// A client was let through.
+    /// Counts a client that was connected to a server.
     pub fn opened(&self, port: Port) {
         let [rw, ro, tunnel] = &self.opened;
         match port {
@@ -144,7 +144,7 @@ impl Metrics {
         }
     }
 
-    /// A client was sent away.
+    /// Counts a refused client.
     pub fn refused(&self, why: Refused) {
         let [full, hold_full, hold_expired, stopping] = &self.refused;
         match why {
@@ -155,7 +155,7 @@ impl Metrics {
         }
     }
 
-    /// A door was not passed.
+    /// Counts a failed connection attempt to an agent's proxy.
     pub fn door_failed(&self, why: DoorFailure) {
         let [connect, talk, refused, timeout] = &self.door_failures;
         match why {
@@ -172,7 +172,7 @@ impl Metrics {
         self.handle.render()
     }
 
-    /// Folds histogram samples together; without it they pile up between scrapes.
+    /// Merges histogram samples, which would otherwise accumulate between scrapes.
     pub(crate) fn upkeep(&self) {
         self.handle.run_upkeep();
     }

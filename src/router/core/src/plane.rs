@@ -1,9 +1,8 @@
-//! The threads that carry clients' bytes, apart from the one that decides.
+//! The worker threads that serve clients, separate from the thread that runs the state machine.
 //!
-//! Each is a runtime of its own: a session is served by one thread from its first byte to its last, so that no query
-//! wakes a second thread: a quarter less CPU per query than a shared pool of workers takes. Sessions are dealt out
-//! when they are accepted; a listener per thread on one port would leave threads idle and hide a second router that
-//! took the port by mistake.
+//! Each has its own runtime and serves a session from start to end, so that no query wakes a second thread. This takes
+//! a quarter less CPU per query than a work-stealing pool. Sessions are assigned when they are accepted: one listener
+//! per thread on a shared port would leave threads idle, and would hide a second router that bound the port by mistake.
 
 use std::io;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle};
 use tokio_util::sync::CancellationToken;
 
-/// All data threads. Dropping the plane ends them.
+/// All worker threads. Dropping the pool stops them.
 #[derive(Debug)]
 pub struct Plane {
     threads: Vec<Thread>,
@@ -27,7 +26,7 @@ struct Thread {
     joined: JoinHandle<()>,
 }
 
-/// A session's place on one thread; given back when dropped.
+/// Counts a session on one worker thread until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Berth {
     handle: Handle,
@@ -44,7 +43,7 @@ impl Plane {
         Ok(Self { threads, stop })
     }
 
-    /// A place on the thread with the fewest sessions; none if there is no thread.
+    /// Assigns a session to the thread with the fewest. Returns `None` if there is no thread.
     pub(crate) fn berth(&self) -> Option<Berth> {
         let thread = self
             .threads
@@ -57,13 +56,13 @@ impl Plane {
         })
     }
 
-    /// Ends the threads, and whatever tasks they still have.
+    /// Stops the threads and drops their remaining tasks.
     pub async fn end(mut self) {
         self.stop.cancel();
         let threads = std::mem::take(&mut self.threads);
         let joining = tokio::task::spawn_blocking(|| {
             for thread in threads {
-                // A panic there was reported there.
+                // A panic has already been reported by its thread.
                 let _ = thread.joined.join();
             }
         });

@@ -1,25 +1,25 @@
-//! So many at a time, where nobody waits: who finds no room is told so. How many may change at any time.
+//! A non-blocking concurrency limit. The maximum is passed with each call, so a reload can change it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Counts who is in.
+/// Counts the current holders.
 #[derive(Debug, Default)]
 pub struct Room(AtomicUsize);
 
-/// A place, given back when dropped.
+/// Counts towards the limit until it is dropped.
 #[derive(Debug)]
 pub struct Slot(Arc<Room>);
 
 impl Room {
-    /// A place, unless `max` are taken.
+    /// Acquires a guard, unless `max` are already held.
     pub fn enter(self: &Arc<Self>, max: usize) -> Option<Slot> {
         let more = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
         Some(Slot(self.clone()))
     }
 
-    /// Places taken.
+    /// The number of guards held.
     pub fn taken(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }

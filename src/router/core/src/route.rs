@@ -1,4 +1,4 @@
-//! The route snapshot that connections read, and what may be dialled under it.
+//! The snapshot of the route table that connections read to choose an endpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use quorate_model::mariadb::{Endpoint, RouteTable};
 use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
 
-/// What a connection is for.
+/// The kind of server that a connection needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     /// The primary only.
@@ -22,11 +22,11 @@ pub enum Access {
 #[derive(Debug, Clone, Default)]
 pub struct Route {
     table: Option<Arc<RouteTable>>,
-    /// Since when the question "is a primary open?" has had its present answer in this epoch.
+    /// When the epoch last changed, or its primary last opened or closed.
     since: Moment,
 }
 
-/// The side that replaces the snapshot.
+/// Publishes route snapshots.
 #[derive(Debug)]
 pub struct Routes(watch::Sender<Route>);
 
@@ -39,7 +39,7 @@ impl Routes {
         }))
     }
 
-    /// Replaces the snapshot and wakes everyone who waits for it.
+    /// Replaces the snapshot and wakes its subscribers.
     pub fn replace(&self, table: RouteTable, now: Moment) {
         self.0.send_modify(|route| {
             let same = route.epoch() == table.epoch && route.is_open() == table.writable.is_some();
@@ -50,7 +50,7 @@ impl Routes {
         });
     }
 
-    /// For readers.
+    /// Subscribes to the snapshots.
     pub fn subscribe(&self) -> watch::Receiver<Route> {
         self.0.subscribe()
     }
@@ -82,7 +82,7 @@ impl Route {
         self.table.as_ref().and_then(|table| table.writable.as_ref())
     }
 
-    /// Whom writers dial: the primary, or who is elected and lets them wait at its door until the epoch is open.
+    /// The endpoint for writers: the primary, or else the elected node, whose proxy holds them until the epoch is open.
     pub fn leader(&self) -> Option<&Endpoint> {
         let elected = || self.table.as_ref().and_then(|table| table.elected.as_ref());
         self.writable().or_else(elected)
@@ -93,7 +93,7 @@ impl Route {
         self.table.as_ref().map_or(&[], |table| &table.readable)
     }
 
-    /// For people: why nobody can be let in, as of `now`.
+    /// Explains, for error messages, why no client can be served at `now`.
     pub fn why_closed(&self, now: Moment) -> String {
         let since = seconds(now.since(self.since));
         match &self.table {
@@ -103,19 +103,19 @@ impl Route {
     }
 }
 
-/// A duration in seconds with one decimal, for people.
+/// Formats a duration in seconds with one decimal.
 pub fn seconds(span: Duration) -> String {
     format!("{:.1} s", span.as_secs_f64())
 }
 
-/// For people: why dials of a node's door keep failing, by the first of these records that has it.
+/// Explains why connections to a node's proxy keep failing, using the first record that lists the node.
 pub fn why_not_passed(records: [&Dials; 2], node: &NodeId) -> Option<String> {
     records
         .into_iter()
         .find_map(|dials| dials.unreachable(Clock.now()).remove(node))
 }
 
-/// For people: a door knows more than the supervisors have told this router, if one does.
+/// Explains a refusal by a proxy that has newer state than this router's route table, if there is one.
 pub fn why_refused(refusals: &Dials) -> Option<String> {
     let (node, why) = refusals.unreachable(Clock.now()).pop_first()?;
     Some(format!(

@@ -1,8 +1,8 @@
-//! What is counted of split sessions. Label values are closed sets.
+//! Metrics of read/write splitting sessions. Label values are closed sets.
 
 use metrics::{Counter, counter, describe_counter};
 
-/// Handles, made once.
+/// Metric handles, registered once.
 #[derive(Debug)]
 pub struct SessionMetrics {
     causal_fallbacks: Counter,
@@ -12,7 +12,7 @@ pub struct SessionMetrics {
 }
 
 impl SessionMetrics {
-    /// Registers with the recorder that is in place.
+    /// Registers the metrics with the current recorder.
     pub(crate) fn new() -> Self {
         Self {
             causal_fallbacks: counter!("quorate_router_causal_fallbacks_total"),
@@ -24,7 +24,7 @@ impl SessionMetrics {
         }
     }
 
-    /// A replica did not catch up in time with what the session has seen.
+    /// Counts a read whose replica did not reach the session's position in time.
     pub fn causal_fallback(&self) {
         self.causal_fallbacks.increment(1);
     }
@@ -34,7 +34,7 @@ impl SessionMetrics {
         self.downgraded.increment(1);
     }
 
-    /// A write's outcome was found out after its server was lost.
+    /// Counts a write whose outcome was determined after its server was lost.
     pub fn resolved(&self, committed: bool) {
         let [yes, no] = &self.resolved;
         if committed { yes } else { no }.increment(1);
@@ -47,7 +47,7 @@ impl SessionMetrics {
     }
 }
 
-/// Help texts.
+/// Registers the help texts.
 pub(crate) fn describe() {
     describe_counter!(
         "quorate_router_reads_downgraded_total",

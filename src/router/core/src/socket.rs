@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
-/// Small frames at once; dead peers noticed after `silence` even while nothing is written.
+/// Disables Nagle's algorithm, and fails the connection when sent data stays unacknowledged for `silence`.
 pub fn tune_link(stream: &TcpStream, silence: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let millis = u32::try_from(silence.as_millis()).unwrap_or(u32::MAX);
@@ -14,8 +14,9 @@ pub fn tune_link(stream: &TcpStream, silence: Duration) -> io::Result<()> {
     Ok(())
 }
 
-/// For doors: an idle connection to a machine that is gone ends within ten seconds. Data under way has no such limit,
-/// since a server that is slow to read must not be taken for dead; the end of its epoch cuts it.
+/// Tunes a connection to an agent's proxy. Keepalives close an idle connection to a dead machine within ten seconds.
+/// Data in flight has no timeout, because a server that reads slowly must not be taken for dead; the end of the epoch
+/// closes such a connection.
 pub fn tune_door(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;

@@ -1,7 +1,7 @@
-//! The last route table on disk: what a router serves from while no supervisor can be reached.
+//! Stores the last route table, from which the router serves while no supervisor is reachable.
 //!
-//! Two lines: a header with the checksum of the second, and the table as JSON. It is replaced as a whole, and durable
-//! before it counts, because a confirmation is given on it.
+//! The file has two lines: a header with the checksum of the second, and the table as JSON. It is replaced atomically
+//! and synced before the router confirms the table's epoch.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 
-/// Version of the file; another one is set aside like a damaged file.
+/// The file format's version. A file of another version is quarantined like a damaged one.
 const VERSION: u32 = 1;
-/// One block, which a table fits into; less might find room in the inode.
+/// One block, enough for a table. A smaller probe might be stored in the inode and so succeed on a full disk.
 const PROBE_BYTES: usize = 4096;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,15 +23,15 @@ struct Header {
     crc32: u32,
 }
 
-/// The file.
+/// The file that stores the route table.
 #[derive(Debug, Clone)]
 pub struct StateFile {
     path: PathBuf,
 }
 
 impl StateFile {
-    /// Opens the file and reads what an earlier run left. A damaged file is set aside under a name with `.damaged`
-    /// and the router starts without memory, since every table comes from the supervisors anyway.
+    /// Opens the file and returns the stored table. A damaged file is renamed with the suffix `.damaged`, and the
+    /// router starts without a table, since the supervisors will send one.
     pub fn open(path: &Path, cluster: &ClusterId) -> Result<(Self, Option<RouteTable>), Error> {
         let this = Self { path: path.to_owned() };
         let failed = |source| Error::StateFile {
@@ -44,7 +44,7 @@ impl StateFile {
         let bytes = match fs::read(path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                // Found out now rather than at the first table.
+                // Detect an unwritable directory at startup instead of at the first table.
                 this.write_probe(b"").map_err(failed)?;
                 return Ok((this, None));
             }
@@ -73,7 +73,7 @@ impl StateFile {
         quorate_fs::replace(&self.path, &encode(table)?, quorate_fs::Options::PRIVATE.concurrent())
     }
 
-    /// Tries whether there is room for another table. Nothing is flushed, and nothing stays.
+    /// Checks that the disk has space for another table. The probe is not synced and is removed afterwards.
     pub(crate) fn probe(&self) -> io::Result<()> {
         self.write_probe(&[0; PROBE_BYTES])
     }
@@ -81,7 +81,7 @@ impl StateFile {
     fn write_probe(&self, bytes: &[u8]) -> io::Result<()> {
         let probe = beside(&self.path, ".probe");
         let written = fs::write(&probe, bytes);
-        // A router that takes over may have been quicker.
+        // During a takeover the other process may already have removed it.
         let _ = fs::remove_file(&probe);
         written
     }

@@ -1,4 +1,4 @@
-//! Who clients are, and as whom the router comes to servers.
+//! Settings for client TLS, the service account and the PROXY protocol.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -43,8 +43,8 @@ pub struct ClientTls {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ServerSide {
-    /// Whether servers are told each client's address. They then see `'user'@'10.1.2.3'` in place of `'user'@'localhost'`, so
-    /// accounts must exist for those hosts.
+    /// Whether each client's address is passed to the servers. They then see `'user'@'10.1.2.3'` in place of
+    /// `'user'@'localhost'`, so accounts must exist for those hosts.
     pub proxy_protocol: ProxyProtocol,
 }
 
@@ -77,7 +77,7 @@ const fn usual_refresh_ms() -> u64 {
 }
 
 impl ServiceAccount {
-    /// The usual account, with its password in this file.
+    /// The default account, with its password in `password_file`.
     #[must_use]
     pub fn usual(password_file: PathBuf) -> Self {
         Self {
@@ -92,7 +92,7 @@ impl ServiceAccount {
         Duration::from_millis(self.refresh_ms)
     }
 
-    /// The field that is wrong, and how.
+    /// The first invalid field, and its problem.
     pub fn wrong(&self) -> Option<(&'static str, String)> {
         if self.user.is_empty() {
             return Some((

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use super::{Config, RedisSide};
 
-/// The field, and what is wrong with it.
+/// A field's path and its problem.
 type Mistake = (String, String);
 
 impl Config {
-    /// Most entries under each of `redis` and `s3`. A take-over passes all listening sockets in one message.
+    /// Maximum number of entries under each of `redis` and `s3`. A takeover passes all listening sockets in one
+    /// message.
     pub const ENTRIES_MAX: usize = 16;
 
     /// The `redis` entries as they are served: they share the default buffer limit, which derives from the process's memory.

@@ -1,4 +1,4 @@
-//! What a split listener may do with the servers: where reads go, and how connections to servers are shared.
+//! Settings of the splitting listener: read routing and connection pooling.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub enum CausalLevel {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadPrimary {
-    /// Only when no replica is in the route table at all. Otherwise a read is held until a replica is fit, as long as
+    /// Only when the route table has no replica. Otherwise a read is held until a replica is eligible, for up to
     /// `limits.hold_wait_ms`.
     Never,
     /// When no replica is eligible.
@@ -107,7 +107,7 @@ impl Reads {
         Duration::from_millis(self.light_ms)
     }
 
-    /// Field and problem, if there is one.
+    /// The first invalid field, and its problem.
     pub fn wrong(&self) -> Option<(&'static str, String)> {
         if !(1..=3_600_000).contains(&self.max_lag_ms) {
             let problem = format!("is {}; it must be 1 to 3600000", self.max_lag_ms);
@@ -181,7 +181,7 @@ impl Pooling {
         Duration::from_millis(self.idle_ms)
     }
 
-    /// Field and problem, if there is one.
+    /// The first invalid field, and its problem.
     pub fn wrong(&self) -> Option<(&'static str, String)> {
         if !(1..=100_000).contains(&self.max_backends) {
             let problem = format!("is {}; it must be 1 to 100000", self.max_backends);

@@ -1,4 +1,4 @@
-//! The Redis side of a router.
+//! The `redis` section.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -66,7 +66,7 @@ pub struct RedisSide {
     /// Which clients of `listen` read from replicas.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub replica_reads: ReplicaReads,
-    /// The same at `cache`.
+    /// Which clients of `cache` read from replicas.
     #[serde(default, skip_serializing_if = "ReplicaReads::is_default")]
     pub cache_replica_reads: ReplicaReads,
 }
@@ -108,7 +108,8 @@ impl ReplicaReads {
         *self == Self::default()
     }
 
-    /// For a client whose last word was `READONLY` (true), `READWRITE` (false), or neither.
+    /// Whether a client may read from replicas, given whether it last sent `READONLY` (true), `READWRITE` (false), or
+    /// neither.
     pub fn allows(self, read_only: Option<bool>) -> bool {
         self != Self::Never && read_only.unwrap_or(self == Self::OptOut)
     }
@@ -127,7 +128,7 @@ const fn usual_cache_wait_ms() -> u64 {
 }
 
 impl RedisSide {
-    /// The usual settings for these nodes.
+    /// The default settings for these nodes.
     #[must_use]
     pub const fn usual(nodes: Vec<String>, listen: SocketAddr) -> Self {
         Self {
@@ -154,7 +155,7 @@ impl RedisSide {
         Duration::from_millis(self.wait_ms)
     }
 
-    /// The same on the cache listener.
+    /// How long a command on the cache listener may wait before it returns a miss.
     pub const fn cache_wait(&self) -> Duration {
         Duration::from_millis(self.cache_wait_ms)
     }
@@ -179,7 +180,7 @@ impl RedisSide {
         (self.client_buffer_mib.unwrap_or(total - total / 4), total)
     }
 
-    /// The field that is wrong, and how.
+    /// The first invalid field, and its problem.
     pub fn wrong(&self) -> Option<(&'static str, String)> {
         if self.nodes.is_empty() {
             return Some(("redis.nodes", "is empty; name `host:port` of some nodes".to_owned()));

@@ -1,4 +1,4 @@
-//! The S3 side of a router.
+//! The `s3` section.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -12,20 +12,20 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a configuration file")]
 pub struct S3Side {
-    /// `host:port` of every gateway (`weed s3`). They are spoken to in plain HTTP.
+    /// `host:port` of every gateway (`weed s3`). The router uses plain HTTP unless `gateways_tls` is set.
     pub gateways: Vec<String>,
     /// HTTP `host:port` of the gateways' filers. A gateway without a filer reports every bucket as missing;
     /// with this list the router detects that and waits.
     #[serde(default)]
     pub filers: Vec<String>,
-    /// Says that each gateway's `-filer` begins with the filer at the same position in `filers`. It then gets no deletes, copies and completions
-    /// while that filer is down: before SeaweedFS 4.44 they would wait for it.
+    /// Declares that each gateway's `-filer` begins with the filer at the same position in `filers`. A gateway then
+    /// gets no deletes, copies and completions while that filer is down: before SeaweedFS 4.44 they would wait for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filers_paired: bool,
     /// Call the filers with mutual TLS and the router's own certificate. Needed where they have the `security.toml` of `quorate storage security`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filers_tls: bool,
-    /// The same for the gateways. Needed where they run with `-cert.file`.
+    /// Call the gateways with mutual TLS and the router's own certificate. Needed where they run with `-cert.file`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateways_tls: bool,
     /// Listener for applications. The `Host` header is forwarded unchanged, because signatures cover it.
@@ -95,7 +95,7 @@ const fn usual_listen() -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8333)
 }
 
-/// Longer than the 30 s for which a gateway of 4.18 shuns a filer, and shorter than the 60 s after which boto3 gives up.
+/// Longer than the 30 s for which a 4.18 gateway avoids a failed filer, and shorter than boto3's timeout of 60 s.
 const fn usual_wait_ms() -> u64 {
     50_000
 }
@@ -109,7 +109,7 @@ const fn usual_cache_mb() -> u64 {
 }
 
 impl S3Side {
-    /// The usual settings for these gateways.
+    /// The default settings for these gateways.
     #[must_use]
     pub const fn usual(gateways: Vec<String>, listen: SocketAddr) -> Self {
         Self {
@@ -134,12 +134,12 @@ impl S3Side {
         Duration::from_millis(self.wait_ms)
     }
 
-    /// In bytes.
+    /// The maximum spool size in bytes.
     pub const fn spool_max(&self) -> u64 {
         self.spool_mb.saturating_mul(MIB)
     }
 
-    /// The field that is wrong, and how.
+    /// The first invalid field, and its problem.
     pub fn wrong(&self) -> Option<(&'static str, String)> {
         if self.gateways.is_empty() {
             return Some(("s3.gateways", "is empty; name `host:port` of every gateway".to_owned()));
@@ -175,7 +175,7 @@ impl S3Side {
 }
 
 impl S3Cache {
-    /// In bytes.
+    /// The maximum cache size in bytes.
     pub const fn size_max(&self) -> u64 {
         self.size_mb.saturating_mul(MIB)
     }

@@ -1,4 +1,4 @@
-//! The side that takes over.
+//! The new process's side of a takeover.
 
 use std::future::pending;
 use std::io;
@@ -18,12 +18,12 @@ use super::message::{Answer, Drained, Handed, Identity, Named, Take, path_of};
 use super::pass;
 use crate::route::Route;
 
-/// Longest wait for the other's answer; before the last one it lets go of links and disk.
+/// Timeout for each reply of the old process. Before its last reply it releases its links and the state file.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// No connection at all is left: the process is gone.
+/// The drained epoch of a process that has exited, and so has no connections.
 const ALL: Epoch = Epoch(u64::MAX);
 
-/// What a running router offers.
+/// The listening sockets that the running router has offered.
 #[derive(Debug)]
 pub struct Claimed {
     stream: UnixStream,
@@ -37,32 +37,32 @@ pub struct Predecessor {
     drained: watch::Sender<Epoch>,
 }
 
-/// Why nothing was handed over.
+/// Why a takeover failed.
 #[derive(Debug, Error)]
 pub enum NotHanded {
-    /// It cannot be asked.
+    /// Connecting to the running router or receiving its sockets failed.
     #[error("the request failed")]
     Ask(#[source] io::Error),
-    /// It breaks off.
+    /// The connection broke.
     #[error("the connection was lost")]
     Talk(#[source] LinkError),
-    /// It says no.
+    /// The running router refused.
     #[error("it refuses: {0}")]
     Refused(String),
-    /// It says nothing.
+    /// The running router did not reply in time.
     #[error("it does not respond")]
     TooSlow,
-    /// It names more sockets than it sends.
+    /// The number of sockets received differs from the number announced.
     #[error("it sent {sent} sockets, not {named}")]
     Sockets {
         /// How many were announced.
         named: usize,
-        /// How many came.
+        /// How many were received.
         sent: usize,
     },
 }
 
-/// Asks a running router for what it has; none if none runs.
+/// Requests the running router's listening sockets. Returns `None` if no router is running.
 pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<Claimed>, NotHanded> {
     let stream = match UnixStream::connect(path_of(state_file)).await {
         Ok(stream) => stream,
@@ -96,7 +96,7 @@ async fn ask(mut stream: UnixStream, identity: &Identity) -> Result<Claimed, Not
 }
 
 impl Claimed {
-    /// The socket for this field, if it listens where it is wanted now. Port 0 means whatever port it has.
+    /// Takes the socket of the setting `name` if it is bound to `wanted`. Port 0 matches any port.
     pub fn socket(&mut self, name: &str, wanted: SocketAddr) -> Option<TcpListener> {
         let fits = |(named, _): &(Named, TcpListener)| {
             named.name == name
@@ -107,8 +107,8 @@ impl Claimed {
         Some(self.sockets.remove(at).1)
     }
 
-    /// Takes over. From the answer on the other one accepts nobody and talks to no supervisor; sockets that were not asked
-    /// for are closed. Says which table it followed.
+    /// Completes the takeover and returns the old router's route table. Once it has replied, the old router accepts no
+    /// clients and has no supervisor links. Unclaimed sockets are closed.
     pub async fn take(self) -> Result<(Option<RouteTable>, Predecessor), NotHanded> {
         let Self { mut stream, sockets } = self;
         drop(sockets);
@@ -124,12 +124,13 @@ impl Claimed {
 }
 
 impl Predecessor {
-    /// Below which epoch it has no connection left.
+    /// The epoch below which the old router has no connection left.
     pub fn drained(&self) -> watch::Receiver<Epoch> {
         self.drained.subscribe()
     }
 
-    /// Tells it every table, and hears what it has left, until it is gone; its connections are gone with it.
+    /// Forwards every route table to the old router and tracks its drained epoch until it exits, which closes all its
+    /// connections.
     pub async fn lead(self, mut routes: watch::Receiver<Route>) {
         let Self { stream, drained } = self;
         let (mut from, mut to) = stream.into_split();
@@ -149,7 +150,7 @@ impl Predecessor {
                 drained.send_replace(below);
             }
         };
-        // A failure to tell is followed by the end of what is heard.
+        // Only the receiving side ends the select: a failed send is followed by the end of the incoming stream.
         let tell = async {
             tell.await;
             pending::<()>().await;
@@ -163,7 +164,7 @@ impl Predecessor {
     }
 }
 
-/// The lower of two epochs, whenever one of them rises.
+/// Publishes the minimum of two epochs whenever it rises.
 pub async fn lower_of(
     mut ours: watch::Receiver<Epoch>,
     mut theirs: watch::Receiver<Epoch>,

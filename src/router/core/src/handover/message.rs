@@ -1,4 +1,4 @@
-//! What the two processes say, as frames of the link's format.
+//! The messages of a takeover, framed like those of a supervisor link.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Version of these messages; another one is refused.
 const VERSION: u32 = 1;
 
-/// Who asks, and who is asked.
+/// Identifies a router. Both processes must have the same identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     version: u32,
@@ -18,7 +18,7 @@ pub struct Identity {
     cluster: ClusterId,
 }
 
-/// The answer to an [`Identity`]; the sockets follow it in this order, with one byte.
+/// The reply to an [`Identity`]. The sockets follow in the listed order, attached to one byte.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Answer {
     Offered(Vec<Named>),
@@ -33,11 +33,11 @@ pub(super) struct Named {
     pub(super) address: SocketAddr,
 }
 
-/// From now on it is mine.
+/// The new process's request to take over.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Take;
 
-/// It is yours.
+/// The old process's confirmation that it has stopped accepting, with its route table.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Handed {
     pub(super) table: Option<RouteTable>,
@@ -60,7 +60,7 @@ impl Identity {
     }
 }
 
-/// Where a router can be asked: beside its state file, which no two routers share.
+/// The path of the handover socket. It is beside the state file, which no two routers share.
 pub(super) fn path_of(state_file: &Path) -> PathBuf {
     let mut name = state_file.file_name().unwrap_or_default().to_owned();
     name.push(".handover");

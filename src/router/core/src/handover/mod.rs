@@ -1,19 +1,19 @@
-//! One process takes over from another without a lost connection or reply.
+//! Lets a new router process take over from a running one without losing a connection or reply.
 //!
 //! ```text
 //!   old (serves)                                       new (`--take-over`, everything checked)
-//!     │◄──────────────── Claim: who I am ───────────────── │
-//!     │ ──── Offer: the listening sockets themselves ────► │  binds what was not offered
+//!     │◄───────────────── Claim: identity ──────────────── │
+//!     │ ────────── Offer: the listening sockets ─────────► │  binds those that were not offered
 //!     │◄───────────────────── Take ─────────────────────── │
-//!     │ stops accepting, its links, its disk               │  (who connects now waits in the kernel's queue)
-//!     │ ──────────── Handed: my route table ─────────────► │  serves
+//!     │ stops its listeners, links and state file writes   │  (new clients wait in the accept queue)
+//!     │ ────────────── Handed: route table ──────────────► │  serves
 //!     │◄─────────────────── tables ─────────────────────── │
-//!     │ ────────────────── Drained{below} ───────────────► │  confirms no epoch that the old one has not left
-//!     │ goes on with the clients it has, then ends         │
+//!     │ ────────────────── Drained{below} ───────────────► │  confirms only epochs that both have drained
+//!     │ serves its remaining clients, then exits           │
 //! ```
-//! If the old one has itself taken over from one that still has clients, it stays between the two until that one has ended.
-//! Both are one router to supervisors, so only one of them has links and writes the state file at any time. Why sockets are
-//! passed and not opened twice: `docs/decisions/router-process.md`.
+//! If the old process has a predecessor that still has clients, it relays between the two until that one exits.
+//! Supervisors see both processes as one router, so only one has links and writes the state file at any time.
+//! `docs/decisions/router-process.md` explains why the sockets are passed instead of being bound twice.
 
 mod claim;
 mod message;

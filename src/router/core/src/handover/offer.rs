@@ -1,4 +1,4 @@
-//! The side that serves and gives away.
+//! The running process's side of a takeover.
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -19,12 +19,12 @@ use tokio::time::timeout;
 use super::message::{Answer, Drained, Handed, Identity, Named, Take, path_of};
 use super::pass;
 
-/// Longest wait for the other's next word; it has bound its other addresses by then.
+/// Timeout for a takeover request, including the time in which the new process binds its other addresses.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// Pause after a failure to accept.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What may be taken over. Removes its path when dropped.
+/// The handover socket and the listeners that it offers. Removes its path when dropped.
 #[derive(Debug)]
 pub struct Offer {
     identity: Identity,
@@ -34,12 +34,12 @@ pub struct Offer {
     sockets: Vec<OwnedFd>,
 }
 
-/// Who took over.
+/// The connection to the process that took over.
 #[derive(Debug)]
 pub struct Successor(UnixStream);
 
 impl Offer {
-    /// Opens the door for a successor. A path left by a router that was killed is replaced.
+    /// Binds the handover socket, replacing a path left by a killed router.
     pub fn open(state_file: &Path, identity: Identity) -> io::Result<Self> {
         let path = path_of(state_file);
         match fs::remove_file(&path) {
@@ -57,7 +57,7 @@ impl Offer {
         })
     }
 
-    /// One more socket.
+    /// Adds a listening socket to the offer.
     pub fn add(&mut self, name: &str, address: std::net::SocketAddr, socket: impl AsFd) -> io::Result<()> {
         self.sockets.push(socket.as_fd().try_clone_to_owned()?);
         let name = name.to_owned();
@@ -65,7 +65,7 @@ impl Offer {
         Ok(())
     }
 
-    /// Waits for somebody who takes over. Who only asks, or is somebody else, changes nothing.
+    /// Waits until a process takes over. Incomplete requests and those with another identity change nothing.
     pub async fn taken(self) -> Successor {
         loop {
             let asked = match self.door.accept().await {
@@ -116,13 +116,13 @@ impl Drop for Offer {
 }
 
 impl Successor {
-    /// Tells it that it may serve: links, disk and listeners have been let go.
+    /// Lets the successor serve. The caller must have released the links, the state file and the listeners.
     pub async fn hand(&mut self, table: Option<RouteTable>) -> Result<(), LinkError> {
         link::send(&mut self.0, &Handed { table }).await
     }
 }
 
-/// Follows the successor's tables and tells it which epochs have been left, until it or we are gone.
+/// Follows the successor's route tables and reports the drained epoch to it, until either process exits.
 pub async fn obey(successor: Successor, tables: mpsc::Sender<RouteTable>, mut drained: watch::Receiver<Epoch>) {
     let (mut from, mut to) = successor.0.into_split();
     let follow = async {

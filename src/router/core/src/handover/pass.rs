@@ -1,4 +1,4 @@
-//! Open sockets through a local socket (`SCM_RIGHTS`).
+//! Passes file descriptors over a Unix socket (`SCM_RIGHTS`).
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -11,12 +11,12 @@ use rustix::net::{
 use tokio::io::Interest;
 use tokio::net::UnixStream;
 
-/// Most sockets in one message; a router has four at most.
+/// Maximum number of sockets in one message: the fixed listeners, and those of every `redis` and `s3` entry.
 const SOCKETS_MAX: usize = 7 + 3 * crate::Config::ENTRIES_MAX;
-/// Room for them.
+/// The size of the control buffer for that many sockets.
 const SPACE: usize = rustix::cmsg_space!(ScmRights(SOCKETS_MAX));
 
-/// Sends them with one byte.
+/// Sends the sockets, attached to one byte.
 pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result<()> {
     let sockets: Vec<BorrowedFd<'_>> = sockets.iter().map(OwnedFd::as_fd).collect();
     let send = || {
@@ -31,7 +31,7 @@ pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result
     stream.async_io(Interest::WRITABLE, send).await
 }
 
-/// Receives what came with one byte.
+/// Receives one byte and the sockets attached to it.
 pub(super) async fn receive(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     let receive = || {
         let mut space = [MaybeUninit::uninit(); SPACE];
