@@ -1,4 +1,7 @@
-//! Through an agent's door: TCP, mutual TLS with the very node that the table names, and the epoch.
+//! Connects to an agent's proxy port: TCP, mutual TLS with exactly the node that the route table names, and an epoch
+//! check.
+//!
+//! A connection is returned only if the agent admitted it under the requested epoch.
 
 use std::io;
 use std::sync::Arc;
@@ -33,41 +36,41 @@ pub(crate) fn is_silent(stream: &DoorStream) -> bool {
     tls.wants_read() && matches!(peeked, Err(rustix::io::Errno::AGAIN))
 }
 
-/// How this router introduces itself at doors.
+/// The identity with which this router connects to agents, and its records of failed attempts.
 pub struct Visitor {
     /// The MariaDB cluster.
     pub cluster: ClusterId,
     /// This router's id.
     pub router: RouterId,
-    /// One for all doors, so that TLS sessions are resumed.
+    /// Shared by all connections, so that TLS sessions are resumed.
     pub tls: Arc<ClientConfig>,
     /// The current configuration.
     pub config: Live,
     /// Records failed connection attempts.
     pub dials: Arc<Dials>,
-    /// Doors that know more than the supervisors have told this router.
+    /// Records refusals by proxies that have newer state than this router's route table.
     pub refusals: Arc<Dials>,
-    /// Doors that answer, and are not open for clients.
+    /// Records proxies that respond but are not open for clients.
     pub closed: Arc<Dials>,
 }
 
-/// What a connection is for.
+/// The purpose of a connection.
 enum Errand {
     Login(Access, LoginAs),
-    /// An agent of before takes it for the router's own login.
+    /// A binlog search. An older agent treats it as the router's own login.
     Search,
-    /// Likewise.
+    /// A request about accounts. An older agent treats it as the router's own login.
     Accounts(Access),
-    /// Likewise.
+    /// Position requests. An older agent treats them as the router's own login.
     Positions(Access),
 }
 
-/// Who speaks next at the other end.
+/// An admitted connection, by the peer at its other end.
 #[derive(Debug)]
 pub enum Passed {
-    /// The server, with its greeting.
+    /// The server, which sends its greeting next.
     ToServer(DoorStream),
-    /// Its agent, which waits for a search, a question about accounts or a position request.
+    /// The agent, which waits for a binlog search, an account request or a position request.
     ToAgent(DoorStream),
 }
 
@@ -79,7 +82,7 @@ impl Passed {
     }
 }
 
-/// Why a door was not passed.
+/// Why a connection through an agent's proxy failed.
 #[derive(Debug, Error)]
 pub(crate) enum DoorError {
     #[error("cannot be reached ({0})")]
@@ -103,7 +106,7 @@ pub(crate) enum DoorError {
 }
 
 impl DoorError {
-    /// Whether it says that this router cannot use the door, whatever the epoch. The supervisors are told of that.
+    /// Whether this router cannot use the proxy in any epoch. Such failures are reported to the supervisors.
     pub(crate) const fn shuts_out(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_lasting(),
@@ -112,7 +115,7 @@ impl DoorError {
         }
     }
 
-    /// How it is counted.
+    /// The cause for the metrics.
     pub(crate) const fn kind(&self) -> DoorFailure {
         match self {
             Self::Connect(_) => DoorFailure::Connect,
@@ -124,38 +127,41 @@ impl DoorError {
 }
 
 impl Visitor {
-    /// For people: why this router has no primary. The tier may have one that it has not heard of.
+    /// Explains why this router has no primary. The tier may have one that the router has not learned of.
     pub fn why_closed(&self, route: &Route) -> String {
         why_refused(&self.refusals).unwrap_or_else(|| route.why_closed(Clock.now()))
     }
 
-    /// One attempt, for the router's own login. After it, the next byte is the server's greeting.
+    /// Connects once for the router's own login. The stream's next byte is the server's greeting.
     pub(crate) async fn knock(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<DoorStream, DoorError> {
         let errand = Errand::Login(access, LoginAs::Router);
         let passing = self.pass(door, epoch, errand, None::<fn()>);
         self.within_limit(door, passing).await.map(Passed::into_stream)
     }
 
-    /// One attempt, for a look at the open primary's binlog.
+    /// Connects once for a search of the open primary's binlog.
     pub(crate) async fn search(&self, door: &Endpoint, epoch: Epoch) -> Result<Passed, DoorError> {
         self.within_limit(door, self.pass(door, epoch, Errand::Search, None::<fn()>))
             .await
     }
 
-    /// One attempt, for a question about accounts.
+    /// Connects once for a request about accounts.
     pub(crate) async fn accounts(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
         self.within_limit(door, self.pass(door, epoch, Errand::Accounts(access), None::<fn()>))
             .await
     }
 
-    /// One attempt, for position requests.
+    /// Connects once for position requests.
     pub(crate) async fn positions(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
         self.within_limit(door, self.pass(door, epoch, Errand::Positions(access), None::<fn()>))
             .await
     }
 
-    /// As [`Visitor::knock`], for an application; `announced` if a PROXY header goes first. A writer who comes before the door is open waits for it, and must leave when the epoch ends.
-    /// `at_door` is called when everything is done that costs somebody work, and only the door's answer is missing.
+    /// Like [`Visitor::knock`], but for an application. `announced` is set if a PROXY header will be sent first. A
+    /// writer that arrives before the epoch is open waits at the proxy, and the caller must cancel it when the epoch
+    /// ends.
+    ///
+    /// `at_door` is called once the costly steps are done and only the proxy's reply is outstanding.
     pub(crate) async fn wait_at(
         &self,
         door: &Endpoint,
@@ -231,7 +237,7 @@ impl Visitor {
         let purpose = Purpose::Client {
             router: self.router.clone(),
             write: access == Access::Write,
-            // A reader has other doors to go to.
+            // A reader does not wait, since it can try other nodes.
             waits: at_door.is_some() && access == Access::Write,
             login: Some(login),
             searches,

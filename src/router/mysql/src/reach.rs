@@ -1,6 +1,8 @@
-//! Probes the other nodes while the primary is unreachable, so that the supervisors hand over only to a node that this router can dial.
+//! Probes the other nodes while the primary is unreachable, so that the supervisors switch over only to a node that
+//! this router can dial.
 //!
-//! Ordinary traffic does not show that: connections to replicas are long-lived, and outlast a fault that stops all new ones.
+//! Ordinary traffic does not show that, because replica connections are long-lived and outlast a fault that blocks new
+//! ones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,7 +56,7 @@ async fn round(visitor: &Visitor, table: &RouteTable) -> Option<BTreeSet<NodeId>
     still_fails.then(|| reached.into_iter().flatten().collect())
 }
 
-/// The connection ends at the agent, so the server counts no aborted login.
+/// Probes with a connection that ends at the agent, so that the server counts no aborted login.
 async fn probe(visitor: &Visitor, door: &Endpoint, epoch: Epoch, access: Access) -> Option<NodeId> {
     match visitor.accounts(door, epoch, access).await {
         Err(error) if error.shuts_out() => None,

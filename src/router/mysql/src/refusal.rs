@@ -1,4 +1,4 @@
-//! The one thing that the router itself says to a client: an ERR packet in place of the server's greeting.
+//! The ERR packet with which the router refuses a client, in place of the server's greeting.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -10,7 +10,7 @@ const TEXT_MAX: usize = 500;
 pub(crate) enum Code {
     /// `ER_CON_COUNT_ERROR`: a limit of the router is reached.
     TooManyConnections,
-    /// `ER_SERVER_SHUTDOWN`: there is no server to talk to now.
+    /// `ER_SERVER_SHUTDOWN`: no server is available.
     NoServer,
 }
 
@@ -30,7 +30,7 @@ impl Code {
     }
 }
 
-/// The packet: sequence number 0, as the greeting that it stands for.
+/// Encodes the ERR packet with sequence number 0, like the greeting that it replaces.
 pub(crate) fn packet(code: Code, text: &str) -> Bytes {
     let mut end = text.len().min(TEXT_MAX);
     while !text.is_char_boundary(end) {

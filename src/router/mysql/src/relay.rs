@@ -1,8 +1,8 @@
-//! Moves bytes both ways, one write per read.
+//! Relays bytes in both directions, with one write per read.
 //!
-//! Both directions read into one buffer per thread and write from it at once. Only what a slow peer does not take is
-//! copied into memory of the connection, and nothing more is read until it is gone; so ten thousand idle connections
-//! need no buffers, and a slow one at most one.
+//! Both directions read into one buffer per thread and write from it immediately. Only bytes that a slow peer does not
+//! accept are copied to the connection, which reads nothing more until they are sent. Idle connections therefore need
+//! no buffers, and a slow direction at most one.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Four TLS records. Larger reads gain nothing, since a record is 16 KiB.
 const SCRATCH_BYTES: usize = 64 * 1024;
-/// Counters are shared by all connections, so they are touched every so many bytes only.
+/// The counters are shared by all connections, so they are updated only after this many bytes.
 const COUNT_EVERY_BYTES: u64 = 256 * 1024;
 
 thread_local! {
@@ -28,12 +28,12 @@ thread_local! {
 pub(crate) enum Closed {
     /// The application.
     Client,
-    /// The server or its door.
+    /// The server or its agent's proxy.
     Server,
 }
 
-/// Relays until either side closes. Everything read before was handed to the other side by then; MySQL has no use for
-/// half-closed connections, so none is kept.
+/// Relays until either side closes and all of its bytes have been passed on. MySQL does not use half-closed
+/// connections, so none is kept.
 pub(crate) async fn relay<C, S>(client: &mut C, server: &mut S, up: &Counter, down: &Counter) -> io::Result<Closed>
 where
     C: AsyncRead + AsyncWrite + Unpin,
@@ -42,7 +42,7 @@ where
     let mut to_client = Pipe::new(down);
     let mut to_server = Pipe::new(up);
     poll_fn(|context| {
-        // The server's last words (a shutdown notice) go before the client's.
+        // The server is polled first, so that its last packet (a shutdown notice) is delivered.
         if to_client.poll(context, Pin::new(server), Pin::new(client))?.is_ready() {
             return Poll::Ready(Ok(Closed::Server));
         }
@@ -109,7 +109,7 @@ impl<'a> Pipe<'a> {
         }
     }
 
-    /// One read and the writes that it needs; what is not taken goes to `rest`.
+    /// Reads once and writes the bytes. Those that the writer does not accept go to `rest`.
     fn pass<R, W>(
         &mut self,
         context: &mut Context<'_>,

@@ -1,5 +1,7 @@
-//! A router that loses the supervisors in the middle of a failover has a table without a primary, and would dial nobody ever again. Then no
-//! one could tell that it still runs. So it asks the doors that it knew whether they have gone on.
+//! Detects a router that lost the supervisors during a failover.
+//!
+//! Such a router has a table without a primary and would never dial again, so no component could tell that it still
+//! runs. It therefore probes the proxies that it knows, to learn whether they have moved to a later epoch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,14 +19,14 @@ use super::door::{DoorError, Visitor};
 /// Far longer than a failover takes.
 const ASK_EVERY: Duration = Duration::from_secs(3);
 
-/// Until no more tables can come.
+/// Probes the known proxies while no primary is open. Runs until the route channel closes.
 pub async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiver<Route>) {
     let mut doors = BTreeMap::new();
     loop {
         let route = routes.borrow_and_update().clone();
-        // The supervisors reach it again.
+        // A new table shows that the supervisors reach this router again.
         visitor.refusals.clear();
-        // Of every table: the last open one may name only the primary that has died.
+        // Collected over all tables, because the last open one may name only the primary that has died.
         let named = route.readable().iter().chain(route.leader());
         doors.extend(named.map(|door| (door.node.clone(), door.clone())));
         let asking = doors.values().filter(|_| !route.is_open());
@@ -37,8 +39,8 @@ pub async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiver<Rout
     }
 }
 
-/// Once the door knows more than the table, it is dialled under an epoch that is over. Its agent reports the refusals, and they make this
-/// router unready, as with a table that names a former primary.
+/// Probes one proxy. Once it is ahead of the table, it is dialled with an ended epoch. Its agent then reports the
+/// refusals, which also make this router unready, as if its table named a former primary.
 async fn ask(visitor: &Visitor, door: &Endpoint, closed: Epoch) {
     let mut epoch = closed;
     loop {

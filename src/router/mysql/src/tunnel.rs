@@ -1,11 +1,12 @@
-//! One client's connection: wait for a primary if there is none, pass a door, relay, end with the epoch.
+//! Relays a client's connection unparsed: holds it until there is a server, connects through that agent's proxy, and
+//! closes it when the epoch ends.
 //!
 //! ```text
 //!   accepted ──► held ──► dialling ──► relaying ──► ended
 //!                  ▲          │            │  client or server closes, epoch ends, router stops
-//!                  └──────────┘ door says no, epoch ends, table changes
+//!                  └──────────┘ proxy refuses, epoch ends, table changes
 //! ```
-//! Nothing is repeated once relaying has begun: before it, no byte of the client was read.
+//! Attempts are retried only before relaying begins, when none of the client's MySQL bytes have been read.
 
 use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -38,11 +39,11 @@ use crate::relay::{Closed, relay};
 
 /// First and longest pause between rounds of attempts. A new table ends the pause.
 const RETRY_MS: (u64, u64) = (1, 50);
-/// Doors dialled at a time by one listener: a thousand held clients must not slow each other down when released.
+/// Maximum concurrent dials per listener, so that a thousand held clients do not slow each other down when released.
 const DIALS_MAX: usize = 32;
 /// How long a closing client may take to close its side, so that it reads everything instead of a reset.
 const LINGER: Duration = Duration::from_secs(1);
-/// What a closing client may still send before it is reset after all.
+/// How many bytes a closing client may still send before its connection is reset.
 const LINGER_BYTES: usize = 256 * 1024;
 
 /// Serves the clients of one listener.
@@ -67,13 +68,13 @@ pub struct Tunnel {
     pub clock: Clock,
     /// Limits concurrent connection attempts.
     pub dials: Semaphore,
-    /// No new connections.
+    /// Cancelled when the router stops admitting connections.
     pub stopping: CancellationToken,
-    /// No connections at all.
+    /// Cancelled when all connections must close.
     pub stopped: CancellationToken,
     /// The current configuration.
     pub config: Live,
-    /// Who puts a PROXY header before everything else; nobody on `tunnel`.
+    /// The networks that send a PROXY header. Empty for `tunnel`.
     pub proxies: Proxies,
     /// Offered to clients, and terminated here.
     pub tls: Option<Arc<ClientTls>>,
@@ -81,27 +82,27 @@ pub struct Tunnel {
     pub accounts: Option<Accounts>,
 }
 
-/// A passed door, with everything that counts it.
+/// An admitted server connection, with the guards that count it.
 struct Passage {
     server: DoorStream,
     _share: Share,
     seat: Seat,
 }
 
-/// Why a client is sent away.
+/// Why a client is refused.
 struct Refusal {
     code: Code,
     limit: Refused,
     text: String,
 }
 
-/// Room for the dials of one listener.
+/// The limit on one listener's concurrent dials.
 pub fn dials() -> Semaphore {
     Semaphore::new(DIALS_MAX)
 }
 
 impl Tunnel {
-    /// Serves one client from its first moment to its last.
+    /// Serves one client until its connection is closed.
     pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<Slot>) {
         if client.set_nodelay(true).is_err() {
             return;
@@ -132,7 +133,7 @@ impl Tunnel {
             Err(refusal) => {
                 self.metrics.refused(refusal.limit);
                 let text = format!("quorate router {}: {}", self.visitor.router, refusal.text);
-                // The client may have gone; then nobody needs the answer.
+                // Errors are ignored, since the client may have left.
                 let _ = client.write_all(&packet(refusal.code, &text)).await;
             }
         }
@@ -140,7 +141,7 @@ impl Tunnel {
         drop(slot);
     }
 
-    /// Waits for a passage, but neither longer nor with more others than allowed.
+    /// Holds the client until a server connection is admitted, within `hold_max` and `hold_wait_ms`.
     async fn admit(&self) -> Result<Passage, Refusal> {
         let Some(ticket) = self.hold.enter() else {
             return Err(Refusal {
@@ -170,7 +171,8 @@ impl Tunnel {
         }
     }
 
-    /// Tries whatever the table names, round by round, until a door opens. `trouble` is the last failure, for people.
+    /// Tries the table's endpoints in rounds until a proxy admits the connection. `trouble` receives the last failure,
+    /// for the error message.
     async fn seek(&self, trouble: &mut Option<String>) -> Passage {
         let mut routes = self.routes.clone();
         let mut pause_ms = RETRY_MS.0;
@@ -186,7 +188,7 @@ impl Tunnel {
             tokio::select! {
                 changed = routes.changed() => {
                     if changed.is_err() {
-                        // The router stops, which `admit` tells the client.
+                        // The router is shutting down, which `admit` reports to the client.
                         pending::<()>().await;
                     }
                     pause_ms = RETRY_MS.0;
@@ -234,8 +236,8 @@ impl Tunnel {
         None
     }
 
-    /// Relays until something ends it. The server's side is dropped at once, then the seat, so that an ended epoch is
-    /// drained without waiting for the client.
+    /// Relays until either side closes, the epoch ends or the router stops. The server connection is dropped first and
+    /// then its guard, so that an ended epoch drains without waiting for the client.
     async fn carry(&self, client: &mut TcpStream, passage: Passage, announcement: &[u8], from: SocketAddr) {
         let Passage {
             mut server,
@@ -275,7 +277,7 @@ impl Tunnel {
             closed = carrying => closed.ok(),
         };
         if closed == Some(Closed::Client) {
-            // Tells the door that this is no broken connection; it may be gone, and that is no loss.
+            // A clean shutdown shows the proxy that the connection did not break. A failure is harmless.
             let goodbye = async { server.shutdown().await.is_ok() };
             tokio::select! {
                 () = seat.ended() => {}
@@ -290,7 +292,7 @@ impl Tunnel {
         }
     }
 
-    /// What a server is told of its client.
+    /// The PROXY header for the server; empty if none is sent.
     fn announcement(&self, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
         if self.announces() {
             return announcement(self.config.load().server.proxy_protocol, from, to);
@@ -298,12 +300,12 @@ impl Tunnel {
         Vec::new()
     }
 
-    /// Whether a server is told of its client. `tunnel` adds nothing to what the client sends.
+    /// Whether a PROXY header is sent. The `tunnel` port adds nothing to the client's bytes.
     fn announces(&self) -> bool {
         self.port != Port::Tunnel && self.config.load().server.proxy_protocol != ProxyProtocol::None
     }
 
-    /// Whether the setting keeps readers from the primary.
+    /// Whether `reads.primary` keeps readers off the primary.
     fn spares_primary(&self, route: &Route) -> bool {
         let never = self.config.load().reads.primary == ReadPrimary::Never;
         self.access == Access::Read && never && !route.readable().is_empty()
@@ -352,8 +354,8 @@ impl Tunnel {
     }
 }
 
-/// Resolves when the client has closed its side before it was greeted. One that speaks first is no MySQL client, or
-/// it is early; what it said stays unread, and it is not watched further.
+/// Resolves when the client closes its side before it is greeted. If it sends data first, the data stays unread and the
+/// client is no longer watched.
 async fn left(client: &TcpStream) {
     match client.peek(&mut [0]).await {
         Ok(0) | Err(_) => {}
@@ -361,8 +363,8 @@ async fn left(client: &TcpStream) {
     }
 }
 
-/// Ends a client's connection by FIN, not by RST: closing a socket with unread bytes would reset it, and the client
-/// could lose what it has not read yet.
+/// Closes a client's connection with FIN instead of RST. Closing a socket with unread bytes would reset it, and the
+/// client could lose data that it has not read yet.
 pub(crate) async fn linger(mut client: TcpStream) -> TcpStream {
     let farewell = async {
         client.shutdown().await?;
@@ -378,7 +380,7 @@ pub(crate) async fn linger(mut client: TcpStream) -> TcpStream {
             }
         }
     };
-    // Whatever comes of it, the socket is closed next.
+    // The socket is closed next, whatever the result.
     let _ = timeout(LINGER, farewell).await;
     client
 }

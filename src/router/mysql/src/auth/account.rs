@@ -11,12 +11,12 @@ use super::pattern::{Origin, Pattern};
 /// An account.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Account {
-    /// Empty for the anonymous user, who is everybody without an account of their own.
+    /// Empty for the anonymous account, which matches any user name.
     pub(crate) user: String,
-    /// As the server writes it.
+    /// The host pattern, as the server stores it.
     pub(crate) host: String,
     pattern: Pattern,
-    /// Tried in this order.
+    /// The authentication methods, in the order in which they are tried.
     pub(crate) methods: Vec<Method>,
     /// REQUIRE SSL, X509, ISSUER, SUBJECT or CIPHER.
     pub(crate) needs_tls: bool,
@@ -24,7 +24,7 @@ pub(crate) struct Account {
     pub(crate) sees_processes: bool,
     /// Whether it has the privilege CONNECTION ADMIN.
     pub(crate) kills_others: bool,
-    /// Of its passwords, if an agent has listed it without their hashes.
+    /// The version of its passwords, if an agent listed the account without their hashes.
     pub(crate) version: Option<u64>,
 }
 
@@ -32,16 +32,16 @@ pub(crate) struct Account {
 const PROCESS: u64 = 1 << 8;
 const CONNECTION_ADMIN: u64 = 1 << 32;
 
-/// How an account proves itself.
+/// An account's authentication method.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Method {
     /// `mysql_native_password` with an empty hash: no password.
     Nothing,
     /// `mysql_native_password`; without a hash only an agent can check it.
     Native(Option<Stage2>),
-    /// `ed25519`; without a key likewise.
+    /// `ed25519`; without a public key only an agent can check it.
     Ed25519(Option<PublicKey>),
-    /// A plugin that needs more than the router can have.
+    /// A plugin that the router cannot support.
     Other(String),
 }
 
@@ -94,13 +94,13 @@ impl Account {
         })
     }
 
-    /// Whether this account is for such a client.
+    /// Whether this account matches the user name and origin.
     pub(crate) fn fits(&self, user: &str, origin: &Origin) -> bool {
         (self.user.is_empty() || self.user == user) && self.pattern.matches(origin)
     }
 
-    /// In this order the server looks for the first that fits: by host, and named users before anonymous ones. Measured on
-    /// 10.11.19; `the_most_specific_account_wins` has the cases.
+    /// The order in which the server looks for the first matching account: by host, then named users before anonymous
+    /// ones. Measured on 10.11.19; `the_most_specific_account_wins` has the cases.
     pub(crate) fn order(&self) -> impl Ord + use<> {
         (
             Reverse((self.pattern.rank(), self.host.to_lowercase())),
@@ -111,7 +111,7 @@ impl Account {
 
 fn method(plugin: &str, kept: &str) -> Method {
     match plugin {
-        // Accounts of old have no plugin at all.
+        // Legacy accounts name no plugin.
         "" | native::PLUGIN if kept.is_empty() => Method::Nothing,
         "" | native::PLUGIN => Method::Native(native::parse_stage2(kept)),
         "ed25519" => Method::Ed25519(ed25519::parse_public_key(kept)),

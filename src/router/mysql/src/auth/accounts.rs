@@ -1,11 +1,11 @@
-//! The servers' accounts, as an agent lists them, kept until something newer is needed.
+//! A cache of the servers' accounts, as an agent lists them.
 //!
 //! ```text
-//!   login ── find ──► the latest snapshot          no IO
-//!         ── fresh ─► wants one read after now ──► Keeper (one task): reads, at most every 500 ms ──► snapshot
+//!   login ── find ──► the latest snapshot (no I/O)
+//!         ── fresh ─► requests a read that begins after now ──► refresh task, at most every 500 ms ──► snapshot
 //! ```
-//! A login that fails against the snapshot waits for a fresh one, so a changed password is known at the very next login.
-//! Only the primary is asked, as only its word is final; a router that knows nothing yet takes a replica's.
+//! A login that fails against the snapshot waits for a fresh one, so a changed password works at the next login.
+//! Only the primary is authoritative. A replica is queried only while the router has no snapshot at all.
 
 mod source;
 
@@ -26,31 +26,31 @@ use super::withheld::{Verifier, Withheld};
 use source::Failed;
 pub(crate) use source::Source;
 
-/// Least time between the beginnings of two reads: wrong passwords must not become queries at the servers.
+/// Minimum interval between the starts of two reads, so that wrong passwords cannot flood the servers with queries.
 const READ_EVERY_MIN: Duration = Duration::from_millis(500);
-/// A failure is reported to the supervisors after so long: a switchover may break one read.
+/// How long a failure must last before it is reported to the supervisors. A switchover may break one read.
 const REPORTED_AFTER: Duration = Duration::from_secs(2);
 
 /// The accounts, at one moment.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
-    /// The servers' version, as they greet.
+    /// The server version from the handshake.
     pub(crate) version: String,
     /// By user, in the server's order; the anonymous ones under the empty name.
     accounts: HashMap<String, Vec<Arc<Account>>>,
-    /// By user and host.
+    /// The verifiers of accounts listed without hashes, by user and host.
     withheld: HashMap<(String, String), Arc<Withheld>>,
     begun: Instant,
 }
 
-/// The latest snapshot, for everybody who logs in.
+/// A handle through which logins get the latest snapshot.
 #[derive(Debug, Clone)]
 pub struct Accounts {
     state: watch::Receiver<State>,
     wanted: Arc<Notify>,
 }
 
-/// Reads snapshots.
+/// The task that refreshes the snapshot.
 #[derive(Debug)]
 pub(crate) struct Keeper {
     state: watch::Sender<State>,
@@ -67,16 +67,16 @@ struct State {
 struct Failure {
     begun: Instant,
     why: String,
-    /// Trying again changes nothing until somebody acts.
+    /// Whether the failure will persist until an operator intervenes.
     lasting: bool,
 }
 
-/// There is no snapshot of the age that is needed.
+/// No sufficiently recent snapshot is available.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the servers' accounts cannot be read: {0}")]
 pub struct Unread(String);
 
-/// The two sides.
+/// Creates the handle and its refresh task.
 pub(crate) fn accounts() -> (Accounts, Keeper) {
     let state = watch::Sender::default();
     let wanted = Arc::new(Notify::new());
@@ -88,7 +88,7 @@ pub(crate) fn accounts() -> (Accounts, Keeper) {
 }
 
 impl Accounts {
-    /// Why no account can be read until somebody acts, if so.
+    /// The persistent failure that prevents reading the accounts, if any.
     pub fn why_unread(&self) -> Option<Unread> {
         let state = self.state.borrow();
         let failure = state.failure.as_ref().filter(|failure| failure.lasting)?;
@@ -163,7 +163,7 @@ impl Snapshot {
         }
     }
 
-    /// What accepts a proof for an account that is listed without its hashes; none if the proof is wrong.
+    /// Returns the verifier that accepts `proof` for an account listed without hashes, or `None` if the proof is wrong.
     pub(super) async fn verifier(
         &self,
         account: &Account,
@@ -177,7 +177,7 @@ impl Snapshot {
         found.map_err(|error| Unread(chain(&error)))
     }
 
-    /// The account that the server would take.
+    /// The account that the server would match.
     pub(crate) fn find(&self, user: &str, origin: &Origin) -> Option<&Arc<Account>> {
         let first = |name: &str| {
             self.accounts
@@ -191,7 +191,7 @@ impl Snapshot {
 }
 
 impl Keeper {
-    /// Reads now and then, and whenever somebody needs it.
+    /// Reads the accounts periodically and on demand, until `stop`.
     pub(crate) async fn run(self, source: Source, stop: CancellationToken) {
         let mut connection = None;
         let mut told = None;
@@ -200,7 +200,7 @@ impl Keeper {
             let last = self.state.borrow().snapshot.clone();
             tokio::select! {
                 () = stop.cancelled() => return,
-                // The server that is being asked may never answer.
+                // The old epoch's server may never reply.
                 () = source.agents.next_epoch() => {
                     connection = None;
                     continue;

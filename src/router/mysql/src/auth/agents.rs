@@ -1,4 +1,4 @@
-//! Questions to the agents, which keep the password hashes to themselves: which accounts there are, and whether a proof is right.
+//! Requests to the agents, which never disclose password hashes: listing the accounts and verifying a client's proof.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::door::{DoorError, DoorStream, Passed, Visitor};
 
-/// For one frame of an answer.
+/// Timeout for one frame of a reply.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Between two rounds of asking.
+/// Pause between attempts.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Accounts of one server.
+/// Maximum number of accounts of one server.
 const ACCOUNTS_MAX: usize = 1_000_000;
 
 /// The agents of the present route table.
@@ -29,7 +29,7 @@ pub(crate) struct Agents {
     pub(crate) routes: watch::Receiver<Route>,
 }
 
-/// Why an agent gave no answer.
+/// Why a request to an agent failed.
 #[derive(Debug, Error)]
 pub(super) enum AskError {
     #[error("no primary is open")]
@@ -58,7 +58,7 @@ impl Agents {
         let mut routes = self.routes.clone();
         let epoch = routes.borrow().epoch();
         if routes.wait_for(|route| route.epoch() != epoch).await.is_err() {
-            // The router stops, which the caller sees by itself.
+            // The router is shutting down, which the caller detects separately.
             std::future::pending::<()>().await;
         }
     }
@@ -76,8 +76,10 @@ impl Agents {
         }
     }
 
-    /// What a proof yields, with the account's version; none if it is wrong. Asks until there is a verdict, through a failover too, so the caller bounds the time.
-    /// `last` gets the reason for each delay.
+    /// Verifies a proof. Returns the proven secret and the account's version, or `None` if the proof is wrong.
+    ///
+    /// Retries until there is a verdict, even through a failover, so the caller must set a timeout. `last` receives the
+    /// reason for each retry.
     pub(super) async fn check(
         &self,
         (user, host): (&str, &str),
@@ -93,18 +95,19 @@ impl Agents {
             tokio::select! {
                 verdict = self.check_once(&question) => match verdict {
                     Ok(verdict) => return verdict,
-                    // The caller reads the accounts anew, and this agent's come with their hashes.
+                    // The caller then reloads the accounts, which include their hashes under an older agent.
                     Err(AskError::Outdated) => return None,
                     Err(error) => *last = error,
                 },
-                // The agent that is being asked may never answer.
+                // The old epoch's agent may never reply.
                 () = self.next_epoch() => continue,
             }
             sleep(RETRY_AFTER).await;
         }
     }
 
-    /// Only the primary's no is final. While it gives no verdict, a replica's yes will do.
+    /// Only the primary can reject a proof. If it gives no verdict and is not rate limiting, a replica may accept the
+    /// proof.
     async fn check_once(&self, question: &Question) -> Result<Option<(Proven, u64)>, AskError> {
         let route = self.routes.borrow().clone();
         let verdict =

@@ -12,10 +12,10 @@ pub(crate) struct Change<'a> {
     pub(crate) user: &'a [u8],
     pub(crate) answer: &'a [u8],
     pub(crate) database: Option<&'a [u8]>,
-    /// Absent from clients of old.
+    /// Old clients omit it.
     pub(crate) collation: Option<u16>,
     pub(crate) plugin: Option<&'a [u8]>,
-    /// Keys and values, each length-encoded, as they came.
+    /// Length-encoded keys and values, unparsed.
     pub(crate) attributes: &'a [u8],
 }
 
@@ -47,7 +47,7 @@ impl<'a> Change<'a> {
         })
     }
 
-    /// The packet's payload, for a connection with these capabilities. Answers are shorter than 256 bytes.
+    /// Encodes the payload for a connection with these capabilities. The auth response must be shorter than 256 bytes.
     pub(crate) fn packet(&self, capabilities: u64) -> Vec<u8> {
         let mut packet = vec![COM_CHANGE_USER];
         put_nul(&mut packet, self.user);

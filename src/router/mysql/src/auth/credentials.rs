@@ -1,6 +1,7 @@
-//! Passwords of users whose answers do not reveal enough: a JSON file `{"user": "password", …}`.
+//! The credentials file, `{"user": "password", …}`, for accounts whose auth response cannot be reused to log in to a
+//! server.
 //!
-//! Looked at again whenever it changed. Others on the machine must have no access to it.
+//! It is reloaded whenever it changes, and must not be accessible to other users.
 
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
@@ -13,10 +14,10 @@ use zeroize::Zeroizing;
 
 use super::secret::Secret;
 
-/// Largest file.
+/// Maximum file size.
 const FILE_MAX: u64 = 1024 * 1024;
 
-/// The file and what it held when last looked at.
+/// The file's path and its cached contents.
 #[derive(Debug)]
 pub(crate) struct Credentials {
     path: PathBuf,
@@ -29,7 +30,7 @@ struct Held {
     secrets: HashMap<String, Secret>,
 }
 
-/// What changes with the file.
+/// The metadata by which a change of the file is detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Stamp {
     file: (u64, u64),
@@ -46,7 +47,7 @@ pub(crate) struct CredentialsError {
 }
 
 impl Credentials {
-    /// Looks at the file.
+    /// Loads and validates the file.
     pub(crate) fn open(path: &Path) -> Result<Self, CredentialsError> {
         let credentials = Self {
             path: path.to_owned(),
@@ -77,7 +78,7 @@ impl Credentials {
         }
         let text = fs::read(&self.path).map_err(|error| self.wrong(format!("cannot be read: {error}")))?;
         let text = Zeroizing::new(text);
-        // The parser's own words could quote a password.
+        // The parser's error message could quote a password.
         let parsed: HashMap<String, String> = serde_json::from_slice(&text).map_err(|error| {
             let at = format!("line {}, column {}", error.line(), error.column());
             self.wrong(format!("is not JSON of the form {{\"user\": \"password\"}} ({at})"))

@@ -1,6 +1,6 @@
-//! Takes a packet's fields one by one. Short packets end in `None`, never in a panic.
+//! Reads a packet's fields one by one. A truncated packet yields `None`, never a panic.
 
-/// What is left of a packet.
+/// The unread part of a packet.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Fields<'a>(&'a [u8]);
 
@@ -93,7 +93,7 @@ pub(crate) fn put_bytes(packet: &mut Vec<u8>, bytes: &[u8]) {
     packet.extend_from_slice(bytes);
 }
 
-/// Appends bytes and a NUL. Bytes with a NUL inside end there, so that they cannot become another field.
+/// Appends bytes and a NUL. The bytes are truncated at an embedded NUL, so that they cannot inject another field.
 pub(crate) fn put_nul(packet: &mut Vec<u8>, bytes: &[u8]) {
     packet.extend(bytes.iter().take_while(|byte| **byte != 0));
     packet.push(0);

@@ -1,4 +1,4 @@
-//! What every greeting needs.
+//! The state that all client handshakes share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,28 +10,29 @@ use super::accounts::Accounts;
 use super::credentials::Credentials;
 use super::lockout::Lockout;
 
-/// How clients are received.
+/// The accounts, TLS and settings with which clients are authenticated.
 #[derive(Debug)]
 pub struct Front {
     pub accounts: Accounts,
     pub(crate) credentials: Option<Credentials>,
     pub(crate) lockout: Option<Lockout>,
     pub(crate) tls: Option<Arc<ClientTls>>,
-    /// What clients are offered beyond the connection phase; MariaDB's own bits in the upper half. TLS is added here.
+    /// The capabilities offered beyond those of the connection phase, with MariaDB's extended flags in the upper half.
+    /// The handshake adds the TLS flag.
     pub(crate) offered: u64,
-    /// utf8mb4_general_ci, unless the servers say otherwise.
+    /// The collation in the greeting: utf8mb4_general_ci by default.
     pub(crate) collation: u8,
-    /// Its limits are looked at.
+    /// Provides the timeouts.
     pub(crate) config: Live,
 }
 
 impl Front {
-    /// For everything that the client does until it is known.
+    /// The total time that a client may take until it is authenticated.
     pub(crate) fn handshake(&self) -> Duration {
         self.config.load().limits.handshake()
     }
 
-    /// For what the router must first learn from the servers.
+    /// The timeout for getting accounts and verdicts from the agents.
     pub(crate) fn patience(&self) -> Duration {
         self.config.load().limits.hold_wait()
     }

@@ -1,7 +1,8 @@
-//! The router's side towards a client: greeting, TLS, who it is.
+//! The server side of the handshake with a client: greeting, TLS and authentication.
 //!
-//! The last word is the server's: after this the session logs in as the client and forwards the server's OK or ERR under
-//! the next number, so that locked accounts, missing databases and connection limits read as without a router.
+//! The MariaDB server has the final verdict. After this handshake the session logs in as the client and forwards the
+//! server's OK or ERR with the next sequence number, so locked accounts, missing databases and connection limits give
+//! the same errors as without a router.
 
 use quorate_api::login::native::{self, Scramble};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -25,21 +26,21 @@ use super::stream::ClientStream;
 /// SERVER_STATUS_AUTOCOMMIT.
 const AUTOCOMMIT: u16 = 2;
 
-/// Number of the packet that a client awaits once it has answered the greeting.
+/// The sequence number that a client expects after its handshake response.
 const BEHIND_ANSWER: u8 = 2;
 
-/// A client whose password is right, and who waits for an OK or an ERR.
+/// An authenticated client that waits for an OK or ERR packet.
 #[derive(Debug)]
 pub(crate) struct Greeted<S> {
     pub(crate) stream: ClientStream<S>,
     pub(crate) login: Login,
-    /// Number of the packet that the client waits for.
+    /// The sequence number that the client expects next.
     pub(crate) sequence: u8,
-    /// What its next COM_CHANGE_USER answers.
+    /// The scramble for the client's next COM_CHANGE_USER.
     pub(crate) scramble: Scramble,
 }
 
-/// Greets a client and finds out who it is. One that has not answered when `stopping` comes is sent away.
+/// Greets and authenticates a client. If `stopping` is cancelled before its handshake response, the client is refused.
 pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     mut stream: S,
     front: &Front,
@@ -112,7 +113,7 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-/// Judges the response. With an error comes the number of the packet that tells the client.
+/// Checks the handshake response. An error comes with the sequence number for its ERR packet.
 async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut ClientStream<S>,
     front: &Front,
@@ -156,8 +157,8 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     Ok((login, sequence))
 }
 
-/// The client's own COM_CHANGE_USER on a session that it began as `before`. Returns the new login and the number of the
-/// packet that the client waits for; a refused client has been told so and keeps its session, as at a server.
+/// Handles a client's COM_CHANGE_USER on a session logged in as `before`. Returns the new login and the sequence number
+/// that the client expects. A refused client is sent the error and keeps its session, as on a server.
 pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut ClientStream<S>,
     front: &Front,
@@ -229,7 +230,7 @@ fn offered(front: &Front) -> u64 {
     front.offered & !SSL | tls | PHASE | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
 }
 
-/// Tells the client why and says goodbye. It may have gone; then nobody needs the answer.
+/// Sends the error and closes the connection. Failures are ignored, since the client may have left.
 async fn farewell<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     sequence: u8,
@@ -259,7 +260,7 @@ fn insecure() -> ServerError {
     ServerError::new(3159, *b"08004", text)
 }
 
-/// ER_SERVER_SHUTDOWN, as everybody is told who comes when the router stops.
+/// ER_SERVER_SHUTDOWN, for clients that connect while the router shuts down.
 fn stops() -> ServerError {
     ServerError::new(
         1053,

@@ -1,4 +1,4 @@
-//! The greeting: the first packet of a server.
+//! The initial handshake packet (greeting) that a server sends.
 
 use quorate_api::login::native::Scramble;
 
@@ -12,7 +12,7 @@ pub(crate) struct Hello {
     pub(crate) version: String,
     pub(crate) connection: u32,
     pub(crate) scramble: Scramble,
-    /// MariaDB's own bits in the upper half.
+    /// MariaDB's extended flags are in the upper half.
     pub(crate) capabilities: u64,
     pub(crate) collation: u8,
     pub(crate) status: u16,
@@ -20,7 +20,7 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    /// Reads a packet. Only servers that know plugins (any of this century) are understood.
+    /// Parses a greeting. Only servers with pluggable authentication are supported.
     pub(crate) fn parse(packet: &[u8]) -> Option<Self> {
         let mut fields = Fields::new(packet);
         if fields.u8()? != 10 {
@@ -73,7 +73,7 @@ impl Hello {
         packet.push(self.collation);
         packet.extend_from_slice(&self.status.to_le_bytes());
         packet.extend_from_slice(&high);
-        // The scramble's length with its closing NUL, then six bytes of nothing.
+        // The scramble's length including its NUL, then six reserved bytes.
         packet.extend_from_slice(&[21, 0, 0, 0, 0, 0, 0]);
         packet.extend_from_slice(&own_low);
         packet.extend_from_slice(&own_high);

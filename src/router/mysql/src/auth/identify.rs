@@ -1,7 +1,9 @@
-//! Whether a client is who it says it is.
+//! Authenticates a client.
 //!
-//! Unknown users, wrong passwords and unusable accounts take the same path: an answer is asked for, compared with
-//! something, and compared again after the accounts were read anew. Only then is anybody sent away.
+//! Inputs: its user name, origin and auth response, and the accounts snapshot. Rule: the matching account's methods are
+//! tried in order, and a failure is tried again against a fresh snapshot. Invariant: unknown users, wrong passwords and
+//! unusable accounts take the same path (request a response, compare it, reload the accounts, compare again) before the
+//! client is refused.
 
 use quorate_api::login::Proof;
 use quorate_api::login::ed25519::{self, ANSWER_LEN, SCRAMBLE_LEN};
@@ -21,43 +23,43 @@ use super::server_error::ServerError;
 use super::switch::Switch;
 use super::withheld::Verifier;
 
-/// Compared with the answers of users who do not exist.
+/// A dummy hash for users who do not exist, so that their responses are compared too.
 const NOBODY: Stage2 = [0x5a; 20];
 
-/// What a client says of itself.
+/// The identity and credentials that a client presents.
 #[derive(Debug)]
 pub(super) struct Claim<'a> {
     pub(super) user: &'a str,
     pub(super) collation: u8,
-    /// Which plugin its answer is of; the old ones say nothing and mean `mysql_native_password`.
+    /// The plugin of the auth response. Old clients name none and use `mysql_native_password`.
     pub(super) plugin: Option<&'a [u8]>,
     pub(super) answer: &'a [u8],
-    /// What it answered.
+    /// The scramble that the client responded to.
     pub(super) scramble: &'a Scramble,
     pub(super) peer: &'a Peer,
     pub(super) tls: bool,
 }
 
-/// What came of it.
+/// The result of authentication.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// This proves it to servers.
+    /// The client is authenticated, and this secret logs it in to servers.
     Known(Secret),
-    /// This is to be told.
+    /// The error to send to the client.
     Refused(ServerError),
 }
 
-/// The answers given so far, each with what was asked.
+/// The client's auth responses so far, each with its scramble.
 #[derive(Debug, Default)]
 struct Answers {
     native: Option<(Scramble, Zeroizing<Vec<u8>>)>,
     ed25519: Option<([u8; SCRAMBLE_LEN], Zeroizing<Vec<u8>>)>,
-    /// What an agent was asked, by the version of the account's passwords.
+    /// The methods that an agent has already checked, each with the version of the account's passwords.
     checked: Vec<(u64, Method)>,
 }
 
 impl Answers {
-    /// The proof for a method whose hash only the agents have, unless they were asked already.
+    /// The proof for a method whose hash only the agents have, unless they have already checked it.
     fn unchecked(&mut self, account: &Account, method: &Method) -> Option<Proof> {
         let (scramble, answer) = match method {
             Method::Native(None) => self
@@ -82,17 +84,17 @@ impl Answers {
     }
 }
 
-/// How one method judges.
+/// The result of one authentication method.
 enum Outcome {
     Right(Secret),
     Wrong,
-    /// Right, but useless for a router; for the client to read.
+    /// The password is right, but the router cannot log in to servers with it. Holds the explanation for the client.
     Useless(String),
-    /// Nothing that a router can judge.
+    /// The router does not support this plugin.
     Strange(String),
 }
 
-/// Finds out, asking the client for another answer where its account needs one.
+/// Authenticates the client, switching to another plugin if its account needs one.
 pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     front: &Front,
@@ -107,7 +109,7 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     if let Judged::Known(secret) = judge(packets, front, claim, &known, &mut answers, patience).await? {
         return Ok(Verdict::Known(secret));
     }
-    // The password or the account may be newer than what is known.
+    // The password or the account may be newer than the snapshot.
     let fresh = front.accounts.fresh(front.patience()).await?;
     let judged = judge(packets, front, claim, &fresh, &mut answers, patience).await?;
     let text = match judged {
@@ -126,7 +128,7 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(Verdict::Refused(ServerError::new(1045, *b"28000", text)))
 }
 
-/// What a snapshot says.
+/// The result of authenticating against one snapshot.
 enum Judged {
     Known(Secret),
     Unknown,
@@ -157,7 +159,7 @@ async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
                 Verifier::Native(hash) => Method::Native(Some(hash)),
                 Verifier::Ed25519(key) => Method::Ed25519(Some(key)),
             };
-            // It was right, so a second look at the accounts must come to the same.
+            // The proof was right, so allow it to be checked again against a fresh snapshot.
             answers.checked.pop();
             outcome = attempt(packets, front, claim, &method, answers, patience).await?;
         }
@@ -190,7 +192,8 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
             let (scramble, answer) = match answers.native.take() {
                 Some(given) => given,
                 None => {
-                    // As at a server: the client keeps this one for the certificate proof and for COM_CHANGE_USER.
+                    // Like a server, reuse the greeting's scramble: the client keeps it for the certificate proof and
+                    // COM_CHANGE_USER.
                     let scramble = *claim.scramble;
                     (
                         scramble,
@@ -243,7 +246,7 @@ fn judge_native(method: &Method, scramble: &Scramble, answer: &[u8]) -> Outcome 
         Method::Native(Some(hash)) => Some(hash),
         _ => None,
     };
-    // An answer of another length cannot be right; it is compared all the same.
+    // A response of another length cannot be right, but is still compared so that it takes the same path.
     let whole = <&[u8; 20]>::try_from(answer).ok();
     let found = native::verify(whole.unwrap_or(&NOBODY), scramble, hash.unwrap_or(&NOBODY));
     match found.filter(|_| whole.is_some() && hash.is_some()) {
@@ -295,7 +298,7 @@ fn admit(account: Option<&Account>, claim: &Claim<'_>, secret: Secret) -> Judged
     }
 }
 
-/// The server's words.
+/// The server's text for error 1045.
 fn denied(claim: &Claim<'_>, answers: &Answers) -> String {
     let given = answers.native.as_ref().is_some_and(|(_, answer)| !answer.is_empty()) || answers.ed25519.is_some();
     let using = if given { "YES" } else { "NO" };
@@ -305,13 +308,13 @@ fn denied(claim: &Claim<'_>, answers: &Answers) -> String {
     )
 }
 
-/// Twenty printable characters: some clients take a scramble for text.
+/// Generates twenty printable characters, because some clients treat a scramble as text.
 pub(super) fn scramble() -> Scramble {
     let mut rng = rand::rng();
     std::array::from_fn(|_| rng.random_range(b'%'..=b'~'))
 }
 
-/// A scramble with its closing NUL.
+/// The scramble with a terminating NUL.
 fn closed(scramble: &Scramble) -> [u8; 21] {
     let mut closed = [0; 21];
     for (to, from) in closed.iter_mut().zip(scramble) {

@@ -23,7 +23,7 @@ use crate::door::Visitor;
 
 /// `ER_USER_IS_BLOCKED`.
 const USER_IS_BLOCKED: u16 = 4150;
-/// Clients that have not authenticated cause these connections.
+/// Bounds the server connections that unauthenticated clients can cause.
 const CONNECTIONS_MAX: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The prefix of Quorate's own accounts, which a client must not be able to block.

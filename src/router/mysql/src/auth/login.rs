@@ -1,4 +1,4 @@
-//! The router as its client at a server.
+//! Logs in to a server on behalf of a client.
 
 use quorate_api::login::ed25519;
 use quorate_api::login::native::{self, Scramble};
@@ -17,56 +17,56 @@ use super::secret::{Secret, Unanswerable};
 use super::server_error::ServerError;
 use super::switch::Switch;
 
-/// Most rounds of one login; accounts have two or three methods.
+/// Maximum number of round trips in one login. Accounts have two or three methods.
 const ROUNDS_MAX: usize = 8;
 
-/// Who a client is and what it asked for.
+/// A client's identity and connection options.
 #[derive(Debug, Clone)]
 pub(crate) struct Login {
     pub(crate) user: String,
     pub(crate) database: Option<String>,
-    /// What the client and the router agreed on; MariaDB's own bits in the upper half.
+    /// The capabilities negotiated between client and router, with MariaDB's extended flags in the upper half.
     pub(crate) capabilities: u64,
     pub(crate) collation: u8,
-    /// Keys and values, each length-encoded, as they came.
+    /// Length-encoded keys and values, unparsed.
     pub(crate) attributes: Vec<u8>,
     pub(crate) max_packet: u32,
     pub(crate) secret: Secret,
 }
 
-/// A server that has let the client in.
+/// The result of a successful login.
 #[derive(Debug, Clone)]
 pub(crate) struct Accepted {
-    /// The server's number for the connection. After [`change_user`] it is the same.
+    /// The server's connection id. [`change_user`] does not change it.
     pub(crate) thread_id: u32,
     /// Status flags of its OK.
     pub(crate) status: u16,
     pub(crate) version: String,
-    /// What was agreed with the server.
+    /// The capabilities negotiated with the server.
     pub(crate) capabilities: u64,
-    /// What the next [`change_user`] is answered against.
+    /// The scramble for the next [`change_user`].
     pub(crate) scramble: Scramble,
 }
 
-/// Why a server did not let the client in.
+/// Why a login to a server failed.
 #[derive(Debug, Error)]
 pub(crate) enum LoginError {
-    /// The server's own verdict, for the client to read.
+    /// The server's error, to be forwarded to the client.
     #[error("the server refuses the login: {0}")]
     Refused(ServerError),
-    /// It asks for what the router does not have.
+    /// The server requires a plugin that the router cannot use.
     #[error(transparent)]
     Unanswerable(#[from] Unanswerable),
     /// The connection broke.
     #[error("the login at the server did not complete")]
     Packet(#[from] PacketError),
-    /// A packet that does not belong into a login.
+    /// A packet that is not valid during a login.
     #[error("the server sent an unexpected packet during the login ({0})")]
     Unexpected(&'static str),
 }
 
-/// Logs in on a stream whose next byte is the server's greeting. `wanted` are the capabilities beyond those of the login
-/// itself; what the server lacks is left out.
+/// Logs in on a stream whose next byte is the server's greeting. `wanted` are the capabilities beyond those that the
+/// login needs; those that the server lacks are dropped.
 pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     login: &Login,
@@ -97,8 +97,8 @@ pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     accepted(hello.connection, hello.version, capabilities, scramble, &ok)
 }
 
-/// Logs in anew on a connection that is idle: everything of its session is dropped, as by the server's own rules.
-/// A refusal leaves it unusable.
+/// Logs in again on an idle connection with COM_CHANGE_USER, which resets its session state. A refusal leaves the
+/// connection unusable.
 pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     login: &Login,
@@ -128,7 +128,7 @@ pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
     )
 }
 
-/// Nothing is signed before the server has sent a scramble of the right kind.
+/// The initial auth response. It is empty for `ed25519`, which signs only the scramble of an auth switch request.
 fn first_answer(secret: &Secret, scramble: &Scramble) -> Result<Zeroizing<Vec<u8>>, Unanswerable> {
     if secret.plugin() == ed25519::PLUGIN {
         return Ok(Zeroizing::default());
@@ -136,7 +136,7 @@ fn first_answer(secret: &Secret, scramble: &Scramble) -> Result<Zeroizing<Vec<u8
     secret.answer(native::PLUGIN, scramble)
 }
 
-/// Without `LONG_PASSWORD`, by which the server knows that MariaDB's own bits follow.
+/// The capabilities to request. `LONG_PASSWORD` is cleared, which signals that MariaDB's extended flags follow.
 fn agreed(login: &Login, wanted: u64, offered: u64) -> u64 {
     let mut wanted = wanted & !(LONG_PASSWORD | SSL | CONNECT_WITH_DB) | PHASE | PLUGIN_AUTH_LENENC | CONNECT_ATTRS;
     if login.database.is_some() {
@@ -145,7 +145,7 @@ fn agreed(login: &Login, wanted: u64, offered: u64) -> u64 {
     wanted & (offered | PHASE)
 }
 
-/// Answers until the server is content or not. Returns its OK and the scramble that it will expect answers to.
+/// Responds to auth switch requests until the server sends OK or ERR. Returns the OK packet and the current scramble.
 async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     secret: &Secret,
@@ -168,7 +168,7 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
                 {
                     scramble = *fresh;
                 }
-                // An account with several methods is asked for each in turn: a wrong answer leads to the next.
+                // The server tries an account's methods in turn, so a dummy response moves on to the next one.
                 let answer = secret.answer(switch.plugin, switch.scramble).unwrap_or_else(|error| {
                     unanswerable = Some(error);
                     Zeroizing::new(vec![0; ed25519::ANSWER_LEN])

@@ -1,17 +1,18 @@
-//! Who a client is, and how the router becomes that client at a server.
+//! Authenticates clients, and logs in to servers on their behalf.
 //!
 //! ```text
 //!   client ──► greet ──► Login { user, database, secret, … } ──► login ──► server
 //!                │                     ▲                           │
-//!             accounts             change_user                  its own verdict reaches the client word for word
+//!             accounts             change_user                  its OK or ERR reaches the client unchanged
 //!          (from the agents)
 //! ```
-//! The router holds no passwords of clients, and cannot read the servers' hashes: an agent checks the first login (`withheld.rs`).
-//! For `mysql_native_password` a client's right answer to the router's scramble yields SHA1(password), which answers any server's
-//! scramble. It lives as long as the session. `ed25519` answers yield nothing, so those passwords come from a file.
+//! The router stores no client passwords and cannot read the servers' hashes: an agent checks the first login
+//! (`withheld.rs`). With `mysql_native_password`, a correct response to the router's scramble yields SHA1(password), from
+//! which the response to any server's scramble can be computed. It is kept for the lifetime of the session. `ed25519`
+//! responses yield nothing reusable, so those passwords come from a file.
 //!
-//! Start with `greet.rs` (towards clients), then `login.rs` (towards servers). Packets are in `hello.rs`, `response.rs`,
-//! `switch.rs` and `change.rs`, all pure; `service.rs` is the router's own connection.
+//! Start with `greet.rs` (client side), then `login.rs` (server side). The packet codecs in `hello.rs`, `response.rs`,
+//! `switch.rs` and `change.rs` do no I/O. `service.rs` is the router's own connection.
 
 pub(crate) mod account;
 pub mod accounts;

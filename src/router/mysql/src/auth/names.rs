@@ -1,10 +1,11 @@
-//! Names of users and databases at a login. They travel in the client's character set; servers and the router keep them as UTF-8.
+//! Converts user and database names between the client's character set and UTF-8, in which servers and the router store
+//! them.
 
 use std::borrow::Cow;
 
 use encoding_rs::Encoding;
 
-/// A server reads no more characters of a user's name.
+/// A server truncates user names to this many characters.
 const USER_CHARS_MAX: usize = 128;
 
 /// The character set of a collation, by its number in `information_schema.collations`. Rare ones are read as UTF-8.
@@ -23,17 +24,17 @@ fn encoding(collation: u8) -> &'static Encoding {
     }
 }
 
-/// A name that a client has sent.
+/// Decodes a name that a client has sent.
 pub(super) fn decode(name: &[u8], collation: u8) -> String {
     encoding(collation).decode_without_bom_handling(name).0.into_owned()
 }
 
-/// A name for a server that is told this collation.
+/// Encodes a name for a server connection with this collation.
 pub(super) fn encode(name: &str, collation: u8) -> Cow<'_, [u8]> {
     encoding(collation).encode(name).0
 }
 
-/// The user whom a server would look up for a handshake response.
+/// The user name that a server would look up for a handshake response: unquoted and truncated.
 pub(super) fn user(name: &[u8], collation: u8) -> String {
     let unquoted = name.strip_prefix(b"'").and_then(|rest| rest.strip_suffix(b"'"));
     decode(unquoted.unwrap_or(name), collation)

@@ -1,4 +1,5 @@
-//! One packet at a time, read to its last byte and not one further: what follows may belong to TLS or to a tunnel.
+//! Unbuffered packet I/O. It never reads past a packet's end, because the following bytes may belong to TLS or a
+//! tunnel.
 
 use std::io;
 
@@ -6,13 +7,13 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use zeroize::Zeroizing;
 
-/// Longest packet of the connection phase. Servers stop at `MAX_PACKET_LENGTH` of the phase too, clients stay below 2 KiB.
+/// Maximum packet size in the connection phase. Servers limit it too, and clients stay below 2 KiB.
 pub(crate) const PHASE_MAX: usize = 64 * 1024;
 
 /// Longest payload of one packet on the wire.
 const CHUNK_MAX: usize = 0xff_ffff;
 
-/// Why there is no packet.
+/// Why a packet could not be read or written.
 #[derive(Debug, Error)]
 pub(crate) enum PacketError {
     /// The connection ended or broke.
@@ -24,17 +25,17 @@ pub(crate) enum PacketError {
         /// The limit.
         max: usize,
     },
-    /// Its number is not the next one.
+    /// The sequence number is not the expected one.
     #[error("received packet {got} instead of {expected}")]
     OutOfOrder {
-        /// The number that was due.
+        /// The expected sequence number.
         expected: u8,
-        /// The number that came.
+        /// The received sequence number.
         got: u8,
     },
 }
 
-/// Counts the packets of one exchange and carries them.
+/// Reads and writes the packets of one exchange, tracking their sequence numbers.
 #[derive(Debug)]
 pub(crate) struct Packets<'a, S> {
     stream: &'a mut S,
@@ -42,7 +43,7 @@ pub(crate) struct Packets<'a, S> {
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Packets<'a, S> {
-    /// The next packet in either direction has this number.
+    /// `next` is the sequence number of the next packet in either direction.
     pub(crate) const fn new(stream: &'a mut S, next: u8) -> Self {
         Self { stream, next }
     }
@@ -52,7 +53,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Packets<'a, S> {
         self.next
     }
 
-    /// Reads one packet, continuations included. It is wiped when dropped: answers to scrambles are in it.
+    /// Reads one packet, including continuations. The buffer is zeroed on drop because it may contain an auth response.
     pub(crate) async fn read(&mut self, max: usize) -> Result<Zeroizing<Vec<u8>>, PacketError> {
         let mut packet = Zeroizing::new(Vec::new());
         loop {
@@ -92,7 +93,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Packets<'a, S> {
     }
 }
 
-/// A packet with its head.
+/// Prefixes a payload with its packet header.
 fn framed(number: u8, payload: &[u8]) -> Result<Zeroizing<Vec<u8>>, PacketError> {
     if payload.len() >= CHUNK_MAX {
         return Err(PacketError::TooLong { max: CHUNK_MAX });

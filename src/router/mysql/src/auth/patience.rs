@@ -1,4 +1,4 @@
-//! How long a client may take for its greeting, and what else ends it.
+//! The time budget and the errors of a client's handshake.
 
 use std::io;
 use std::time::Duration;
@@ -10,22 +10,22 @@ use super::accounts::Unread;
 use super::packet::PacketError;
 use super::server_error::ServerError;
 
-/// Why a client did not get that far. Where it could be told, it has been.
+/// Why a client's handshake failed. Where possible, the client has already been sent an error.
 #[derive(Debug, Error)]
 pub(crate) enum GreetError {
-    /// It left, or sent no packets.
+    /// The client disconnected or sent an invalid packet.
     #[error("the client broke off the handshake")]
     Gone(#[from] PacketError),
-    /// It took too long.
+    /// The client exceeded the handshake timeout.
     #[error("the client did not finish the handshake within {0:?}")]
     TooSlow(Duration),
-    /// No TLS session.
+    /// The TLS handshake failed.
     #[error("no TLS session with the client")]
     Tls(#[source] io::Error),
-    /// It was sent away.
+    /// The client was refused.
     #[error("the client was refused: {0}")]
     Refused(ServerError),
-    /// The router stops.
+    /// The router is shutting down.
     #[error("the router stops")]
     Stopping,
     /// The servers' accounts are not known.
@@ -33,7 +33,7 @@ pub(crate) enum GreetError {
     Unread(#[from] Unread),
 }
 
-/// Counts only the time that the client takes.
+/// The handshake timeout. Only time spent waiting for the client counts against it.
 #[derive(Debug)]
 pub(super) struct Patience {
     limit: Duration,

@@ -2,10 +2,10 @@
 
 use std::net::Ipv4Addr;
 
-/// From where a client comes, as the server sees it.
+/// A client's host, as the server sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Origin {
-    /// `localhost` through a socket; through PROXY the client's address.
+    /// The host in messages: `localhost` on a socket, or the client's address with a PROXY header.
     pub(crate) shown: String,
     /// Its name, where it has one.
     pub(crate) name: Option<String>,
@@ -14,7 +14,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Through the agent's door and the server's socket.
+    /// A client that arrives through the agent's proxy and the server's Unix socket.
     pub(crate) fn socket() -> Self {
         Self {
             shown: "localhost".to_owned(),
@@ -23,7 +23,8 @@ impl Origin {
         }
     }
 
-    /// As a PROXY header tells the server. It came through the socket all the same, so accounts of both hosts fit.
+    /// A client whose address is in a PROXY header. It still arrives through the socket, so accounts of both hosts
+    /// match.
     pub(crate) fn address(address: std::net::IpAddr) -> Self {
         let text = address.to_canonical().to_string();
         Self {
@@ -56,7 +57,7 @@ impl Pattern {
         Self::Text(text.to_lowercase())
     }
 
-    /// Whether a client from there is meant.
+    /// Whether the pattern matches the client's host name or address.
     pub(crate) fn matches(&self, origin: &Origin) -> bool {
         let either = [&origin.name, &origin.address];
         let mut given = either.into_iter().flatten();
@@ -69,7 +70,7 @@ impl Pattern {
         }
     }
 
-    /// More specific patterns are greater: those without wildcards, then by how many characters they ask for at least.
+    /// Ranks more specific patterns higher: first those without wildcards, then by the minimum length that they match.
     pub(crate) fn rank(&self) -> (bool, usize) {
         match self {
             Self::Any => (false, 0),
@@ -88,7 +89,7 @@ fn network_mask(text: &str) -> Option<u32> {
     u32::MAX.checked_shl(32_u32.saturating_sub(bits))
 }
 
-/// SQL's LIKE without escapes: `%` is any text, `_` is any one byte. Linear but for `%`, and host names are short.
+/// SQL's LIKE without escapes: `%` matches any text and `_` one byte. Only `%` backtracks, and host names are short.
 fn like(pattern: &[u8], text: &[u8]) -> bool {
     let (mut pattern, mut text) = (pattern, text);
     let mut retry: Option<(&[u8], &[u8])> = None;

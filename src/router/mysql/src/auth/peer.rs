@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use super::pattern::Origin;
 
-/// Who connects.
+/// A client's origin and connection id.
 #[derive(Debug, Clone)]
 pub(crate) struct Peer {
-    /// From where, as the server will see it.
+    /// The client's host, as the server will see it.
     pub(crate) origin: Origin,
     /// The router's own number for the connection.
     pub(crate) connection: u32,

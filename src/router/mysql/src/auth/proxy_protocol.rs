@@ -1,6 +1,7 @@
-//! The PROXY protocol, versions 1 and 2: who the client behind a load balancer is.
+//! The PROXY protocol, versions 1 and 2, which carries the address of a client behind a load balancer.
 //!
-//! Read only from configured networks, where it must then come first; written towards servers on demand.
+//! A header is read only from the configured networks, where it is mandatory. It is sent to servers if that is
+//! configured.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -12,26 +13,26 @@ use tokio::time::timeout;
 
 use super::fields::Fields;
 
-/// What every header of version 2 begins with.
+/// The start of every version 2 header.
 const SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
 /// Longest line of version 1, its end included.
 const LINE_MAX: usize = 107;
 /// Longest body of version 2: addresses and a few attributes.
 const BODY_MAX: usize = 1024;
 
-/// Who puts a header before everything else.
+/// The networks whose connections begin with a PROXY header.
 #[derive(Debug, Clone, Default)]
 pub struct Proxies(Vec<Network>);
 
 impl Proxies {
-    /// `listen.proxy_from`, which was checked.
+    /// Parses `listen.proxy_from`, which has already been validated.
     pub fn of(config: &Config) -> Self {
         let networks = config.listen.proxy_from.iter();
         Self(networks.filter_map(|text| Network::parse(text)).collect())
     }
 
-    /// Where a client comes from that has connected from `address`: what its header says, if it has to send one. None of
-    /// one that sends no proper header in time; it is not to be served.
+    /// The real address of a client that connected from `address`, taken from its header if one is required. Returns
+    /// `None` if no valid header arrives in time; the client must not be served then.
     pub(crate) async fn origin<S: AsyncRead + Unpin>(
         &self,
         stream: &mut S,
@@ -63,7 +64,7 @@ pub(crate) enum ProxyError {
     Malformed(&'static str),
 }
 
-/// Reads a header and not one byte more. `None` is a connection of the balancer's own (health checks).
+/// Reads exactly one header. `None` means that it names no client, as for a load balancer's health check.
 pub(crate) async fn read<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Option<SocketAddr>, ProxyError> {
     let mut head = [0; 12];
     stream.read_exact(&mut head).await?;
@@ -143,7 +144,7 @@ fn port(text: &str) -> Option<u16> {
         .then(|| text.parse().ok())?
 }
 
-/// What a server gets before anything else: who the client is, and where it came in. Empty if servers are not told.
+/// The header that passes the client's and the listener's address to a server. Empty if the protocol is off.
 pub(crate) fn announcement(kind: ProxyProtocol, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
     match kind {
         ProxyProtocol::None => Vec::new(),
@@ -180,7 +181,7 @@ pub(crate) fn block(from: SocketAddr, to: SocketAddr) -> Vec<u8> {
     header
 }
 
-/// Both of version 4, or both of version 6.
+/// Converts both addresses to IPv6 unless both are IPv4.
 fn same_family(from: IpAddr, to: IpAddr) -> (IpAddr, IpAddr) {
     let both = (from.to_canonical(), to.to_canonical());
     match both {

@@ -1,4 +1,4 @@
-//! The client's answer to the greeting.
+//! The client's handshake response packet.
 
 use super::fields::{Fields, put_bytes, put_nul};
 use super::flags::{
@@ -8,10 +8,10 @@ use super::flags::{
 /// Length of the fixed part, which is all that a client sends before TLS.
 const HEAD_LEN: usize = 32;
 
-/// An answer to the greeting.
+/// A handshake response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Response<'a> {
-    /// MariaDB's own bits in the upper half.
+    /// MariaDB's extended flags are in the upper half.
     pub(crate) capabilities: u64,
     pub(crate) max_packet: u32,
     pub(crate) collation: u8,
@@ -19,11 +19,11 @@ pub(crate) struct Response<'a> {
     pub(crate) answer: &'a [u8],
     pub(crate) database: Option<&'a [u8]>,
     pub(crate) plugin: Option<&'a [u8]>,
-    /// Keys and values, each length-encoded, as they came.
+    /// Length-encoded keys and values, unparsed.
     pub(crate) attributes: &'a [u8],
 }
 
-/// Whether the packet asks for TLS, after which the client begins anew.
+/// Whether the packet is a TLS request. The client sends its full response after the TLS handshake.
 pub(crate) fn asks_for_tls(packet: &[u8]) -> bool {
     packet.len() == HEAD_LEN && capabilities(&mut Fields::new(packet)).is_some_and(|bits| bits & SSL != 0)
 }
@@ -65,7 +65,8 @@ impl<'a> Response<'a> {
         })
     }
 
-    /// The packet's payload. Which fields there are follows from the capabilities, which must have the ones of 4.1.
+    /// Encodes the payload. The capabilities determine which fields are present, and must include those of protocol
+    /// 4.1.
     pub(crate) fn packet(&self) -> Vec<u8> {
         let [a, b, c, d, own @ ..] = self.capabilities.to_le_bytes();
         let mut packet = vec![a, b, c, d];

@@ -1,4 +1,4 @@
-//! A small result of the text protocol, read as a whole and within bounds.
+//! Reads a small text protocol result set into memory, within size limits.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -8,7 +8,7 @@ use super::fields::Fields;
 use super::packet::{PacketError, Packets};
 use super::server_error::ServerError;
 
-/// The text of a query.
+/// The command byte of a text query.
 const COM_QUERY: u8 = 0x03;
 
 /// Longest row, and longest packet of any other kind.
@@ -35,19 +35,19 @@ impl ResultSet {
     }
 }
 
-/// Why a query has no rows.
+/// Why a query failed.
 #[derive(Debug, Error)]
 pub(crate) enum QueryError {
-    /// The server's verdict; the connection is still good.
+    /// The server returned an error. The connection is still usable.
     #[error("the server answers {0}")]
     Refused(ServerError),
     /// The connection broke.
     #[error("the connection broke during a query")]
     Packet(#[from] PacketError),
-    /// More than these queries are meant for.
+    /// The result exceeds the size limit.
     #[error("a result of more than {RESULT_MAX} bytes")]
     TooMuch,
-    /// Not what the protocol says.
+    /// The reply violates the protocol.
     #[error("the server's answer is malformed ({0})")]
     Malformed(&'static str),
 }
@@ -59,7 +59,7 @@ impl QueryError {
     }
 }
 
-/// Sends one statement and reads its whole answer. The connection must have agreed on `DEPRECATE_EOF` and on neither
+/// Sends one statement and reads its whole result. The connection must have negotiated `DEPRECATE_EOF`, and neither
 /// multi-statements nor LOCAL INFILE.
 pub(crate) async fn query<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
@@ -72,7 +72,7 @@ pub(crate) async fn query<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(read(packets).await?.rows)
 }
 
-/// Reads the answer to a statement that was sent on such a connection, and nothing behind it.
+/// Reads exactly the reply to a statement that was already sent. The connection must be as for `query`.
 pub(crate) async fn result_set<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<ResultSet, QueryError> {
     read(Packets::new(stream, 1)).await
 }

@@ -1,4 +1,4 @@
-//! What proves a user to a server.
+//! The secret with which the router logs in to servers as a user.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,18 +9,18 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// What a session keeps to log in at further servers. Wiped when dropped; `Debug` shows nothing.
+/// A session's secret for logging in to further servers. It is zeroed on drop, and `Debug` hides it.
 #[derive(Clone)]
 pub(crate) enum Secret {
     /// The account has no password.
     Empty,
-    /// SHA1(password), taken from the client's answer.
+    /// SHA1(password), recovered from the client's auth response.
     Native(Stage1),
     /// The password itself, from a file.
     Password(Arc<Zeroizing<Vec<u8>>>),
 }
 
-/// A server asks for something that the router cannot give.
+/// A server requires a plugin that the router cannot use with this secret.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error(
     "the server requires the authentication plugin `{plugin}`, which the router does not support; use \
@@ -31,7 +31,7 @@ pub(crate) struct Unanswerable {
 }
 
 impl Secret {
-    /// A password that the router was told.
+    /// A secret from a cleartext password.
     pub(crate) fn password(password: Zeroizing<Vec<u8>>) -> Self {
         if password.is_empty() {
             Self::Empty
@@ -40,7 +40,7 @@ impl Secret {
         }
     }
 
-    /// What to send for a server's scramble.
+    /// Computes the auth response to a server's scramble.
     pub(crate) fn answer(&self, plugin: &str, scramble: &[u8]) -> Result<Zeroizing<Vec<u8>>, Unanswerable> {
         let native = |stage1: &Stage1| native::answer(stage1, scramble.get(..20).unwrap_or(scramble)).to_vec();
         let answer = match (plugin, self) {
@@ -69,7 +69,7 @@ impl Secret {
         }
     }
 
-    /// Equal for equal secrets, and of no use to anybody else.
+    /// A fingerprint that is equal for equal secrets, and cannot be used to log in.
     pub(crate) fn identity(&self) -> Box<[u8]> {
         let mut hash = Sha256::new();
         match self {
@@ -86,7 +86,7 @@ impl Secret {
         hash.finalize().as_slice().into()
     }
 
-    /// The plugin to name before the server has said which it wants.
+    /// The plugin to propose before the server has requested one.
     pub(crate) const fn plugin(&self) -> &'static str {
         match self {
             Self::Empty | Self::Native(_) => native::PLUGIN,

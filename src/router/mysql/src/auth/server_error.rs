@@ -1,10 +1,10 @@
-//! An ERR packet, taken apart and put together.
+//! Parses and encodes ERR packets.
 
 use std::fmt;
 
 use super::fields::Fields;
 
-/// What an ERR packet says.
+/// The fields of an ERR packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServerError {
     pub(crate) code: u16,

@@ -1,4 +1,4 @@
-//! The router's own connection to a server, for what it must know itself: accounts, positions, outcomes.
+//! The router's own connection to a server, for reading accounts, positions and the outcomes of writes.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(crate) struct Service {
     broken: bool,
 }
 
-/// Why there is no such connection, or no answer on it.
+/// Why the service connection or a query on it failed.
 #[derive(Debug, Error)]
 pub(crate) enum ServiceError {
     /// The password cannot be read.
@@ -47,18 +47,19 @@ pub(crate) enum ServiceError {
     Password {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// No way to the server.
+    /// The connection through the agent's proxy failed.
     #[error("{node}: the agent {source}")]
     Door {
         /// Which node.
         node: String,
-        /// Why.
+        /// The cause.
         source: DoorError,
     },
-    /// Servers initialised before routers had an account, or another password.
+    /// The server has no service account, because it was initialised before routers had one, or has another password
+    /// for it.
     #[error(
         "{node} does not know `{user}` with the password of `service.password_file`; \
          `quorate doctor` on that node names the statements that create the account ({server})"
@@ -66,9 +67,9 @@ pub(crate) enum ServiceError {
     Unknown {
         /// Which node.
         node: String,
-        /// As whom.
+        /// The service account's name.
         user: String,
-        /// The server's words.
+        /// The server's error.
         server: String,
     },
     /// The login failed in another way.
@@ -76,20 +77,20 @@ pub(crate) enum ServiceError {
     Login {
         /// Which node.
         node: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: LoginError,
     },
     /// The query failed.
     #[error("the router's own query failed")]
     Query(#[from] QueryError),
-    /// An earlier query was given up.
+    /// An earlier query timed out or broke the connection.
     #[error("the router's own connection was closed earlier")]
     Broken,
     /// It took too long.
     #[error("no answer to the router's own {what} within {limit:?}")]
     TooSlow {
-        /// What took too long.
+        /// The operation that timed out.
         what: &'static str,
         /// The limit.
         limit: Duration,
@@ -102,7 +103,8 @@ impl ServiceError {
         matches!(self, Self::Login { source: LoginError::Refused(server), .. } if matches!(server.code, 4151 | 4150 | 1862))
     }
 
-    /// Whether the server did not answer. A refusal is an answer, unless its agent says just that.
+    /// Whether the server is unresponsive: a timeout, or a refusal in which the agent reports that its server is
+    /// stalled.
     pub(crate) fn is_silence(&self) -> bool {
         match self {
             Self::Door {
@@ -120,7 +122,8 @@ impl ServiceError {
         }
     }
 
-    /// Whether no connection could be made. A firewall or a lost machine refuses new ones, and leaves those that stand without a word.
+    /// Whether no connection could be made. A firewall or a lost machine fails new connections, while established ones
+    /// just hang.
     pub(crate) const fn is_unreachable(&self) -> bool {
         matches!(
             self,
@@ -179,7 +182,7 @@ impl ServiceLogin {
 }
 
 impl Service {
-    /// Passes a door and logs in, within `limit` for the login.
+    /// Connects through the agent's proxy and logs in. `limit` applies to the login.
     pub(crate) async fn connect(
         visitor: &Visitor,
         endpoint: &Endpoint,
@@ -193,7 +196,7 @@ impl Service {
         Self::log_in(stream, endpoint, account, limit).await
     }
 
-    /// Logs in behind a door that was passed already.
+    /// Logs in on a stream that the agent's proxy has already admitted.
     pub(crate) async fn log_in(
         mut stream: DoorStream,
         endpoint: &Endpoint,
@@ -219,8 +222,9 @@ impl Service {
         }
     }
 
-    /// Runs one statement and returns its rows. After a time-out or a broken connection nothing more can be asked.
+    /// Runs one statement and returns its rows. After a timeout or a broken connection, all further queries fail.
     pub(crate) async fn rows(&mut self, sql: &str, limit: Duration) -> Result<Vec<Row>, ServiceError> {
+        // Marked broken until the reply is complete, so that a timeout or cancellation cannot leave a half-read reply.
         if std::mem::replace(&mut self.broken, true) {
             return Err(ServiceError::Broken);
         }
@@ -233,17 +237,17 @@ impl Service {
         }
     }
 
-    /// Whether nothing more can be asked.
+    /// Whether the connection is unusable.
     pub(crate) const fn is_broken(&self) -> bool {
         self.broken
     }
 
-    /// The server's version as it greets.
+    /// The server version from the handshake.
     pub(crate) fn version(&self) -> &str {
         &self.accepted.version
     }
 
-    /// The stream, between two commands, for what is no query (a binlog dump).
+    /// Returns the idle stream, for a command that is not a query (a binlog dump).
     pub(crate) fn into_stream(self) -> DoorStream {
         self.stream
     }

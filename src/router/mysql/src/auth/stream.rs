@@ -21,7 +21,7 @@ impl<S> ClientStream<S> {
         matches!(self, Self::Tls(_))
     }
 
-    /// What is below the encryption.
+    /// The underlying socket.
     pub(crate) fn socket(&self) -> &S {
         match self {
             Self::Plain(stream) => stream,

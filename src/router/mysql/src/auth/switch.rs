@@ -1,4 +1,4 @@
-//! The request to answer by another plugin.
+//! The packet with which a server requests another authentication plugin.
 
 use super::fields::{Fields, put_nul};
 
@@ -10,7 +10,7 @@ pub(crate) struct Switch<'a> {
 }
 
 impl<'a> Switch<'a> {
-    /// Reads a packet that begins with 0xfe. One byte alone asks for the passwords of before 4.1.
+    /// Parses a packet that begins with 0xfe. That byte alone requests pre-4.1 password authentication.
     pub(crate) fn parse(packet: &'a [u8]) -> Option<Self> {
         let mut fields = Fields::new(packet);
         if fields.u8()? != 0xfe {

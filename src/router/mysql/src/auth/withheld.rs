@@ -1,6 +1,7 @@
-//! The passwords of an account whose hashes stay with the agents.
+//! Verifies passwords for an account whose hashes only the agents have.
 //!
-//! The first login with a password costs a question to an agent. What that yields checks the following ones here, also while no agent answers.
+//! The first login with a password needs a request to an agent. The resulting verifier is cached and checks later
+//! logins locally, even while no agent is reachable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,22 +14,22 @@ use tokio::time::timeout;
 use super::account::Account;
 use super::agents::{Agents, AskError};
 
-/// Passwords that are remembered of one account; few have more than one.
+/// Maximum number of cached verifiers per account. Few accounts have more than one password.
 const LEARNED_MAX: usize = 8;
 
-/// What checks the proofs of one password.
+/// The hash or public key that verifies the proofs of one password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verifier {
     Native(native::Stage2),
     Ed25519(ed25519::PublicKey),
 }
 
-/// What this router's own clients have proven.
+/// One account's verifiers, learned from successful logins at this router.
 pub(super) struct Withheld {
     agents: Agents,
-    /// Newest first, each with the version of the account that it holds for.
+    /// Newest first, each with the account version for which it is valid.
     learned: ArcSwap<Vec<(u64, Verifier)>>,
-    /// One question at a time: a connection pool that starts asks once.
+    /// Allows one request at a time, so that a starting connection pool causes only one.
     asking: Semaphore,
 }
 
@@ -89,7 +90,8 @@ impl Withheld {
         timeout(limit, Box::pin(asking)).await.map_err(|_| last)
     }
 
-    /// What can be said without an agent: right, or wrong because all passwords of the account are known.
+    /// The verdict from the cache, if there is one: a verifier accepts the proof, or all of the account's passwords are
+    /// cached and none does.
     fn verdict(&self, account: &Account, proof: &Proof) -> Option<Option<Verifier>> {
         let learned = self.learned.load();
         let known = || {

@@ -109,7 +109,7 @@ impl<S: Stream> Connection<S> {
         sent.map_err(ConnectionLost::Broken)
     }
 
-    /// For an idle connection: resolves when it is unusable. None if the server has sent something unsolicited.
+    /// Resolves when an idle connection becomes unusable. Returns `None` if the server has sent unsolicited data.
     pub(crate) async fn lost(&mut self) -> Option<ConnectionLost> {
         self.fill_up_to(UNSOLICITED_BYTES).await.err()
     }

@@ -1,4 +1,4 @@
-//! Provides connections: a pooled one that fits the account, or a new one.
+//! Gets a server connection for a session: a pooled one that matches its account, or a new one.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,14 +26,15 @@ use crate::fleet::rights::{Grants, Rights};
 use crate::session::backend_state::ROLE_OFF;
 use crate::wire::capabilities::Capabilities;
 
-/// Between attempts at a server or an account that has too many connections.
+/// Pause between attempts when a server or an account has too many connections.
 const CROWDED_PAUSE: Duration = Duration::from_millis(50);
-/// The connection of a client that has just left reaches the server's count a moment later.
+/// Retries at an account's connection limit: the server still counts a connection for a moment after its client has
+/// left.
 const USER_LIMIT_RETRIES: u32 = 4;
 /// `ER_TOO_MANY_USER_CONNECTIONS` and `ER_USER_LIMIT_REACHED`.
 const USER_LIMITS: [u16; 2] = [1203, 1226];
 
-/// Who a session is at the servers.
+/// A session's identity on the servers.
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) login: Login,
@@ -104,7 +105,7 @@ impl Connector {
         backend.return_to(&self.pool);
     }
 
-    /// Lets an unpinned session keep its connection. Half of a server's connections remain for sessions that take turns.
+    /// Lets an unpinned session keep its connection. Half of a server's connections stay available for sharing.
     pub(crate) fn reserve(&self) -> Option<Reservation> {
         self.reservations.take(self.config.load().pool.max_backends / 2)
     }
@@ -171,7 +172,7 @@ impl Connector {
             }
             Grant::Dial(permit) => permit,
         };
-        // Taken last: a waiting session must not keep an epoch from ending.
+        // Registered only after the wait for the pool, because a waiting session must not keep an epoch from draining.
         let seat = self.connections.enter_at(epoch, server.node());
         let seat = seat.ok_or(ConnectError::Ended(epoch))?;
         let dialled = tokio::select! {
@@ -256,7 +257,7 @@ impl Connector {
             let logged_in = backend.log_in(&identity.login_to(target.database)).await;
             logged_in.map_err(|error| ConnectError::login(node.clone(), error))?;
         }
-        // With other privileges it is not pooled, because they may change back.
+        // A connection with other privileges is not pooled, because they may change back.
         let found = backend.read_login_facts().await.map_err(closed)?;
         if !found.is_some_and(|Privileges { grants, .. }| identity.rights.are(grants)) {
             backend.set_rights(Rights::Unasked);
@@ -265,7 +266,7 @@ impl Connector {
     }
 }
 
-/// Lets the server judge a new login on a pooled connection.
+/// Logs in again on a pooled connection, so that the server checks the new login.
 async fn log_in_again(backend: &mut Backend, login: &Login) -> Result<(), ConnectError> {
     let (node, connection) = (backend.node().clone(), &mut backend.connection);
     // The new login would keep the role.

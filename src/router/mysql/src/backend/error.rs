@@ -1,4 +1,4 @@
-//! Why there is no connection to a server.
+//! Errors of connecting to a server.
 
 use quorate_model::{Epoch, NodeId};
 use thiserror::Error;
@@ -41,8 +41,8 @@ impl ConnectError {
         }
     }
 
-    /// Whether more dials at once could make it worse. A door that is not open yet, or an epoch that has ended, says nothing
-    /// of how many the server bears: just after an epoch opens that would narrow the window when it is needed most.
+    /// Whether more concurrent dials could make the failure worse. A proxy's refusal or an ended epoch is no sign of
+    /// overload, and counting it would shrink the dial window just after an epoch opens, when it is needed most.
     pub(crate) const fn may_be_overload(&self) -> bool {
         !matches!(
             self,

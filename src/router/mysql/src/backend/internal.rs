@@ -1,4 +1,4 @@
-//! The router's own queries on a session's connection, and other replies that the client does not get.
+//! The router's own queries on a session's connection, and other replies that are not forwarded to the client.
 
 use tokio::io::{AsyncReadExt as _, join, sink};
 
@@ -145,7 +145,7 @@ impl<S: Stream> Connection<S> {
         }
     }
 
-    /// Takes the status flags of a complete reply.
+    /// Finishes a complete reply and stores its status flags.
     pub(crate) fn finish(&mut self, reply: Reply) -> (Outcome, Option<Box<Checksum>>) {
         let (outcome, checksum) = reply.finish();
         self.state.status = outcome.status.unwrap_or(self.state.status);

@@ -1,4 +1,4 @@
-//! What a server has fixed for a connection at its login: privileges, connection limit and variable values.
+//! Reads the settings that a server fixes at login: privileges, connection limit and variable values.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl Backend {
             Err(((PASSWORD_EXPIRED, _), _)) => return Ok(None),
             Err(_) => return Err(ConnectionLost::STATE_REFUSED),
         };
-        // Each server has its own order.
+        // Servers list the grants in different orders.
         grants.sort_unstable();
         let grants: Vec<Bytes> = grants.into_iter().flatten().flatten().collect();
         let value = |column| facts.as_ref()?.value(column);

@@ -115,7 +115,8 @@ impl Backends {
 
     /// Returns the connection on one side to the pool, if it is releasable.
     pub(crate) fn release(&mut self, side: Side, state: &mut SessionState, connector: &Connector) {
-        // Checked after the detach: a KILL registers itself first, and then reads the session's threads.
+        // The order matters: a KILL registers itself and then reads the session's threads, so it is checked after the
+        // detach.
         if self.is_releasable(side, state)
             && let Some(backend) = self.detach(side, state)
             && !self.card.is_ordered()

@@ -33,7 +33,7 @@ pub(crate) struct Backend {
     key: PoolKey,
     /// None while it is in the pool.
     place: Option<Place<PoolKey, Self>>,
-    /// Dropped last: the epoch is over only once the stream is closed.
+    /// Dropped last, because the epoch counts as drained only once the stream is closed.
     _seat: Seat,
 }
 
@@ -41,12 +41,12 @@ pub(crate) struct Backend {
 #[derive(Debug, Default)]
 pub(crate) struct Reservations(Arc<AtomicUsize>);
 
-/// One of them.
+/// One reservation, released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation(Arc<AtomicUsize>);
 
 impl Reservations {
-    /// None if `max` are taken.
+    /// Takes a reservation, unless `max` are taken.
     pub(crate) fn take(&self, max: usize) -> Option<Reservation> {
         let next = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).ok()?;
@@ -106,7 +106,7 @@ impl Backend {
 
     /// Hands a pooled connection to a session. `server` is the current record of its node.
     pub(super) fn reuse(&mut self, place: Place<PoolKey, Self>, server: &Arc<Server>) {
-        // A connection that still answers leads to the process that now runs at its address.
+        // A live connection leads to the process that currently runs at its address.
         if self.server.endpoint == server.endpoint {
             self.server = server.clone();
         }

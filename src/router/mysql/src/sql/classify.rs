@@ -1,7 +1,9 @@
-//! From a text to its verdict.
+//! Classifies a statement for routing.
 //!
-//! One pass over all tokens ([`super::scan`]) finds what does not depend on the verb; the verb then decides. A `SELECT`
-//! needs no second look; other statements are looked at again, from the start and only as far as needed.
+//! Inputs: its text and the session's dialect. Rule: one pass over all tokens ([`super::scan`]) collects the facts that
+//! do not depend on the verb, and the verb then decides. A `SELECT` needs no second pass; other statements are parsed
+//! again, only as far as needed. Invariant: a statement that is not understood, or that servers may parse differently,
+//! is classified as unknown and runs on the primary.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};
@@ -10,11 +12,11 @@ use super::verdict::{Class, Facts, Verdict, WriteKind};
 use super::word::{constant, key};
 use super::{explain, kill, locks, prepare, set, show, transaction, write};
 
-/// What a statement is. Never fails: what is not understood belongs on the primary.
+/// Classifies a statement. It never fails: a statement that is not understood belongs on the primary.
 pub(crate) fn classify(text: &[u8], dialect: Dialect) -> Verdict<'_> {
     let mut scan = scan(text, dialect);
     let (class, why) = decide(text, dialect, &mut scan);
-    // Somewhere in it may be an OUT parameter.
+    // Any of its user variables may be an OUT parameter.
     if matches!(class, Class::Multi | Class::Unknown | Class::Write(WriteKind::Call))
         && scan.facts.has(Facts::READS_USER_VARIABLES)
     {
@@ -130,7 +132,7 @@ const WHILE: u64 = constant("WHILE");
 const WITH: u64 = constant("WITH");
 const XA: u64 = constant("XA");
 
-/// Decides by the verb, which the lexer is just behind.
+/// Classifies by the verb, which the lexer has just consumed.
 pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     match verb {
         SELECT | VALUES | HELP | CHECKSUM => read(scan),
@@ -173,7 +175,7 @@ pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a
     }
 }
 
-/// A statement that reads, by what the pass over its tokens found.
+/// Classifies a read by the facts of the scan.
 pub(super) fn read<'a>(scan: &mut Scan<'a>) -> Decision<'a> {
     if scan.primary.is_some() && scan.last.is_some() {
         scan.facts.add(Facts::ASKS_LAST);
@@ -199,7 +201,7 @@ fn select<'a>(text: &'a [u8], dialect: Dialect, scan: &mut Scan<'a>) -> Decision
     read(scan)
 }
 
-/// Exactly `SELECT CONNECTION_ID() [[AS] alias] [LIMIT n]`: the name of its column.
+/// Returns the column name if the statement is exactly `SELECT CONNECTION_ID() [[AS] alias] [LIMIT n]`.
 fn connection_id(text: &[u8], dialect: Dialect) -> Option<&[u8]> {
     let mut lexer = Lexer::new(text, dialect);
     if !lexer.eat("SELECT") {

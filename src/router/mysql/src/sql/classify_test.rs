@@ -1,4 +1,4 @@
-//! What goes where: a table of statements, and what a verdict says besides the class.
+//! A table of statements with their expected classes and facts.
 
 use super::super::hint::RouteTo;
 use super::super::lex::Charset;

@@ -1,10 +1,10 @@
-//! Statements that ask for nothing but a result of the previous statement.
+//! Parses statements that only request diagnostics of the previous statement.
 
 use super::hint::number;
 use super::lex::{Dialect, Kind, Lexer};
 use super::word::is;
 
-/// Such a statement.
+/// A request for the previous statement's diagnostics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DiagnosticsQuery<'a> {
     /// `SHOW WARNINGS` or `SHOW ERRORS`, with its `LIMIT`.
@@ -22,7 +22,7 @@ pub(crate) enum Counter {
     Errors,
 }
 
-/// None for any other statement.
+/// Parses a diagnostics query. Returns `None` for any other statement.
 pub(crate) fn parse(text: &[u8], dialect: Dialect) -> Option<DiagnosticsQuery<'_>> {
     let mut lexer = Lexer::new(text, dialect);
     let query = if lexer.eat("SHOW") {

@@ -1,12 +1,12 @@
-//! The shape of a statement: its text without values, comments and white space.
+//! A statement's digest, or shape: its text without values, comments and white space.
 //!
-//! The hash is computed while the classifier scans, without allocation. The readable text is built only when a shape is
-//! seen for the first time. Both come from one machine ([`Shaper`]), so they cannot disagree:
+//! The hash is computed during the classifier's scan, without allocation. The readable text is built only when a shape is
+//! first seen. Both come from one state machine ([`Shaper`]), so they cannot disagree:
 //!
-//! - every literal and every `?` becomes `?`, the sign of a number with it;
+//! - every literal and every `?` becomes `?`, including a number's sign;
 //! - a list of literals after `IN` becomes `(...)`, as does a row of literals after `VALUES`;
-//! - further rows after `VALUES` that look like the one before are left out;
-//! - words without quotes are compared without case.
+//! - a row after `VALUES` with the same shape as the previous one is omitted;
+//! - unquoted words are case-insensitive.
 
 use super::lex::{Dialect, Kind, Lexer, Token};
 use super::word::{constant, key};
@@ -18,7 +18,7 @@ use text::Text;
 /// Longest readable shape, in bytes.
 pub(crate) const TEXT_MAX_BYTES: usize = 1024;
 
-/// Makes a shape readable, at most [`TEXT_MAX_BYTES`] long.
+/// The digest's readable text, at most [`TEXT_MAX_BYTES`] long.
 pub(crate) fn text(statement: &[u8], dialect: Dialect) -> Box<str> {
     let mut shaper = Shaper::<Text>::default();
     for token in Lexer::new(statement, dialect) {
@@ -28,7 +28,7 @@ pub(crate) fn text(statement: &[u8], dialect: Dialect) -> Box<str> {
     shaper.sink.finish()
 }
 
-/// The shape's hash alone, for tests of the classifier, which computes the same on its way.
+/// The digest's hash alone, for testing the one that the classifier computes.
 #[cfg(test)]
 pub(crate) fn hash(statement: &[u8], dialect: Dialect) -> u64 {
     let mut shaper = Shaper::<()>::default();
@@ -38,13 +38,13 @@ pub(crate) fn hash(statement: &[u8], dialect: Dialect) -> u64 {
     shaper.finish()
 }
 
-/// Where the readable text goes; nowhere (`()`) while only the hash is wanted.
+/// Receives the readable text. `()` discards it when only the hash is needed.
 pub(super) trait Sink: Default {
-    /// A place to come back to.
+    /// A position in the text.
     type Mark: Copy + Default + std::fmt::Debug;
-    /// Where the text is now.
+    /// The current position.
     fn mark(&self) -> Self::Mark;
-    /// Forgets everything behind the mark.
+    /// Truncates the text to the mark.
     fn rewind(&mut self, mark: Self::Mark);
     /// Appends a token.
     fn put(&mut self, kind: Kind, text: &[u8]);
@@ -57,19 +57,19 @@ impl Sink for () {
     fn put(&mut self, _: Kind, _: &[u8]) {}
 }
 
-/// Takes tokens, keeps a hash.
+/// Computes the digest from a stream of tokens.
 #[derive(Debug, Default)]
 pub(super) struct Shaper<S: Sink> {
     hash: u64,
     last: Option<Kind>,
-    /// A sign that waits for its number.
+    /// A pending sign, which is dropped if a number follows.
     sign: Option<u8>,
     expect: Expect,
     list: Option<List<S::Mark>>,
     sink: S,
 }
 
-/// What a parenthesis would open now.
+/// The meaning of an opening parenthesis at this point.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Expect {
     #[default]
@@ -78,9 +78,9 @@ enum Expect {
     In,
     /// The first row after `VALUES`.
     Values,
-    /// Behind a row with this hash.
+    /// After a row with this hash.
     Comma(u64),
-    /// Behind the comma that follows such a row. The comma is not yet part of the shape.
+    /// After the comma that follows a row with this hash. The comma is not yet part of the digest.
     Row(u64),
 }
 
@@ -305,7 +305,7 @@ impl<S: Sink> Shaper<S> {
         )
     }
 
-    /// What was held back for the token that would have swallowed it becomes part of the shape.
+    /// Adds a pending comma or sign to the digest, because the token that would have absorbed it did not follow.
     #[inline]
     fn settle(&mut self) {
         self.settle_comma();
@@ -332,7 +332,7 @@ impl<S: Sink> Shaper<S> {
         }
     }
 
-    /// A subquery: its own lists count from here on.
+    /// Ends the list at a subquery, so that the subquery's own lists can be collapsed.
     fn no_list(&mut self) {
         if let Some(list) = self.list.take() {
             self.hash = self.hash.rotate_left(7) ^ list.outer;

@@ -1,4 +1,5 @@
-//! `EXPLAIN`, `DESCRIBE`, `ANALYZE`. They have a statement inside, so this and [`super::classify`] call each other.
+//! Classifies `EXPLAIN`, `DESCRIBE` and `ANALYZE`. They contain a statement, so this module and [`super::classify`]
+//! call each other.
 
 use super::classify::{read, statement};
 use super::decision::{Decision, UNKNOWN};
@@ -7,10 +8,10 @@ use super::scan::Scan;
 use super::verdict::{Class, WriteKind};
 use super::word::key;
 
-/// What `EXPLAIN` and `ANALYZE` take.
+/// The verbs that `EXPLAIN` and `ANALYZE` accept.
 const EXPLAINED: [&str; 7] = ["SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE", "REPLACE"];
 
-/// Words that start a statement besides those.
+/// The other verbs that can start a statement.
 const OTHERS: [&str; 34] = [
     "ALTER",
     "ANALYZE",
@@ -48,7 +49,7 @@ const OTHERS: [&str; 34] = [
     "XA",
 ];
 
-/// Behind `EXPLAIN` or `DESCRIBE`.
+/// Classifies the text after `EXPLAIN` or `DESCRIBE`.
 pub(super) fn explain<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     if let Some(sql) = route(lexer) {
         return (Class::ExplainRoute(sql), "the router answers");
@@ -68,7 +69,7 @@ pub(super) fn explain<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisio
     }
 }
 
-/// Behind `ANALYZE`: runs the statement.
+/// Classifies the text after `ANALYZE`, which executes its statement.
 pub(super) fn analyze<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     if ["TABLE", "TABLES", "LOCAL", "NO_WRITE_TO_BINLOG"]
         .iter()
@@ -81,7 +82,7 @@ pub(super) fn analyze<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisio
         return UNKNOWN;
     }
     match inner(lexer, scan) {
-        // Its result set is made while it runs and cannot be had again.
+        // Its result set is produced during execution and cannot be reconstructed.
         (Class::Write(WriteKind::Dml(verb)), _) => (Class::Write(WriteKind::DmlReturning(verb)), "runs the write"),
         decision => decision,
     }

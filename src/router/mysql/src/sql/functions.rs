@@ -1,4 +1,4 @@
-//! What a call says about where its statement may run.
+//! Classifies function calls and system variables by where their statement may run.
 
 use std::sync::LazyLock;
 
@@ -6,18 +6,18 @@ use super::word::{constant, key};
 
 mod list;
 
-/// What a word before a parenthesis is.
+/// The routing effect of a word before a parenthesis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
     /// A built-in that only reads, or no call at all.
     Plain,
-    /// Right only on the primary.
+    /// Must run on the primary.
     Primary(&'static str),
-    /// Right only on the primary, and running it twice may write twice.
+    /// Must run on the primary, and running it twice may write twice.
     Writes(&'static str),
     /// Takes the next value of a sequence.
     Numbers,
-    /// Right only where the last statement ran.
+    /// Must run where the previous statement ran.
     Last(&'static str),
     /// `GET_LOCK`.
     TakesLock,
@@ -27,7 +27,7 @@ pub(super) enum Call {
     ConnectionId,
 }
 
-/// The calls that matter, by name.
+/// The functions that affect routing, by name.
 const SPECIAL: [(&str, Call); 18] = [
     ("BINLOG_GTID_POS", Call::Primary("reads the server's own binlog")),
     ("CONNECTION_ID", Call::ConnectionId),
@@ -49,10 +49,10 @@ const SPECIAL: [(&str, Call); 18] = [
     ("WSREP_SYNC_WAIT_UPTO_GTID", Call::Primary("waits for a position")),
 ];
 
-/// A place in the table: taken by a word, or free.
+/// A hash table slot; `None` if it is free.
 type Slot = Option<(&'static str, Call)>;
 
-/// A hash table without buckets: a word's slot or one of the next.
+/// An open-addressing hash table with linear probing.
 static TABLE: LazyLock<Box<[Slot]>> = LazyLock::new(|| {
     let mut slots = vec![None; SLOTS].into_boxed_slice();
     let plain = [list::BUILT_IN, list::NO_CALL]
@@ -69,7 +69,7 @@ static TABLE: LazyLock<Box<[Slot]>> = LazyLock::new(|| {
     slots
 });
 
-/// Twice and more the number of words, so that a miss ends soon.
+/// More than twice the number of words, so that a miss needs few probes.
 const SLOTS: usize = 2048;
 
 fn probe(word: &[u8]) -> impl Iterator<Item = usize> {
@@ -79,7 +79,7 @@ fn probe(word: &[u8]) -> impl Iterator<Item = usize> {
     (0..SLOTS).map(move |step| start.wrapping_add(step) % SLOTS)
 }
 
-/// What this word before a parenthesis is.
+/// Classifies a word before a parenthesis. An unknown word may be a stored function, and so counts as a write.
 pub(super) fn lookup(word: &[u8]) -> Call {
     for slot in probe(word) {
         match TABLE.get(slot).copied().flatten() {
@@ -91,7 +91,8 @@ pub(super) fn lookup(word: &[u8]) -> Call {
     Call::Writes("calls a stored or unknown function")
 }
 
-/// System variables that are right only on one server, by [`key`] where eight letters suffice.
+/// Classifies a system variable by the server that must read it. Names are compared by [`key`] where eight letters
+/// suffice.
 pub(super) fn system_variable(name: &[u8]) -> Call {
     const LAST_INS: u64 = constant("LAST_INS");
     const IDENTITY: u64 = constant("IDENTITY");

@@ -1,4 +1,4 @@
-//! Routing hints in a statement's first comment: MaxScale's words and our own.
+//! Routing hints in a statement's first comment, in MaxScale's syntax or Quorate's.
 //!
 //! ```text
 //! -- maxscale route to master|slave|server NAME|last      /* quorate route to primary|replica|node NAME|last */
@@ -6,14 +6,14 @@
 //!                                                         /* quorate causal=none|session|global|cluster|strict token=0-1-42 */
 //! ```
 //!
-//! MaxScale's named and stacked hints (`NAME prepare …`, `begin`, `end`) are state over statements and are refused with a
-//! reason, so that nobody believes in a hint that does nothing.
+//! MaxScale's named and stacked hints (`NAME prepare …`, `begin`, `end`) keep state across statements. They are refused
+//! with a reason instead of being ignored silently.
 
 use std::time::Duration;
 
 use super::word::is;
 
-/// What a hint asks for. A comment may ask for several things.
+/// The settings of one hint. A comment may contain several.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Hint<'a> {
     /// Where the statement is to run.
@@ -41,10 +41,10 @@ pub(crate) enum RouteTo<'a> {
     Last,
 }
 
-/// How fresh reads have to be.
+/// The read consistency level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Causal {
-    /// Whatever a replica has.
+    /// No guarantee: any replica may answer.
     None,
     /// The session's own writes.
     Session,
@@ -103,7 +103,7 @@ pub(super) fn number(digits: &[u8]) -> Option<u64> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
-/// Reads the inside of a comment; none when it is no hint at all.
+/// Parses the text of a comment. Returns `None` if it is not a hint.
 pub(crate) fn parse(comment: &[u8]) -> Option<Hint<'_>> {
     let mut words = comment.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     let first = words.next()?;

@@ -5,7 +5,7 @@ use super::hint::number;
 use super::lex::{Dialect, Kind, Lexer};
 use super::verdict::{Class, Kill, KillTarget};
 
-/// Behind `KILL`.
+/// Classifies the text after `KILL`.
 pub(super) fn classify<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let soft = !lexer.eat("HARD") && lexer.eat("SOFT");
     let query = !lexer.eat("CONNECTION") && lexer.eat("QUERY");
@@ -44,14 +44,14 @@ fn id<'a>(lexer: &mut Lexer<'a>, by_query_id: bool) -> Option<KillTarget<'a>> {
     })
 }
 
-/// Behind `CONNECTION_ID()`, if that is next.
+/// Returns the lexer advanced past `CONNECTION_ID()`, if that call comes next.
 fn own_id(mut lexer: Lexer<'_>) -> Option<Lexer<'_>> {
     let called = lexer.eat("CONNECTION_ID") && lexer.next()?.kind == Kind::Open && lexer.next()?.kind == Kind::Close;
     called.then_some(lexer)
 }
 
-/// The statement by which a server says what a KILL's expression gives, `own` being what `CONNECTION_ID()` is there. None of
-/// one with a subquery, which servers refuse too.
+/// Builds the query with which a server evaluates a KILL's expression, with `own` substituted for `CONNECTION_ID()`.
+/// Returns `None` for an expression with a subquery, which servers refuse too.
 pub(crate) fn question(expression: &[u8], dialect: Dialect, own: u32) -> Option<Vec<u8>> {
     let mut sql = b"SELECT CAST(".to_vec();
     let mut lexer = Lexer::new(expression, dialect);

@@ -1,4 +1,4 @@
-//! Statements about user locks and handlers whose effect is plain from their text.
+//! Classifies statements about user locks, handlers and XA transactions whose effect is evident from their text.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};
@@ -9,8 +9,8 @@ use super::word::is_any;
 /// Calls that take or release user locks.
 const CALLS: [&str; 3] = ["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"];
 
-/// Whether a text with such a call is that one call and nothing else, so that its answer tells what became of it:
-/// `SELECT call(…) [[AS] alias]`, and `DO RELEASE_ALL_LOCKS()`.
+/// Records whether the statement is exactly one lock call, so that its result shows the lock's state:
+/// `SELECT call(…) [[AS] alias]` or `DO RELEASE_ALL_LOCKS()`.
 pub(super) fn note(text: &[u8], dialect: Dialect, scan: &mut Scan<'_>) {
     let mut lexer = Lexer::new(text, dialect);
     let selects = lexer.eat("SELECT");
@@ -36,7 +36,8 @@ pub(super) fn note(text: &[u8], dialect: Dialect, scan: &mut Scan<'_>) {
     }
 }
 
-/// Goes behind the parenthesis that ends the arguments, if neither another such call nor a subquery is among them.
+/// Advances past the parenthesis that ends the arguments. Returns false if they contain another lock call or a
+/// subquery.
 fn closes(lexer: &mut Lexer<'_>) -> bool {
     let mut depth = 1_u32;
     for token in lexer.by_ref() {
@@ -53,7 +54,7 @@ fn closes(lexer: &mut Lexer<'_>) -> bool {
     false
 }
 
-/// Behind `HANDLER`: `[db.]table OPEN [AS alias]`, `alias CLOSE`, `alias READ …`.
+/// Classifies the text after `HANDLER`: `[db.]table OPEN [AS alias]`, `alias CLOSE` or `alias READ …`.
 pub(super) fn handler<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     let is_dot = |lexer: &Lexer<'_>| lexer.peek().is_some_and(|token| token.kind == Kind::Dot);
     lexer.next();
@@ -71,7 +72,7 @@ pub(super) fn handler<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisio
     (Class::ReadPrimary, "HANDLER lives in its connection")
 }
 
-/// Behind `XA`.
+/// Classifies the text after `XA`.
 pub(super) fn xa<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let what = lexer.next().map_or(&b""[..], |token| token.text);
     let xa = if is_any(what, &["START", "BEGIN"]) {

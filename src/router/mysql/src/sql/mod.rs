@@ -1,14 +1,14 @@
-//! What a statement's text says, and nothing else: no IO, no clock, no memory of earlier statements.
+//! Analyses a statement's text. It uses no I/O, no clock and no state from earlier statements.
 //!
 //! ```text
 //! text ─> lex ─> scan ──┬─> classify ─> Verdict { class, why, facts, hint, shape }
 //!                       └─> digest (the hash of the statement's shape, in the same pass)
 //! ```
 //!
-//! The verdict only says *read or not*. Whether a transaction is open is the server's word (its status flags), so that a
-//! `COMMIT` inside a prepared statement or a procedure is seen. Everything the text leaves open goes to the primary.
+//! The verdict does not track transactions. The server's status flags report whether one is open, so that a `COMMIT`
+//! inside a prepared statement or a procedure is noticed. Any statement whose text is inconclusive goes to the primary.
 //!
-//! Start at [`classify::classify`]; what it can answer is in [`verdict`].
+//! Start at [`classify::classify`]; its result types are in [`verdict`].
 
 #![cfg_attr(
     not(test),

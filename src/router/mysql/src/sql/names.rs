@@ -1,7 +1,8 @@
-//! The names that a text mentions, and the temporary tables of a session.
+//! The names that a statement mentions, and the temporary tables of a session.
 //!
-//! A temporary table lives in one connection. Which tables a text reads would take a parser to say; that it mentions a
-//! name at all takes none and cannot miss one. A column of that name sends the statement to the primary too: harmless.
+//! A temporary table exists in one connection only. Finding the tables that a statement reads would need a parser,
+//! whereas matching every name needs none and cannot miss a table. A column with the same name also sends the statement
+//! to the primary, which is harmless.
 
 use super::lex::{Dialect, Kind, Lexer};
 
@@ -10,7 +11,7 @@ pub(crate) fn names(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]
     Lexer::new(text, dialect).filter_map(|token| token.name())
 }
 
-/// Most temporary tables that are told apart; beyond that every statement counts as mentioning one.
+/// Maximum number of tracked temporary tables. Beyond it, every statement counts as mentioning one.
 const TABLES_MAX: usize = 64;
 
 /// The temporary tables that a session's texts have created, by name.
@@ -21,8 +22,8 @@ pub(crate) struct TemporaryTables {
 }
 
 impl TemporaryTables {
-    /// Takes note of a text that creates (or renames) temporary tables: of every name in it that follows `TABLE`, `EXISTS`,
-    /// `SEQUENCE`, `TO`, `RENAME` or a dot.
+    /// Records the names in a statement that creates or renames temporary tables: each one that follows `TABLE`,
+    /// `EXISTS`, `SEQUENCE`, `TO`, `RENAME` or a dot.
     pub(crate) fn observe(&mut self, text: &[u8], dialect: Dialect) {
         let mut leads = false;
         let mut last: Option<&[u8]> = None;
@@ -51,14 +52,14 @@ impl TemporaryTables {
         }
     }
 
-    /// Whether the text mentions one of them.
+    /// Whether the statement mentions a tracked table.
     pub(crate) fn mentioned_in(&self, text: &[u8], dialect: Dialect) -> bool {
         self.overflowed
             || (!self.names.is_empty()
                 && names(text, dialect).any(|name| self.names.iter().any(|known| known.eq_ignore_ascii_case(name))))
     }
 
-    /// The session was reset.
+    /// Forgets all tables, after a session reset.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }

@@ -1,11 +1,11 @@
-//! Statements prepared by name, in text.
+//! Classifies `PREPARE`, `EXECUTE` and `DEALLOCATE` in the text protocol.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Kind, Lexer};
 use super::scan::Scan;
 use super::verdict::{Class, Facts, WriteKind};
 
-/// Behind `PREPARE`.
+/// Classifies the text after `PREPARE`.
 pub(super) fn prepare<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let Some(name) = lexer.next().and_then(|token| token.name()) else {
         return UNKNOWN;
@@ -20,7 +20,7 @@ pub(super) fn prepare<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     (Class::TextPrepare { name, literal }, "prepares a statement by name")
 }
 
-/// Behind `EXECUTE`.
+/// Classifies the text after `EXECUTE`.
 pub(super) fn execute<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     if lexer.eat("IMMEDIATE") {
         scan.facts.add(Facts::MAY_WRITE);
@@ -32,7 +32,7 @@ pub(super) fn execute<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decisio
     })
 }
 
-/// Behind `DEALLOCATE` or `DROP`.
+/// Classifies the text after `DEALLOCATE` or `DROP`.
 pub(super) fn deallocate<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     if !lexer.eat("PREPARE") {
         return UNKNOWN;

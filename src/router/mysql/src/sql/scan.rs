@@ -1,4 +1,4 @@
-//! One pass over all tokens: everything about a statement that does not depend on its verb.
+//! One pass over all tokens, which collects the facts about a statement that do not depend on its verb.
 
 use super::digest::Shaper;
 use super::functions::{self, Call};
@@ -9,16 +9,16 @@ use super::variables;
 use super::verdict::Facts;
 use super::word::{constant, is, key};
 
-/// What the pass found.
+/// The result of the pass.
 #[derive(Debug, Default)]
 pub(super) struct Scan<'a> {
-    /// What the text touches.
+    /// The statement's effects and dependencies.
     pub(super) facts: Facts,
-    /// The first reason why a read of this text is right only on the primary.
+    /// The first reason why a read must run on the primary.
     pub(super) primary: Option<&'static str>,
-    /// The first reason why it is right only where the last statement ran.
+    /// The first reason why a read must run where the previous statement ran.
     pub(super) last: Option<&'static str>,
-    /// Key and text of the first word, parentheses before it left out.
+    /// The key of the first word, ignoring leading parentheses.
     pub(super) verb: u64,
     /// How often the word `FROM` occurs.
     pub(super) froms: u32,
@@ -55,7 +55,7 @@ pub(super) fn scan(text: &[u8], dialect: Dialect) -> Scan<'_> {
     found
 }
 
-/// A token that has been seen, reduced to what the next ones ask about it.
+/// A previous token, reduced to the fields that later tokens need.
 #[derive(Debug, Clone, Copy)]
 struct Seen<'a> {
     kind: Kind,
@@ -72,7 +72,7 @@ const NOTHING: Seen<'static> = Seen {
 #[derive(Debug)]
 struct Pass<'a> {
     found: Scan<'a>,
-    /// A semicolon came behind a statement.
+    /// Whether a semicolon has followed a statement.
     semicolon: bool,
     /// The select that follows the list of a `WITH`, or the rows of an `INSERT`, have begun.
     main: bool,
@@ -214,7 +214,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// A parenthesis opens: is it a call?
+    /// Checks whether an opening parenthesis starts a function call.
     #[inline]
     fn open(&mut self) {
         match self.last1.kind {

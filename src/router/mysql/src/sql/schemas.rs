@@ -1,17 +1,18 @@
-//! Tables that describe the server or the connection that is asked, and not the data that all servers have.
+//! Recognises tables that describe the queried server or connection instead of replicated data.
 
 use super::lex::Dialect;
 use super::names::names;
 use super::word::{is, is_any};
 
 const INFORMATION_SCHEMA: &str = "INFORMATION_SCHEMA";
-/// Why a read of such a table goes where the last statement ran.
+/// The reason for running a read of a per-connection table where the previous statement ran.
 pub(crate) const OF_ITS_CONNECTION: &str = "per-connection statistics";
-/// Schemas of which every table does: also `mysql`, whose events are off on replicas and whose logs are each server's own.
+/// Schemas whose tables all describe one server. `mysql` is included because events are disabled on replicas and each
+/// server has its own logs.
 const OF_SERVERS: [&str; 3] = ["PERFORMANCE_SCHEMA", "SYS", "MYSQL"];
 
-/// Tables of `information_schema` that say the same on every server, as far as it has replicated. `EVENTS` is not among them: they are
-/// disabled on replicas.
+/// Tables of `information_schema` that are the same on every server, apart from replication lag. `EVENTS` is excluded,
+/// because events are disabled on replicas.
 const OF_THE_DATA: [&str; 31] = [
     "APPLICABLE_ROLES",
     "CHARACTER_SETS",
@@ -46,21 +47,21 @@ const OF_THE_DATA: [&str; 31] = [
     "VIEWS",
 ];
 
-/// Tables of `information_schema` about what one connection has done.
+/// Tables of `information_schema` that describe one connection's activity.
 const OF_A_CONNECTION: [&str; 3] = ["OPTIMIZER_TRACE", "PROFILING", "SESSION_STATUS"];
 
-/// What a table describes.
+/// The scope of a table's contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Describes {
-    /// What all servers have.
+    /// Replicated data, the same on all servers.
     Data,
-    /// The server that is asked.
+    /// The queried server.
     Server,
-    /// The statements of the connection that is asked.
+    /// The statements of the querying connection.
     Connection,
 }
 
-/// What `schema.table` describes.
+/// The scope of `schema.table`.
 pub(super) fn describes(schema: &[u8], table: &[u8]) -> Describes {
     let (schema, table) = (unquoted(schema), unquoted(table));
     if is_any(schema, &OF_SERVERS) {
@@ -74,7 +75,7 @@ pub(super) fn describes(schema: &[u8], table: &[u8]) -> Describes {
     }
 }
 
-/// What the tables that a text names without a schema may describe, in this default database.
+/// The possible scope of a statement's unqualified tables in this default database.
 pub(crate) fn may_describe(database: &str, text: &[u8], dialect: Dialect) -> Describes {
     let is_of_a_connection = |name| is_any(name, &OF_A_CONNECTION);
     match describes(database.as_bytes(), b"") {

@@ -1,4 +1,4 @@
-//! What a `SET` statement does, part by part.
+//! Parses a `SET` statement into its assignments.
 
 mod journal;
 pub(crate) mod values;
@@ -13,15 +13,15 @@ use super::word::{is, is_any};
 /// One part of a `SET`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Effect<'a> {
-    /// What is set.
+    /// The assignment's target.
     pub(crate) target: Target<'a>,
-    /// The value as written; empty where the target says it all.
+    /// The value as written; empty if there is none.
     pub(crate) value: &'a [u8],
     /// Whether the value means the same whenever and wherever it is evaluated, so that it can be replayed.
     pub(crate) literal: bool,
 }
 
-/// What one part of a `SET` is about.
+/// The target of one part of a `SET`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Target<'a> {
     /// A session variable, by name.
@@ -40,7 +40,7 @@ pub(crate) enum Target<'a> {
     Transaction,
     /// `SET TRANSACTION value`: the next one only.
     NextTransaction,
-    /// `SET @@tx_isolation = value`: without a scope it says the same. By name.
+    /// `SET @@tx_isolation = value`, by name. Without a scope it also applies to the next transaction only.
     NextVariable(&'a [u8]),
     /// `SET GLOBAL TRANSACTION value`.
     GlobalTransaction,
@@ -54,7 +54,7 @@ pub(crate) enum Target<'a> {
     Unknown,
 }
 
-/// The parts of a `SET` statement, in order. Of anything that is no `SET`, nothing.
+/// The parts of a `SET` statement, in order. Empty for any other statement.
 pub(crate) fn effects(text: &[u8], dialect: Dialect) -> Effects<'_> {
     let mut lexer = Lexer::new(text, dialect);
     let started = lexer.eat("SET");
@@ -69,7 +69,7 @@ pub(crate) fn effects(text: &[u8], dialect: Dialect) -> Effects<'_> {
 #[derive(Debug, Clone)]
 pub(crate) struct Effects<'a> {
     lexer: Lexer<'a>,
-    /// The scope that the last `GLOBAL` or `SESSION` left for the parts that follow it.
+    /// Whether the last scope keyword was `GLOBAL`. It applies to the parts that follow.
     global: bool,
     done: bool,
 }
@@ -167,7 +167,7 @@ impl<'a> Effects<'a> {
         effect
     }
 
-    /// Up to the next comma that is in no parentheses.
+    /// Reads a value, up to the next comma outside parentheses.
     fn value(&mut self, target: Target<'a>) -> Effect<'a> {
         let mut value: &[u8] = &[];
         let mut shape = Shape::Nothing;
@@ -202,7 +202,7 @@ impl<'a> Effects<'a> {
     }
 }
 
-/// What a value looks like so far.
+/// The form of a value's tokens so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Nothing,
@@ -231,7 +231,7 @@ impl Shape {
     }
 }
 
-/// Variables of which a transaction has values of its own.
+/// Variables that can have a separate value for one transaction.
 const OF_A_TRANSACTION: [&str; 4] = [
     "TX_ISOLATION",
     "TX_READ_ONLY",
@@ -244,7 +244,7 @@ fn is_constant(value: &[u8]) -> bool {
     is(value, "NULL") || is(value, "TRUE") || is(value, "FALSE")
 }
 
-/// Words that are evaluated, although nothing about their form says so.
+/// Whether a bare word is evaluated although it looks like a name, such as `CURRENT_TIMESTAMP`.
 fn is_clock(value: &[u8]) -> bool {
     ["CURRENT_", "LOCALTIME", "UTC_", "SYSDATE"]
         .iter()
@@ -261,7 +261,8 @@ fn user(name: &[u8]) -> Target<'_> {
     }
 }
 
-/// The inside of `@@…`. Without a scope of its own it is the session's, whatever came before, or the next transaction's.
+/// The target of `@@name`. Without its own scope it is the session's or the next transaction's, regardless of earlier
+/// scope keywords.
 fn system(name: &[u8]) -> Target<'_> {
     let Some(dot) = name.iter().position(|byte| *byte == b'.') else {
         return if is_any(name, &OF_A_TRANSACTION) {
@@ -286,7 +287,8 @@ fn joined<'a>(first: &'a [u8], last: &'a [u8], text: &'a [u8]) -> &'a [u8] {
         .unwrap_or_default()
 }
 
-/// The causal level that a value of `@quorate_causal_reads` means; `NULL` and `DEFAULT` mean the router's own (none).
+/// The causal level for a value of `@quorate_causal_reads`. `NULL` and `DEFAULT` give `None`, which means the router's
+/// level.
 pub(crate) fn causal_value(value: &[u8], dialect: Dialect) -> Option<Causal> {
     Causal::parse(&super::lex::unquote_or_same(value, dialect))
 }

@@ -1,4 +1,4 @@
-//! `SHOW`: most of it is a read of what every server has; the rest describes one server or one connection.
+//! Classifies `SHOW`. Most forms read replicated data; the others describe one server or one connection.
 
 use super::decision::{Decision, UNKNOWN, local};
 use super::lex::{Kind, Lexer};
@@ -6,8 +6,9 @@ use super::scan::Scan;
 use super::verdict::{Class, Facts, ShowQuorate};
 use super::word::is_any;
 
-/// Same on every server, as far as a server has replicated. `INDEX` is among them: its cardinalities are estimates on any
-/// server, its columns are the schema's. Variables, engines, plugins and events are not: events are disabled on replicas.
+/// Forms whose result is the same on every server, apart from replication lag. `INDEX` is included: its cardinalities
+/// are estimates on any server, and its other columns come from the schema. Variables, engines, plugins and events are
+/// excluded; events are disabled on replicas.
 const READS: [&str; 26] = [
     "AUTHORS",
     "CHARACTER",
@@ -37,7 +38,7 @@ const READS: [&str; 26] = [
     "TRIGGERS",
 ];
 
-/// Behind `SHOW`.
+/// Classifies the text after `SHOW`.
 pub(super) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     let Some(first) = lexer.next() else {
         return UNKNOWN;

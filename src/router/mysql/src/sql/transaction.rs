@@ -1,10 +1,10 @@
-//! Where transactions start and end.
+//! Classifies transaction control statements.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Kind, Lexer};
 use super::verdict::{Begin, Class, Completion, SavepointAction, WriteKind};
 
-/// Behind `BEGIN` or `START`.
+/// Classifies the text after `BEGIN` or `START`.
 pub(super) fn begin<'a>(begin: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
     if begin {
         if lexer.eat("NOT") {
@@ -40,13 +40,13 @@ pub(super) fn begin<'a>(begin: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
     ended(lexer, Class::Begin(started), why)
 }
 
-/// Behind `COMMIT`.
+/// Classifies the text after `COMMIT`.
 pub(super) fn commit<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let completion = completion(lexer);
     ended(lexer, Class::Commit(completion), "ends the transaction")
 }
 
-/// Behind `ROLLBACK`.
+/// Classifies the text after `ROLLBACK`.
 pub(super) fn rollback<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     lexer.eat("WORK");
     if lexer.eat("TO") {
@@ -59,7 +59,7 @@ pub(super) fn rollback<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     ended(lexer, Class::Rollback(completion), "ends the transaction")
 }
 
-/// Behind `SAVEPOINT` or `RELEASE`.
+/// Classifies the text after `SAVEPOINT` or `RELEASE`.
 pub(super) fn savepoint<'a>(set: bool, lexer: &mut Lexer<'a>) -> Decision<'a> {
     let action = if set {
         SavepointAction::Set

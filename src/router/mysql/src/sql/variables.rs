@@ -38,10 +38,10 @@ pub(crate) const SESSION_DEFAULTS: [&str; 30] = [
     "unique_checks",
 ];
 
-/// Read to learn which server answers.
+/// Variables that clients read to identify the server.
 const SERVER_IDENTITY: [&str; 5] = ["hostname", "port", "report_host", "server_id", "socket"];
 
-/// What reading `@@name` or `@@scope.name` implies; given without the signs.
+/// The facts implied by reading `@@name` or `@@scope.name`. `variable` excludes the `@@`.
 pub(super) fn facts(variable: &[u8]) -> Facts {
     let mut parts = variable.rsplit(|byte| *byte == b'.');
     let name = parts.next().unwrap_or_default();

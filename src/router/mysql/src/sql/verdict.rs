@@ -1,15 +1,15 @@
-//! What the classifier can say about a statement.
+//! The result types of the statement classifier.
 
 use super::hint::Hint;
 
-/// What one text is, why, and what else it says that matters later.
+/// A statement's class, the reason for it, and further facts that routing and recovery need.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Verdict<'a> {
     /// Where it may run and what kind of statement it is.
     pub(crate) class: Class<'a>,
     /// One short reason for the class, for `EXPLAIN ROUTE`.
     pub(crate) why: &'static str,
-    /// What the text touches besides tables.
+    /// The statement's effects and dependencies other than tables.
     pub(crate) facts: Facts,
     /// Whether it can observe tables, or synchronise with a session that changed them. False for `SELECT 1`.
     pub(crate) sees_data: bool,
@@ -24,9 +24,9 @@ pub(crate) struct Verdict<'a> {
 pub(crate) enum Class<'a> {
     /// May run on a replica.
     Read,
-    /// A read that is right only on the primary. [`Facts::MAY_WRITE`] says whether running it twice could write twice.
+    /// A read that must run on the primary. [`Facts::MAY_WRITE`] is set if running it twice could write twice.
     ReadPrimary,
-    /// Right only where the last statement ran (`FOUND_ROWS()`, `SHOW WARNINGS`).
+    /// Must run where the previous statement ran (`FOUND_ROWS()`, `SHOW WARNINGS`).
     ReadLast,
     /// Changes data, schema, accounts or the server.
     Write(WriteKind),
@@ -42,8 +42,8 @@ pub(crate) enum Class<'a> {
     Session,
     /// `USE name`, the name without its quotes (a doubled backtick inside stays doubled).
     Use(&'a [u8]),
-    /// `SET` with at least one `GLOBAL` part: the primary's alone, never sprayed. Session parts of the same statement
-    /// are in [`super::set::effects`].
+    /// `SET` with at least one `GLOBAL` part. It runs only on the primary and is never repeated on replicas. Its
+    /// session parts are in [`super::set::effects`].
     SetGlobal,
     /// `SET PASSWORD`, `SET DEFAULT ROLE`: changes accounts.
     SetPassword,
@@ -85,16 +85,18 @@ pub(crate) enum Class<'a> {
     },
     /// Several statements in one text.
     Multi,
-    /// Not understood: the primary.
+    /// Not understood, so it runs on the primary.
     Unknown,
 }
 
-/// What a write is, as far as its outcome can be found out after a failover.
+/// The kinds of write, by how far their outcome can be determined after a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WriteKind {
-    /// `INSERT`, `UPDATE`, `DELETE`, `REPLACE` without a result set: a marker in the binlog tells whether it happened.
+    /// `INSERT`, `UPDATE`, `DELETE` or `REPLACE` without a result set. A marker in the binlog shows whether it
+    /// committed.
     Dml(Verb),
-    /// The same with `RETURNING` (or `ANALYZE` of it): whether it happened can be told, its result set cannot.
+    /// The same with `RETURNING` or under `ANALYZE`. Whether it committed can be determined, but its result set is
+    /// lost.
     DmlReturning(Verb),
     /// `LOAD DATA`, `LOAD XML`.
     Load {
@@ -125,22 +127,22 @@ pub(crate) enum Verb {
 /// The characteristics that a transaction is started with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Begin {
-    /// `READ ONLY` (true), `READ WRITE` (false) or not said.
+    /// `READ ONLY` (true), `READ WRITE` (false) or unspecified.
     pub(crate) read_only: Option<bool>,
     /// `WITH CONSISTENT SNAPSHOT`.
     pub(crate) snapshot: bool,
 }
 
-/// What follows a `COMMIT` or `ROLLBACK`.
+/// The options of a `COMMIT` or `ROLLBACK`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Completion {
-    /// `AND CHAIN` (true), `AND NO CHAIN` (false) or not said.
+    /// `AND CHAIN` (true), `AND NO CHAIN` (false) or unspecified.
     pub(crate) chain: Option<bool>,
-    /// `RELEASE` (true: the server closes the connection), `NO RELEASE` (false) or not said.
+    /// `RELEASE` (true: the server closes the connection), `NO RELEASE` (false) or unspecified.
     pub(crate) release: Option<bool>,
 }
 
-/// What happens to a savepoint.
+/// An operation on a savepoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SavepointAction {
     /// `SAVEPOINT s`.
@@ -151,16 +153,16 @@ pub(crate) enum SavepointAction {
     Release,
 }
 
-/// What an `XA` statement does.
+/// The kind of an `XA` statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Xa {
     /// `START`, `BEGIN`.
     Start,
-    /// `END`, `PREPARE`, and what is not known.
+    /// `END`, `PREPARE`, and unknown forms.
     Within,
     /// `COMMIT`, `ROLLBACK`.
     End,
-    /// `RECOVER`: shows what others have prepared.
+    /// `RECOVER`: lists the prepared transactions.
     Recover,
 }
 
@@ -171,20 +173,20 @@ pub(crate) struct Kill<'a> {
     pub(crate) soft: bool,
     /// `QUERY` rather than the connection.
     pub(crate) query: bool,
-    /// Whom.
+    /// The connection or query to kill.
     pub(crate) target: KillTarget<'a>,
 }
 
-/// Whom a `KILL` is for.
+/// The target of a `KILL`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KillTarget<'a> {
-    /// A connection id, as the router gave it out.
+    /// A connection id assigned by the router.
     Connection(u64),
     /// Exactly `CONNECTION_ID()`.
     Own,
     /// `QUERY ID n`: a server's own query id.
     QueryId,
-    /// `USER name`: everything of an account, the text as written.
+    /// `USER name`: all connections of an account, with the name as written.
     User(&'a [u8]),
     /// An expression (`KILL @id`): only a server can evaluate it. Without a closing semicolon.
     Expression(&'a [u8]),
@@ -209,7 +211,7 @@ pub(crate) enum ShowQuorate {
     Pins,
 }
 
-/// What a text touches besides tables; a set of the constants below.
+/// A statement's effects and dependencies other than tables: a bit set of the constants below.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Facts(u32);
 
@@ -224,7 +226,7 @@ impl Facts {
     pub(crate) const CREATES_TEMPORARY: Self = Self(1 << 2);
     /// `DROP TEMPORARY …` somewhere in the text.
     pub(crate) const DROPS_TEMPORARY: Self = Self(1 << 3);
-    /// `GET_LOCK()`: the server does not report it, so the text is the only witness.
+    /// `GET_LOCK()`. The server does not report it, so it must be detected in the text.
     pub(crate) const TAKES_USER_LOCK: Self = Self(1 << 4);
     /// `RELEASE_LOCK()` or `RELEASE_ALL_LOCKS()`.
     pub(crate) const RELEASES_USER_LOCK: Self = Self(1 << 5);
@@ -240,26 +242,26 @@ impl Facts {
     pub(crate) const RETURNING: Self = Self(1 << 10);
     /// `SET STATEMENT … FOR`: runs under other variables than the session's.
     pub(crate) const SET_STATEMENT: Self = Self(1 << 11);
-    /// `SET` of a session variable that decides what of a statement is in the binlog, and as what (`sql_log_bin`,
-    /// `binlog_annotate_row_events`, `gtid_seq_no`, …): afterwards a missing marker proves nothing.
+    /// `SET` of a session variable that changes whether or how statements are written to the binlog (`sql_log_bin`,
+    /// `binlog_annotate_row_events`, `gtid_seq_no`, …). After it, a missing marker proves nothing.
     pub(crate) const CHANGES_BINLOGGING: Self = Self(1 << 12);
 
-    /// Exactly `SELECT GET_LOCK(…)` or `SELECT RELEASE_LOCK(…)`: its only value says what became of one lock.
+    /// Exactly `SELECT GET_LOCK(…)` or `SELECT RELEASE_LOCK(…)`, whose single value reports the state of one lock.
     pub(crate) const ONE_LOCK_CALL: Self = Self(1 << 13);
     /// Exactly `SELECT` or `DO RELEASE_ALL_LOCKS()`.
     pub(crate) const RELEASES_ALL_LOCKS: Self = Self(1 << 14);
     /// `HANDLER … CLOSE`.
     pub(crate) const CLOSES_HANDLER: Self = Self(1 << 15);
 
-    /// Asks for what the last statement has left as well as for what only the primary knows (`LAST_INSERT_ID(), ROW_COUNT()`).
+    /// Needs both the previous statement's diagnostics and the primary (`LAST_INSERT_ID(), ROW_COUNT()`).
     pub(crate) const ASKS_LAST: Self = Self(1 << 16);
 
-    /// `IS NULL`: under `sql_auto_is_null` it may mean the last id that the session was given.
+    /// `IS NULL`. Under `sql_auto_is_null` it may match the session's last generated id.
     pub(crate) const SEEKS_NULL: Self = Self(1 << 17);
-    /// `FLUSH STATUS`: what follows is to be counted.
+    /// `FLUSH STATUS`, which resets the connection's counters.
     pub(crate) const FLUSHES_STATUS: Self = Self(1 << 18);
 
-    /// Takes values of sequences: another connection would get later ones, and nobody misses those in between.
+    /// Takes values from sequences. Another connection would get later values, and the gap is harmless.
     pub(crate) const TAKES_NUMBERS: Self = Self(1 << 19);
     /// Calls a stored function, or writes a file.
     pub(crate) const WRITES_OTHERWISE: Self = Self(1 << 20);
@@ -272,12 +274,12 @@ impl Facts {
     /// `SHOW [FULL] PROCESSLIST`.
     pub(crate) const LISTS_PROCESSES: Self = Self(1 << 24);
 
-    /// Whether it writes nothing but that values of sequences are taken.
+    /// Whether its only write is taking values from sequences.
     pub(crate) const fn only_takes_numbers(self) -> bool {
         self.has(Self::TAKES_NUMBERS) && !self.has(Self::WRITES_OTHERWISE)
     }
 
-    /// Whether all of `other` are in here.
+    /// Whether all facts of `other` are set.
     pub(crate) const fn has(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }

@@ -1,4 +1,4 @@
-//! Statements that change something, and table locks.
+//! Classifies data changes and table locks.
 
 use super::decision::{Decision, UNKNOWN};
 use super::lex::Lexer;
@@ -14,7 +14,7 @@ const LOCK: u64 = constant("LOCK");
 const UNLOCK: u64 = constant("UNLOCK");
 const BACKUP: u64 = constant("BACKUP");
 
-/// Behind the verb of a data change.
+/// Classifies the text after the verb of a data change.
 pub(super) fn change<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &Scan<'a>) -> Decision<'a> {
     let verb = match verb {
         UPDATE => Verb::Update,
@@ -40,7 +40,7 @@ fn load<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     (Class::Write(WriteKind::Load { local }), "loads data")
 }
 
-/// Behind `LOCK`, `UNLOCK`, `BACKUP` or `FLUSH`.
+/// Classifies the text after `LOCK`, `UNLOCK`, `BACKUP` or `FLUSH`.
 pub(super) fn locks<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     let tables = |lexer: &mut Lexer<'_>| lexer.eat("TABLES") || lexer.eat("TABLE");
     match verb {

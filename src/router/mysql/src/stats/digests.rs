@@ -1,4 +1,4 @@
-//! Which statement shapes ran, how often, how long, and where.
+//! Statistics per statement digest: count, duration and the servers that ran it.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -9,10 +9,10 @@ use super::histogram::Histogram;
 use super::stamp::utc;
 use super::table::{Table, milliseconds};
 
-/// Shapes told apart unless configured otherwise.
+/// The default maximum number of digests.
 pub(crate) const DIGESTS_MAX_DEFAULT: usize = 1000;
 
-/// Replicas told apart in one row; more share the last.
+/// The number of replicas counted separately in one row. Further ones share the last counter.
 const REPLICAS: usize = 6;
 
 /// The name of the row for shapes beyond the limit.
@@ -31,7 +31,7 @@ pub(crate) struct Sample {
     pub(crate) failed: bool,
     /// Where it ran.
     pub(crate) ran_on: RanOn,
-    /// When, since 1970.
+    /// The time since the Unix epoch.
     pub(crate) at: Duration,
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum RanOn {
     Replica(u8),
 }
 
-/// What is known about one shape in one thread.
+/// One thread's statistics for one digest.
 #[derive(Debug, Clone, Default)]
 struct Row {
     text: Box<str>,
@@ -97,7 +97,7 @@ impl Row {
     }
 }
 
-/// The shape's hash is hash enough.
+/// An identity hasher, since the key is already a hash.
 #[derive(Debug, Default)]
 struct Same(u64);
 
@@ -119,7 +119,7 @@ impl Hasher for Same {
 
 type Rows = HashMap<u64, Box<Row>, BuildHasherDefault<Same>>;
 
-/// What one data thread has recorded.
+/// One worker thread's statistics.
 #[derive(Debug, Default)]
 struct Shard {
     rows: Rows,
@@ -136,13 +136,13 @@ pub(crate) struct Digests {
 /// One shape over all threads.
 #[derive(Debug, Clone)]
 struct Summary {
-    /// The shape's hash; 0 for the others.
+    /// The digest's hash; 0 for the overflow row.
     shape: u64,
     row: Row,
 }
 
 impl Digests {
-    /// One shard to each data thread.
+    /// Creates one shard per worker thread.
     pub(crate) fn new(threads: usize, max: usize) -> Self {
         Self {
             shards: (0..threads.max(1)).map(|_| Mutex::default()).collect(),
@@ -150,7 +150,7 @@ impl Digests {
         }
     }
 
-    /// Takes one statement, as this data thread. `text` is asked only for a shape not seen here before.
+    /// Records a statement in this thread's shard. `text` is called only for a digest that is new to the shard.
     pub(crate) fn record(&self, thread: usize, sample: &Sample, text: impl FnOnce() -> Box<str>) {
         let Some(mut shard) = self.shard(thread) else { return };
         let shard = &mut *shard;
@@ -172,11 +172,11 @@ impl Digests {
 
     fn shard(&self, thread: usize) -> Option<MutexGuard<'_, Shard>> {
         let shard = self.shards.get(thread).or_else(|| self.shards.first())?;
-        // A row half recorded by a thread that panicked is still a row.
+        // A row that a panicking thread left partly updated is still usable.
         Some(shard.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// All threads together: the shapes that took most time first, the row for all others last.
+    /// Merges all shards, sorted by descending total time, with the overflow row last.
     fn summaries(&self) -> Vec<Summary> {
         let mut merged = Rows::default();
         let mut others = Row::new(OTHERS.into(), Duration::MAX);

@@ -1,4 +1,5 @@
-//! Durations in 104 buckets: four to each doubling, from a microsecond to a minute, within an eighth of the truth.
+//! A log-linear histogram of durations: 104 buckets, four per doubling, from a microsecond to a minute. The relative
+//! error is at most an eighth.
 
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ impl Default for Histogram {
     }
 }
 
-/// The bucket of so many microseconds: below eight one each, above that the four leading bits decide.
+/// The bucket for a duration in microseconds. Values below eight have one each; above that, the leading bits decide.
 fn bucket(micros: u64) -> usize {
     let micros = u32::try_from(micros).unwrap_or(u32::MAX);
     let bits = 32 - micros.leading_zeros();
@@ -47,7 +48,7 @@ fn middle(bucket: usize) -> u64 {
 }
 
 impl Histogram {
-    /// Takes one duration.
+    /// Records one duration.
     pub(crate) fn record(&mut self, time: Duration) {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         if let Some(count) = self.counts.get_mut(bucket(micros)) {
@@ -57,7 +58,7 @@ impl Histogram {
         self.sum = self.sum.saturating_add(time);
     }
 
-    /// Takes all of another.
+    /// Adds another histogram's samples.
     pub(crate) fn merge(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count = count.saturating_add(*more);
@@ -66,14 +67,14 @@ impl Histogram {
         self.sum = self.sum.saturating_add(other.sum);
     }
 
-    /// The duration that this share (0 to 1) of all did not exceed; zero of nothing.
+    /// The quantile for `share` (0 to 1). Zero if the histogram is empty.
     pub(crate) fn quantile(&self, share: f64) -> Duration {
         let all: u64 = self.counts.iter().map(|count| u64::from(*count)).sum();
         let mut left = rank(all, share);
         for (bucket, count) in self.counts.iter().enumerate() {
             let count = u64::from(*count);
             if count >= left && count > 0 {
-                // The last bucket has no middle: whatever is in there took at most the longest time.
+                // The last bucket is unbounded, so the maximum stands in for its midpoint.
                 let time = if bucket == BUCKETS - 1 {
                     self.max
                 } else {
@@ -86,18 +87,18 @@ impl Histogram {
         Duration::ZERO
     }
 
-    /// The longest.
+    /// The longest duration.
     pub(crate) const fn max(&self) -> Duration {
         self.max
     }
 
-    /// All together.
+    /// The sum of all durations.
     pub(crate) const fn sum(&self) -> Duration {
         self.sum
     }
 }
 
-/// Which of `all`, counted from the shortest as the first, has this share of all up to itself.
+/// The 1-based rank of the quantile `share` among `all` samples.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,

@@ -1,10 +1,8 @@
-//! Statistics of statement shapes: how often, how long, how many rows, where they ran.
+//! Statistics per statement digest: count, duration, rows and servers. They never contain literal values.
 //!
-//! Shapes, never values: what a client wrote between quotes is in no table of these.
-//!
-//! Each data thread records into a shard of [`digests::Digests`] of its own, behind a mutex that only a reader of `SHOW QUORATE
-//! DIGESTS` ever contends for; uncontended it costs about 20 ns, less than the atomics of a shared table would. The
-//! shards are merged when somebody looks.
+//! Each worker thread records into its own shard of [`digests::Digests`], behind a mutex that only
+//! `SHOW QUORATE DIGESTS` contends for. Uncontended it costs about 20 ns, less than the atomics of a shared table
+//! would. The shards are merged on request.
 
 pub(crate) mod costs;
 pub(crate) mod digests;

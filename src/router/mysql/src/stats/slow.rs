@@ -13,10 +13,10 @@ const LAST_MAX: usize = 128;
 /// Slowest statements kept besides, however long ago.
 const SLOWEST_MAX: usize = 32;
 
-/// A slow statement. Its values are gone.
+/// A slow statement, without its literal values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SlowStatement {
-    /// When it ended, since 1970.
+    /// When it ended, as time since the Unix epoch.
     pub(crate) at: Duration,
     /// How long it took.
     pub(crate) took: Duration,
@@ -44,7 +44,7 @@ struct Lists {
 }
 
 impl SlowStatements {
-    /// Takes one.
+    /// Records a slow statement.
     pub(crate) fn record(&self, statement: SlowStatement) {
         let mut lists = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let place = lists.slowest.partition_point(|known| known.took >= statement.took);

@@ -1,4 +1,4 @@
-//! Points in time for people.
+//! Formats timestamps.
 
 use std::time::Duration;
 

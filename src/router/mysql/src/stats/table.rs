@@ -1,11 +1,11 @@
 //! A result for a client: names of columns, rows of text.
 
-/// What `SHOW QUORATE …` answers.
+/// The result of `SHOW QUORATE …`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Table {
     /// The columns' names.
     pub(crate) columns: &'static [&'static str],
-    /// As many values as columns in each.
+    /// The rows, each with one value per column.
     pub(crate) rows: Vec<Vec<String>>,
 }
 

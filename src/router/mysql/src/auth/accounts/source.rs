@@ -15,18 +15,18 @@ use crate::auth::rows::QueryError;
 use crate::auth::service::{Service, ServiceError, ServiceLogin};
 use crate::auth::withheld::Withheld;
 
-/// For one read, its login included.
+/// Timeout for one read, including its login.
 const READ_MAX: Duration = Duration::from_secs(5);
 
 /// Where to read.
 pub(crate) struct Source {
     pub(crate) agents: Agents,
     pub(crate) account: ServiceLogin,
-    /// How often to read when nobody asks.
+    /// The interval between reads when no login requests one.
     pub(crate) every: Duration,
 }
 
-/// A read that yielded nothing.
+/// A failed read.
 pub(super) struct Failed {
     pub(super) why: String,
     pub(super) lasting: bool,
@@ -36,7 +36,7 @@ impl From<ServiceError> for Failed {
     fn from(error: ServiceError) -> Self {
         let lasting = match &error {
             ServiceError::Password { .. } | ServiceError::Unknown { .. } => true,
-            // The server may just have died: the next primary tells.
+            // A broken connection is transient: the server may just have died, and the next primary will reply.
             ServiceError::Query(error) => !matches!(error, QueryError::Packet(_)),
             other => other.is_barred(),
         };
@@ -48,7 +48,7 @@ impl From<ServiceError> for Failed {
 }
 
 impl Source {
-    /// Keeps what the `last` snapshot has learned of passwords.
+    /// Lists one server's accounts, keeping the verifiers that the `last` snapshot has cached.
     async fn list(
         &self,
         kept: &mut Kept,
@@ -133,14 +133,15 @@ impl Source {
     }
 }
 
-/// A connection from the last read. Its greeting tells the server's version, and its login that the routers' account works.
+/// The connection kept from the last read. Its greeting gives the server's version, and its login proves that the
+/// service account works.
 pub(super) struct Kept {
     service: Service,
     epoch: quorate_model::Epoch,
     node: quorate_model::NodeId,
 }
 
-/// From the server itself: under an agent of an older version the routers' account may read them.
+/// Reads the accounts with their hashes from the server. Under an older agent, the service account is allowed to.
 async fn with_hashes(service: &mut Service) -> Result<Snapshot, ServiceError> {
     let begun = Instant::now();
     let rows = service

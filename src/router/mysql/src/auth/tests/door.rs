@@ -1,4 +1,4 @@
-//! A door that lets every router in, under epoch 1.
+//! A fake agent proxy that admits every router under epoch 1.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

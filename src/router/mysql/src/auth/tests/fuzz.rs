@@ -25,7 +25,7 @@ use crate::auth::response::Response;
 fn front(handshake: Duration) -> (Front, Keeper) {
     let (accounts, keeper): (Accounts, Keeper) = accounts();
     let account = Account::parse("ann", "%", br#"{"auth_or":[{"plugin":"ed25519"},{"plugin":"mysql_native_password","authentication_string":"*14E65567ABDB5135D0CFD9A70B3032C179A49EE7"}]}"#);
-    // So new that nobody asks for a newer one.
+    // Dated in the future, so that no login waits for a fresher snapshot.
     let begun = Instant::now() + Duration::from_secs(3600);
     keeper.tell(Snapshot::new("5.5.5-10.11.19-MariaDB".to_owned(), account, begun));
     let front = Front {

@@ -1,4 +1,4 @@
-//! Whoever may log in without a router may do so through one, and nobody else; the words are the server's.
+//! A login succeeds through a router exactly if it succeeds directly, and fails with the server's message.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -84,7 +84,7 @@ async fn everybody_gets_in_as_themselves_and_the_others_hear_what_the_server_wou
         &["-ustrict", "-pstrict-secret"],
         &["-umariadb.sys", "-p"],
     ] {
-        // An empty `-p` would ask the terminal.
+        // An empty `-p` would prompt on the terminal.
         let arguments: Vec<&str> = arguments
             .iter()
             .copied()
@@ -116,7 +116,7 @@ async fn those_whom_a_router_cannot_carry_are_told_what_to_do() {
     );
 }
 
-/// The client answers for `ed25519` first and is asked to answer for the account's plugin.
+/// The client starts with `ed25519` and is switched to the account's plugin.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_begins_with_another_plugin_is_asked_again() {
     let (_server, _door, router) = stage().await;

@@ -9,5 +9,5 @@ mod router;
 mod server;
 mod tls;
 
-/// The payload of an OK: what a router tells a client that a server has let in.
+/// The payload of the OK packet that the router sends after a successful login.
 const LET_IN: &[u8] = b"\0\0\0\x02\0\0\0";

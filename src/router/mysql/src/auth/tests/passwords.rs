@@ -1,4 +1,4 @@
-//! Changed passwords, changed users, and servers that cannot be asked.
+//! Changed passwords, changed users, and unreachable servers.
 
 use std::time::Duration;
 
@@ -51,7 +51,7 @@ async fn a_changed_password_holds_from_the_very_next_login() {
         "new@localhost"
     );
 
-    // With no server to ask, what is known still opens; the rest is no proof of a wrong password.
+    // Without a reachable server, cached passwords still work, and others cannot be proven wrong.
     router.forget_servers();
     let waiting = router.front.accounts.fresh(Duration::from_millis(1)).await.unwrap_err();
     assert!(waiting.to_string().contains("cannot be read"), "{waiting}");

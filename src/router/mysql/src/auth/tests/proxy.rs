@@ -1,4 +1,4 @@
-//! Servers are told whose connection it is, and judge accordingly.
+//! Servers receive the client's address in a PROXY header and match accounts by it.
 
 use quorate_router_core::config::ProxyProtocol;
 

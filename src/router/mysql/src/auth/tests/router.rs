@@ -1,4 +1,4 @@
-//! The least router: greet, pass the door, log in, copy.
+//! A minimal router: greets, connects through the proxy, logs in and relays.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub(super) const OFFERED: u64 = 0x1d_81bf_f7fe & !(flags::SSL | COMPRESS);
 /// zlib compression.
 const COMPRESS: u64 = 1 << 5;
 
-/// Where a client of the tests claims to be when servers are told.
+/// The client address that the tests put in PROXY headers.
 pub(super) const AFAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3));
 
 pub(super) struct Router {
@@ -129,7 +129,7 @@ impl Router {
         ["--protocol=tcp".to_owned(), "-h127.0.0.1".to_owned(), port]
     }
 
-    /// What the client says when it comes through the router.
+    /// Runs the client through the router and returns its output.
     pub(super) async fn through(&self, arguments: &[&str]) -> std::process::Output {
         let own = self.arguments();
         let all: Vec<&str> = own
@@ -140,7 +140,7 @@ impl Router {
         super::server::client(&all).await
     }
 
-    /// From now on no server can be asked.
+    /// Makes all servers unreachable for the router.
     pub(super) fn forget_servers(&self) {
         let mut table = self
             .routes

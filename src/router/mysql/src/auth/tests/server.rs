@@ -82,7 +82,7 @@ impl Server {
         rows
     }
 
-    /// What the client says when it comes without a router.
+    /// Runs the client directly against the server and returns its output.
     pub(super) async fn direct(&self, arguments: &[&str]) -> Output {
         let socket = format!("-S{}", self.socket().display());
         client(&[&[socket.as_str()], arguments].concat()).await

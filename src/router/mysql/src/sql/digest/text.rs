@@ -1,10 +1,10 @@
-//! The readable text of a shape.
+//! The readable text of a digest.
 
 use super::{Sink, TEXT_MAX_BYTES};
 use crate::sql::lex::Kind;
 use crate::sql::word::is_any;
 
-/// Tokens joined with as few spaces as can be read, up to a limit.
+/// Joins tokens with the fewest spaces that keep them readable, up to a size limit.
 #[derive(Debug, Default)]
 pub(super) struct Text {
     bytes: Vec<u8>,
@@ -12,7 +12,7 @@ pub(super) struct Text {
     full: bool,
 }
 
-/// What the text ends with.
+/// The kind of the last token, which decides whether a space follows.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Last {
     /// Nothing, or something that no space follows.
@@ -26,7 +26,7 @@ pub(super) enum Last {
     Loose,
 }
 
-/// Words with which a parenthesis is no call.
+/// Keywords after which a parenthesis is not a function call.
 const SPACED: [&str; 24] = [
     "ALL", "AND", "ANY", "AS", "BY", "CASE", "DISTINCT", "ELSE", "EXCEPT", "EXISTS", "FROM", "HAVING", "IN", "JOIN",
     "NOT", "ON", "OR", "SELECT", "THEN", "UNION", "USING", "VALUES", "WHEN", "WHERE",
@@ -48,7 +48,7 @@ impl Sink for Text {
     }
 
     fn put(&mut self, kind: Kind, text: &[u8]) {
-        // `SELECT *`, not `SELECT*`; in `COUNT(*)` and `t.*` nothing asks for a space.
+        // Treated as a word to get `SELECT *`; `COUNT(*)` and `t.*` still get no space.
         let kind = if text == b"*" { Kind::Word } else { kind };
         let spaced = match kind {
             Kind::Word | Kind::Quoted | Kind::Param | Kind::UserVar | Kind::SysVar => self.last != Last::Tight,

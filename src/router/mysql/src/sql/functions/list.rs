@@ -1,10 +1,10 @@
-//! The words of MariaDB 10.11 that a parenthesis may follow in a statement that only reads.
+//! The words of MariaDB 10.11 that a parenthesis may follow in a read-only statement.
 //!
-//! Measured, not remembered: every name of `information_schema.SQL_FUNCTIONS`, of `information_schema.KEYWORDS` and of the
-//! help tables was called with 0 to 3 arguments on a 10.11.19 server. A name that answers "does not exist" could be a stored
-//! function and is in neither list.
+//! The lists were measured: every name in `information_schema.SQL_FUNCTIONS`, `information_schema.KEYWORDS` and the
+//! help tables was called with 0 to 3 arguments on a 10.11.19 server. A name that returned "does not exist" could be a
+//! stored function and is in neither list.
 
-/// Built-in functions that change nothing and give the same on every server that holds the same data.
+/// Built-in functions that change nothing and are equally valid on every server with the same data.
 pub(super) const BUILT_IN: &str = "
     ABS ACOS ADDDATE ADDTIME ADD_MONTHS AES_DECRYPT AES_ENCRYPT AREA ASBINARY ASCII ASIN ASTEXT ASWKB ASWKT ATAN
     ATAN2 AVG BENCHMARK BIN BINARY BIT_AND BIT_COUNT BIT_LENGTH BIT_OR BIT_XOR BOUNDARY BUFFER CAST CEIL CEILING

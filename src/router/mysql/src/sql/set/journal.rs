@@ -8,7 +8,7 @@ impl Effect<'_> {
         self.value.iter().any(|byte| matches!(byte, b'\\' | b'"' | 0x80..))
     }
 
-    /// One key for everything that a later effect of the same key makes obsolete.
+    /// The journal key. A later effect with the same key makes this one obsolete.
     pub(crate) fn key(&self) -> String {
         let named = |prefix: &str, name: &[u8]| {
             let name = name.trim_ascii().to_ascii_lowercase();

@@ -1,30 +1,30 @@
-//! Variables whose value is no constant, and those that a text sets without the server saying so.
+//! Variables whose value changes by itself, and assignments that the server does not report.
 
 use super::{OF_A_TRANSACTION, Target, effects};
 use crate::sql::lex::{Dialect, Kind, Lexer};
 use crate::sql::word::{is, is_any};
 
-/// What a variable's value is once it was set.
+/// How a variable's value behaves after it is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Value {
     /// The same until it is set again, wherever it is set.
     Constant,
-    /// `timestamp`: runs, unless it was set to a moment.
+    /// `timestamp`: follows the clock, unless it was set to a fixed time.
     Clock,
-    /// `insert_id`: for the next row with an id of its own, and for no other.
+    /// `insert_id`: applies only to the next row that gets a generated id.
     ForOneRow,
     /// `rand_seed1`: changes with each `RAND()`.
     Seed,
-    /// `last_insert_id`: changes with each such row.
+    /// `last_insert_id`: changes with each generated id.
     LastInsertId,
 }
 
-/// What a clock does after a text that set it.
+/// The state of the session's clock after `SET timestamp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clock {
     Runs,
     Stands,
-    /// Only its server knows.
+    /// The text does not determine it.
     Unclear,
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn value_of(name: &[u8]) -> Value {
     }
 }
 
-/// What `SET timestamp` means. The server reports a moment in any case.
+/// The effect of `SET timestamp`, taken from the text because the server reports a fixed time in either case.
 pub(crate) fn clock(text: &[u8], dialect: Dialect) -> Clock {
     let set = effects(text, dialect)
         .filter(|effect| matches!(effect.target, Target::Variable(name) if is(name, "TIMESTAMP")))

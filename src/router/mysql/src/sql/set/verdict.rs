@@ -1,4 +1,5 @@
-//! What a `SET` is as a whole. `SET STATEMENT … FOR` has a statement inside, so this and [`crate::sql::classify`] call each other.
+//! Classifies a whole `SET` statement. `SET STATEMENT … FOR` contains a statement, so this module and
+//! [`crate::sql::classify`] call each other.
 
 use super::{Target, effects};
 use crate::sql::classify::statement;
@@ -19,7 +20,7 @@ const BINLOGGING: [&str; 7] = [
     "SERVER_ID",
 ];
 
-/// Behind `SET`, for the classifier.
+/// Classifies the text after `SET`.
 pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     if lexer.eat("STATEMENT") {
         return for_statement(lexer, scan);
@@ -48,7 +49,7 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
     }
 }
 
-/// What kind a `SET` is as a whole: the highest of its parts.
+/// The kind of a whole `SET`: the maximum over its parts.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Whole {
     #[default]
@@ -79,7 +80,7 @@ impl Whole {
     }
 }
 
-/// What the id of a new row depends on.
+/// The variables that determine a new row's id.
 const NUMBERING: [&str; 4] = [
     "INSERT_ID",
     "LAST_INSERT_ID",
@@ -87,8 +88,9 @@ const NUMBERING: [&str; 4] = [
     "AUTO_INCREMENT_OFFSET",
 ];
 
-/// `SET STATEMENT … FOR statement`: what the statement is, except that a write's outcome cannot be told if its variables may keep it out of
-/// the binlog, or decide its result.
+/// Classifies `SET STATEMENT … FOR statement` as the inner statement. A write whose variables may keep it out of the
+/// binlog or change its generated ids becomes `WriteKind::Other`, because its outcome could not be determined after a
+/// failover.
 fn for_statement<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -> Decision<'a> {
     scan.facts.add(Facts::SET_STATEMENT);
     let mut hides = false;
