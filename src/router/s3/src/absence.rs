@@ -1,7 +1,8 @@
-//! Answers that say that something is not there (docs/decisions/s3-retries.md).
+//! Confirms responses which report that something does not exist (docs/decisions/s3-retries.md).
 //!
-//! SeaweedFS often reports a look-up that has failed as one that has found nothing: with 404, or with a list that lacks entries. One failover
-//! of the filers' database is enough. So such an answer counts only when it is given again after a filer has said that its store works.
+//! SeaweedFS often reports a failed lookup as an empty one, with a 404 or a listing that lacks entries. One failover of
+//! the filers' database is enough to cause that. Rule: such a response counts only if it is repeated after a filer has
+//! confirmed that its store works.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,15 +22,16 @@ use super::race::{End, Race};
 use super::reading::passed_on;
 use super::request::Kind;
 
-/// Between questions whether the store works.
+/// Pause between health checks of the filers' store.
 const STORE_PAUSE: Duration = Duration::from_millis(200);
-/// A longer list is not compared, in bytes. A thousand versions take half a MiB.
+/// Listings larger than this many bytes are not compared. A thousand versions take half a MiB.
 const LIST_MAX: u64 = 4 << 20;
-/// How often a list is read that changes all the time.
+/// Maximum number of reads of a listing that keeps changing.
 const READS_MAX: usize = 3;
 
 impl Race<'_> {
-    /// As [`Race::run`], but a 404 is confirmed. It has changed nothing, so any request may be sent again after it.
+    /// Like [`Race::run`], but confirms a 404. A request that got a 404 has changed nothing, so any request may be
+    /// repeated.
     pub(super) async fn run_confirming(self) -> End {
         let end = Clock.now().after(self.wait);
         let first = match self.run(None).await {
@@ -42,7 +44,7 @@ impl Race<'_> {
             return End::Answer(first);
         }
         let (head, body) = first.into_parts();
-        // Read to its end, it leaves its connection for the next request.
+        // Reading the body to its end frees the connection for reuse.
         let _ = timeout(STORE_PAUSE, body.collect()).await;
         let ended = self.repeat(&head, end).await;
         let is_missing = matches!(&ended, End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND);
@@ -52,10 +54,11 @@ impl Race<'_> {
         ended
     }
 
-    /// Reads a [lossy list](super::request::Ask::is_lossy_list) until two answers are equal. Of one that changes all the time the longest counts.
+    /// Reads a [lossy listing](super::request::Ask::is_lossy_list) until two responses are equal. If it keeps changing,
+    /// the longest is used.
     ///
     /// # Errors
-    /// How it ended, if not with a list that can be compared.
+    /// The request's outcome, if that is not a listing that can be compared.
     pub(super) async fn list(self) -> Result<Response<Payload>, End> {
         let end = Clock.now().after(self.wait);
         let mut lists: Vec<(Parts, Bytes)> = Vec::new();
@@ -88,9 +91,10 @@ impl Race<'_> {
         }
     }
 
-    /// Waits until the store works, and asks another gateway than the one that has answered `before`.
+    /// Waits until the store works, then repeats the request, preferring another gateway than the one that sent
+    /// `before`.
     async fn repeat(self, before: &Parts, end: Moment) -> End {
-        // Filers that were never reached may be named wrongly, and then no key could ever be missing.
+        // Filers that were never reached may be misconfigured, and waiting for them would make every 404 fail.
         let filers = &self.gateways.filers;
         let is_waited_for = filers.was_reached() || self.ask.kind == Kind::HeadBucket;
         while is_waited_for && !filers.serve_gateways().await {

@@ -1,27 +1,28 @@
-//! When a request is sent once more.
+//! The timing of retries and hedged attempts.
 //!
-//! A gateway picks a volume server at random, so each try is a new chance to miss the one that hangs. With two copies, eight tries all go
-//! there in one read of 256. Tries therefore go on for as long as the client waits, and get rarer: the store may only be slow.
+//! A gateway picks a volume server at random, so each attempt is another chance to avoid a hung one. With two copies,
+//! eight attempts all hit it in one read out of 256. Attempts therefore continue for as long as the client waits, at
+//! growing intervals, because the store may only be slow.
 
 use std::time::Duration;
 
 /// Pause after a failure, doubled at each further one.
 const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Tries that follow each other closely, and are waited for to the end.
+/// The number of initial attempts, which follow each other closely and are never abandoned.
 const FIRST: usize = 3;
-/// A read has time for about so many further tries, however slow the store is.
+/// A read gets time for about this many further attempts, however slow the store is.
 const TRIES_MIN: u32 = 32;
-/// Tries of one request at a time.
+/// Maximum number of concurrent attempts of one request.
 pub(super) const AT_ONCE_MAX: usize = 8;
 
-/// The pause after so many failures, when no try is under way.
+/// The pause after `failures` failed attempts, when none is in flight.
 pub(super) fn after_failures(failures: u32) -> Duration {
     PAUSE.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX)
 }
 
-/// The pause before a further read, beside `running` silent ones: 1, 2, 4, 4, … times `silence`. The later ones are shorter if too few would
-/// fit into `wait`: by then it is not the store that is slow.
+/// The delay before hedging a read that has `running` unanswered attempts: 1, 2, 4, 4, … times `silence`. Later delays
+/// are capped so that enough attempts fit into `wait`, since by then a hung server is the likely cause.
 pub(super) fn before_read(running: usize, silence: Duration, wait: Duration) -> Duration {
     let pause = silence * (1 << (running.clamp(1, FIRST) - 1));
     if running < FIRST {
@@ -31,12 +32,13 @@ pub(super) fn before_read(running: usize, silence: Duration, wait: Duration) -> 
     }
 }
 
-/// When that read is given up, to make room for further ones; none if never.
+/// The time after which a hedged read is abandoned to make room for further ones; `None` if it never is.
 pub(super) fn read_limit(running: usize, silence: Duration, wait: Duration) -> Option<Duration> {
     (running >= FIRST).then(|| before_read(running, silence, wait) * 4)
 }
 
-/// The same pause for an upload: 1, 1, 2, 4, … times. It costs more, and a fence soon keeps it from the server that hangs.
+/// The delay before hedging an upload: 1, 1, 2, 4, … times `silence`. Uploads cost more, and a fence soon keeps them
+/// off a hung server.
 pub(super) fn before_upload(running: usize, silence: Duration) -> Duration {
     silence * (1 << (running.clamp(2, AT_ONCE_MAX) - 2))
 }

@@ -1,4 +1,7 @@
-//! Reads from cached buckets: when the store answers, and when the cache does.
+//! Serves reads of cached buckets.
+//!
+//! Rule: the store gets every request. A cached body is used if the store confirms that it is current, or if no gateway
+//! gives a usable response in time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +19,9 @@ use super::reading::{Reading, passed_on};
 use super::request::Ask;
 use super::sink::Sink;
 
-/// How long the store may take when the cache could answer.
+/// The store's timeout when the cache could answer.
 const HIT_TIMEOUT: Duration = Duration::from_millis(1500);
-/// The same right after it has failed.
+/// The shorter timeout that applies right after the store has failed.
 const OUTAGE_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl S3 {

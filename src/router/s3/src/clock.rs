@@ -1,7 +1,7 @@
-//! How a gateway's clock stands to ours.
+//! Estimates the offset between a gateway's clock and the router's.
 //!
-//! An object's time of change comes from the gateway that wrote it. A condition on that time ([`super::race`]) is safe only if the
-//! clocks of all gateways are known.
+//! An object's modification time comes from the gateway that wrote it. A condition on that time ([`super::race`]) is
+//! safe only if the offsets of all gateways are known.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,12 +12,12 @@ use quorate_model::UnixMillis;
 /// SeaweedFS begins its request ids with the time, as 16 hexadecimal digits of nanoseconds.
 const REQUEST_ID: &str = "x-amz-request-id";
 const NANOS_DIGITS: usize = 16;
-/// A request id that differs more from the answer's date, in milliseconds, is none of SeaweedFS.
+/// A request id whose time differs from the response's `Date` by more milliseconds than this is not from SeaweedFS.
 const ID_OFF_MAX: u64 = 2000;
 /// `Date` has whole seconds.
 const DATE_STEP: i64 = 1000;
 
-/// A gateway's clock less ours, in milliseconds: between these two.
+/// The bounds of a gateway's clock minus the router's, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Offset {
     least: i64,
@@ -25,7 +25,7 @@ pub(super) struct Offset {
 }
 
 impl Offset {
-    /// From an answer, and when its request was sent and it came.
+    /// Estimates the offset from a response's headers, the time its request was sent, and the time it arrived.
     pub(super) fn of(headers: &HeaderMap, sent: UnixMillis, came: UnixMillis) -> Option<Self> {
         let date = headers.get(DATE)?.to_str().ok()?;
         let date = httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok()?;
@@ -41,7 +41,7 @@ impl Offset {
         })
     }
 
-    /// Of two gateways together.
+    /// The bounds that cover both gateways.
     pub(super) fn or(self, other: Self) -> Self {
         Self {
             least: self.least.min(other.least),
@@ -54,30 +54,30 @@ impl Offset {
         Duration::from_millis(self.most.abs_diff(self.least))
     }
 
-    /// The second that no gateway's clock is beyond.
+    /// The latest second that any gateway's clock may show.
     pub(super) fn latest(self, now: UnixMillis) -> u64 {
         now.0.saturating_add_signed(self.most) / 1000
     }
 
-    /// The last second that every gateway's clock is beyond.
+    /// The last second that has ended on every gateway's clock.
     pub(super) fn passed(self, now: UnixMillis) -> u64 {
         (now.0.saturating_add_signed(self.least) / 1000).saturating_sub(1)
     }
 
-    /// How long until every gateway's clock is beyond a second.
+    /// The time until `second` has ended on every gateway's clock.
     pub(super) fn until_after(self, second: u64, now: UnixMillis) -> Duration {
         let slowest = now.0.saturating_add_signed(self.least);
         Duration::from_millis((second + 1).saturating_mul(1000).saturating_sub(slowest))
     }
 }
 
-/// Milliseconds since 1970.
+/// The time in the request id, in milliseconds since the Unix epoch.
 fn precise(headers: &HeaderMap) -> Option<u64> {
     let digits = headers.get(REQUEST_ID)?.to_str().ok()?.get(..NANOS_DIGITS)?;
     u64::from_str_radix(digits, 16).ok().map(|nanos| nanos / 1_000_000)
 }
 
-/// As a header has it.
+/// Formats a Unix time as an HTTP date.
 pub(super) fn http_date(second: u64) -> String {
     httpdate::fmt_http_date(SystemTime::UNIX_EPOCH + Duration::from_secs(second))
 }
@@ -95,7 +95,7 @@ mod tests {
         headers
     }
 
-    /// As 4.18 answers. The id says 23:13:48.998.
+    /// The `Date` of a 4.18 response whose request id has 23:13:48.998.
     const DATE_SAID: &str = "Tue, 22 Dec 2026 23:13:48 GMT";
     const ID: &str = "18F3B666A65A94BFC5DBEBB6";
 

@@ -1,7 +1,9 @@
-//! The end of an upload in parts, which SeaweedFS must not get twice as it is (docs/decisions/s3-retries.md).
+//! Makes it safe to repeat the completion of a multipart upload, or to abort it (docs/decisions/s3-retries.md).
 //!
-//! If the object was written and the gateway did not learn of it, the list of parts stays. A gateway that is asked again, or told to abort,
-//! deletes these parts with their data, which is the object's by then. So that list is removed first, without the data.
+//! If the object was written but the gateway did not learn of it, the list of parts remains. A repeated completion or
+//! an abort then deletes those parts with their data, which by then belongs to the object. Rule: if the object was made
+//! from this upload, the list is first removed without its data. If no filer can establish the state, the request is
+//! not safe to send.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,9 +16,9 @@ use super::connections::Connections;
 use super::filers::{Filers, LATEST_VERSION, attribute, entry};
 use super::request::Ask;
 
-/// For all that one filer is asked.
+/// Timeout for all requests to one filer.
 const FILER_MAX: Duration = Duration::from_secs(3);
-/// Attribute of an object: the upload that it was made of.
+/// The object attribute that names the upload from which it was made.
 const UPLOAD_ID: &str = "X-Seaweedfs-Upload-Id";
 
 /// A `CompleteMultipartUpload` or an `AbortMultipartUpload`. `bucket` and `object` are paths at a filer.
@@ -52,7 +54,8 @@ impl Completion {
         })
     }
 
-    /// Whether it can be sent without harm now, whatever became of earlier ones. If no filer can tell, it cannot.
+    /// Returns whether the request can be sent without harm, whatever the outcome of earlier attempts. False if no
+    /// filer can establish that.
     pub(super) async fn make_safe(&self, filers: &Filers) -> bool {
         for filer in &filers.all {
             if timeout(FILER_MAX, self.make_safe_at(filer)).await == Ok(Some(())) {
@@ -63,7 +66,7 @@ impl Completion {
     }
 
     async fn make_safe_at(&self, filer: &Arc<Connections>) -> Option<()> {
-        // With buckets elsewhere a missing object says nothing.
+        // If the buckets are stored under another path, a missing object proves nothing.
         entry(filer, &self.bucket).await?.as_object()?;
         let folder = format!("{}.versions", self.object);
         let versions = entry(filer, &folder).await?;
@@ -74,10 +77,12 @@ impl Completion {
             is_made |= attribute(&entry(filer, path).await?, UPLOAD_ID).as_ref() == Some(&self.id);
         }
         if !is_made {
-            // A version that a gateway could not make the newest is deleted with its data, and its list of parts stays.
+            // Unsafe in a versioned bucket: a version that a gateway could not make the latest is deleted with its
+            // data, while its list of parts remains.
             return versions.as_null();
         }
-        // Nobody's signature is checked for this. It is what the gateway was about to do, and the id is one that a gateway made.
+        // No signature is checked for this deletion. The gateway was about to do the same, and the id was issued by a
+        // gateway.
         let path = format!(
             "{}/.uploads/{}?recursive=true&skipChunkDeletion=true",
             self.bucket, self.id

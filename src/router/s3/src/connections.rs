@@ -1,6 +1,7 @@
-//! Connections to one gateway or filer, kept open between requests.
+//! A pool of HTTP connections to one gateway or filer.
 //!
-//! A connection is used only on the thread that dialled it. Its task runs there, and every request from elsewhere would wake that thread.
+//! A connection is used only on the thread that dialled it. Its task runs there, so a request from another thread would
+//! have to wake that one.
 
 use std::io;
 use std::pin::Pin;
@@ -29,25 +30,26 @@ use tokio_util::task::TaskTracker;
 
 use super::payload::{Payload, empty};
 
-/// A gateway closes idle connections after two minutes; whoever closes first never sends into a closed one.
+/// A gateway closes idle connections after two minutes. The router closes them first, so that it never sends on a
+/// closed one.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// An object may have two kilobytes of headers of its own, however short each is.
+/// An object may have two kilobytes of user metadata, split into any number of short headers.
 pub(super) const HEADERS_MAX: usize = 1024;
-/// Idle connections that are kept.
+/// Maximum number of idle connections.
 const KEPT_MAX: usize = 256;
-/// For a new connection. A packet that is lost costs a second.
+/// Timeout for a new connection. It allows for one lost packet, which costs a second.
 const DIAL_MAX: Duration = Duration::from_millis(1500);
 
-/// Why there is no answer.
+/// Why a request got no response.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// The gateway has seen nothing of the request.
+    /// The gateway has received nothing of the request.
     #[error("the gateway cannot be reached")]
     NotSent(#[source] io::Error),
-    /// It may have carried it out.
+    /// The gateway may have executed the request.
     #[error("the gateway did not answer")]
     NoAnswer(#[source] hyper::Error),
-    /// A read that has made room for another try.
+    /// A read was abandoned to make room for another attempt.
     #[error("the gateway was not waited for")]
     GivenUp,
 }
@@ -58,13 +60,13 @@ impl Failure {
     }
 }
 
-/// One gateway's.
+/// Pooled connections to one gateway or filer.
 #[derive(Debug)]
 pub(super) struct Connections {
     address: String,
     /// None: plain HTTP.
     tls: Option<Arc<ClientConfig>>,
-    /// The oldest first, each with the time when it was given back.
+    /// The idle connections, oldest first, each with the time of its return to the pool.
     idle: Mutex<Vec<(Moment, Connection)>>,
     /// The server is about to stop, or has not returned yet.
     is_draining: AtomicBool,
@@ -72,7 +74,7 @@ pub(super) struct Connections {
     stop: CancellationToken,
 }
 
-/// One of them.
+/// One connection, and the runtime that drives it.
 #[derive(Debug)]
 struct Connection {
     sender: SendRequest<Payload>,
@@ -122,7 +124,7 @@ impl Connections {
         self.send(request).await
     }
 
-    /// Sends a request. One that met a connection that was closed meanwhile goes over another one.
+    /// Sends a request. If a pooled connection turns out to be closed before it is sent, another one is used.
     pub(super) async fn send(self: &Arc<Self>, mut request: Request<Payload>) -> Result<Response<Answered>, Failure> {
         loop {
             let (mut connection, kept) = match self.take() {
@@ -163,7 +165,7 @@ impl Connections {
             .await
             .map_err(io::Error::other)?;
         let driving = self.stop.clone().run_until_cancelled_owned(async move {
-            // Whoever waits for an answer hears of the error.
+            // The error also reaches the request that waits on this connection.
             let _ = driver.await;
         });
         self.tasks.spawn(driving);
@@ -187,7 +189,7 @@ impl Connections {
         }
     }
 
-    /// Its answer was read to the end.
+    /// Returns a connection to the pool after its response was read to the end.
     fn give_back(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if self.is_draining() {
@@ -200,7 +202,7 @@ impl Connections {
     }
 }
 
-/// What a gateway sends. Its connection goes back to the others once everything was read.
+/// A response body that returns its connection to the pool once it is read to the end.
 #[derive(Debug)]
 pub(super) struct Answered {
     body: Incoming,

@@ -23,13 +23,15 @@ use super::filers::{Filers, HEALTH_PATH, json};
 const NOTICES: &str = "/etc/quorate/draining/?limit=100";
 /// Between polls. A filer's agent allows for this time.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// The same while a notice exists, so that writes are held before the filer stops, 500 ms after the withdrawal.
+/// The poll interval while a notice exists, so that writes are held before the filer stops, 500 ms after the
+/// withdrawal.
 const POLL_DRAINING_EVERY: Duration = Duration::from_millis(100);
 /// For a listing or a health check. A busy store needs over a second.
 const REQUEST_MAX: Duration = Duration::from_secs(3);
 /// From the withdrawal of a notice until the server has exited. It never does if the notice has only expired.
 const EXIT_MAX: Duration = Duration::from_secs(3);
-/// The masters take a filer out of the lock ring 1 s after its exit (`LockRingStabilizationInterval`), and then tell the others.
+/// The masters take a filer out of the lock ring 1 s after its exit (`LockRingStabilizationInterval`), and then notify
+/// the others.
 const RING_CHANGE: Duration = Duration::from_millis(1250);
 /// Between health checks of a server that exits, and of one that has stopped.
 const EXIT_POLL_EVERY: Duration = Duration::from_millis(50);

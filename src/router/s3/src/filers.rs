@@ -1,4 +1,5 @@
-//! The filers behind the gateways: whether their store works, and what it has of an object. They answer without a signature.
+//! Queries the filers behind the gateways for their store's health and for an object's metadata. These requests need no
+//! signature.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,20 +21,20 @@ use super::connections::Connections;
 use super::payload::empty;
 use super::request::Ask;
 
-/// For a filer's word on its store, and where it says it.
+/// The timeout and path of a filer's health check.
 const HEALTH_MAX: Duration = Duration::from_millis(500);
 pub(super) const HEALTH_PATH: &str = "/healthz";
-/// Between looks at filers that were never reached.
+/// The interval between health checks until a filer has been reached.
 const REACH_EVERY: Duration = Duration::from_secs(1);
-/// Looks in vain before that is logged: a router may start before the filers.
+/// The number of failed checks before a warning is logged. A router may start before the filers.
 const UNREACHED_AFTER: u32 = 30;
 /// A gateway does not change to a filer that has failed within this time (`resetTimeout` in SeaweedFS's `filer_client.go`).
 const SHUNNED_FOR: Duration = Duration::from_secs(30);
-/// Of an object's entry in JSON, in bytes. It lists up to ten thousand parts.
+/// Maximum size of an object's JSON entry, in bytes. It lists up to ten thousand parts.
 const ENTRY_MAX: usize = 16 << 20;
-/// For a look at an object's versions. The upload's other attempts wait meanwhile.
+/// Timeout for checking an object's versions. The upload's other attempts wait meanwhile.
 const VERSIONS_MAX: Duration = Duration::from_secs(1);
-/// The same before an object is called missing.
+/// Timeout for the same check before an object is reported missing.
 const HIDDEN_MAX: Duration = Duration::from_secs(5);
 /// After this time a lookup moves on to the next filer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,7 +46,7 @@ pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name"
 pub(super) struct Filers {
     pub(super) all: Vec<Arc<Connections>>,
     was_reached: AtomicBool,
-    /// Until then gateways may pass over a filer that works, in microseconds.
+    /// The time, in microseconds, until which gateways may still avoid a filer that works again.
     shunned: AtomicU64,
 }
 
@@ -58,7 +59,7 @@ impl Filers {
         }
     }
 
-    /// Looks until the store has worked once.
+    /// Polls the filers until their store has worked once.
     pub(super) async fn reach(self: Arc<Self>) {
         let mut looks = 0_u32;
         while !self.store_works().await {
@@ -73,7 +74,7 @@ impl Filers {
         }
     }
 
-    /// Whether one has ever said that its store works.
+    /// Whether any filer has ever confirmed that its store works.
     pub(super) fn was_reached(&self) -> bool {
         self.was_reached.load(Ordering::Relaxed)
     }
@@ -92,7 +93,8 @@ impl Filers {
         self.all.is_empty()
     }
 
-    /// Whether gateways can look names up. After an outage each asks only the filer that it used last, so then all must work.
+    /// Whether gateways can look up names. After an outage each uses only its last filer for a while, so all filers
+    /// must work then.
     pub(super) async fn serve_gateways(&self) -> bool {
         if !self.store_works().await {
             return false;
@@ -101,7 +103,7 @@ impl Filers {
         is_over || !join_all(self.all.iter().map(is_healthy)).await.contains(&false)
     }
 
-    /// Whether one filer fails, and another says that this object does not exist.
+    /// Whether one filer fails while another reports that this object does not exist.
     pub(super) async fn one_fails_and_lack(&self, ask: &Ask) -> bool {
         let path = ask.filer_path();
         let looks = self.all.iter().map(|filer| timeout(VERSIONS_MAX, entry(filer, &path)));
@@ -109,14 +111,16 @@ impl Filers {
         said.contains(&None) && said.contains(&Some(Value::Null))
     }
 
-    /// Whether the object has a folder for versions that names no newest one, or one that is not there.
+    /// Whether the object's versions directory names no latest version, or one that does not exist.
     ///
-    /// An upload that failed half-way leaves it so. Gateways then refuse every upload with a condition; one without mends it (docs/decisions/s3-retries.md).
+    /// An upload that failed halfway leaves this state. Gateways then refuse every conditional upload, and an
+    /// unconditional one repairs it (docs/decisions/s3-retries.md).
     pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
         self.versions(ask, VERSIONS_MAX).await != Versions::Sound
     }
 
-    /// Whether the object's newest version is missing, and older ones are there. Gateways call the object missing then.
+    /// Whether the object's latest version is missing while older ones exist. Gateways then report the object as
+    /// missing.
     pub(super) async fn hide_versions(&self, ask: &Ask) -> bool {
         self.versions(ask, HIDDEN_MAX).await == Versions::Hidden
     }
@@ -145,7 +149,7 @@ impl Filers {
         None
     }
 
-    /// By the first filer that tells.
+    /// The state according to the first filer that responds; `Versions::Sound` if none does.
     async fn versions(&self, ask: &Ask, limit: Duration) -> Versions {
         let folder = format!("{}.versions", ask.filer_path());
         let mut looks = FuturesUnordered::new();
@@ -161,14 +165,14 @@ impl Filers {
     }
 }
 
-/// The state of the folder with an object's versions.
+/// The state of an object's versions directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Versions {
-    /// There is none, or it has the newest version that it names.
+    /// There is no directory, or it contains the latest version that it names.
     Sound,
-    /// It names no newest version, or has none at all.
+    /// It names no latest version, or contains no versions.
     Headless,
-    /// It names one that is not there, and has others.
+    /// It names a missing version, but contains others.
     Hidden,
 }
 
@@ -216,7 +220,7 @@ pub(super) fn attribute(entry: &Value, name: &str) -> Option<String> {
     String::from_utf8(STANDARD.decode(encoded).ok()?).ok()
 }
 
-/// What a filer has at a path; null if nothing, and none if it does not tell.
+/// A filer's entry at a path: null if there is none, and `None` if the filer fails.
 pub(super) async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value> {
     json(filer, &format!("{path}?metadata=true")).await
 }

@@ -1,4 +1,9 @@
-//! Which gateway is asked.
+//! Chooses the gateway for each attempt, and tracks the gateways' health, versions and clocks.
+//!
+//! Inputs: the results of requests, a poll of each gateway every second, and the drain notices. Rule: gateways are
+//! ranked by whether their version and clock are known (for writes), earlier attempts of this request, recent failures,
+//! and requests in flight. Invariant: uploads get a time condition only if all known gateways enforce it and their
+//! clocks agree within `SPREAD_MAX`.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,34 +26,34 @@ use super::late::Late;
 use super::payload::Payload;
 use super::stragglers::Stragglers;
 
-/// After a failure a gateway is asked only if the others fail as well, for so long; twice as long after each further one. One whose
-/// filer is lost goes on reading and cannot write any more.
+/// How long a failed gateway is used only if the others fail too. It doubles with each further failure. Reads and
+/// writes are tracked separately, because a gateway that has lost its filer still reads but cannot write.
 const DOUBT: Duration = Duration::from_secs(1);
 const WRITE_DOUBT_MAX: Duration = Duration::from_secs(30);
-/// Reads are answered from copies meanwhile, if there are any: not for longer than necessary.
+/// Short, because reads are served from the cache meanwhile where possible.
 const READ_DOUBT_MAX: Duration = Duration::from_secs(2);
-/// Answers that took longer do not tell a gateway's time well enough.
+/// Slower responses are too imprecise for estimating a gateway's clock.
 const PROMPT_MAX: Duration = Duration::from_millis(250);
-/// Between looks at a gateway.
+/// The interval between polls of a gateway.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For an answer to a look.
+/// The timeout of a poll.
 const LOOK_MAX: Duration = Duration::from_secs(2);
-/// Any version answers here, whatever became of the store.
+/// Every version answers at this path, whatever the state of the store.
 const LOOK_PATH: &str = "/status";
-/// Here it also says its version, at more expense if nobody needs to log in.
+/// This path also returns the version, but costs more if authentication is off.
 const VERSION_PATH: &str = "/";
-/// From this version on a gateway looks at a request's conditions once more when it writes the object, not only when the request comes.
+/// From this version on, a gateway checks a request's conditions again when it writes the object, not only on arrival.
 const CONDITIONS_HOLD: (u32, u32) = (4, 18);
 /// Before this version a gateway counts each name that a filer does not find as a failure of that filer.
 const ABSENCE_IS_NO_FAILURE: (u32, u32) = (4, 20);
-/// Before this version a gateway asks only its first filer for the lock on an object, and waits for it without a limit.
+/// Before this version a gateway requests object locks only from its first filer, and waits for it without a timeout.
 const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
 
-/// Clocks that are further apart cannot be relied on: answers would have to wait for the slowest one.
+/// The maximum usable clock spread. Beyond it, responses would wait too long for the slowest clock.
 const SPREAD_MAX: Duration = Duration::from_secs(3);
-/// Requests that the usual time is the mean of, roughly.
+/// The approximate number of requests in the moving average of the latency.
 const USUAL_OF: u64 = 16;
-/// A gateway may be silent for so many times the usual time, up to a limit.
+/// The hedging delay as a multiple of the average latency, and its upper limit.
 const SLOW: u32 = 4;
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 /// A draining gateway ranks as if a request had tried it this often, so it is used only when the others keep failing.
@@ -65,10 +70,10 @@ pub(super) struct Gateway {
     known: Mutex<Option<Known>>,
 }
 
-/// What is thought of a gateway.
+/// A gateway's recent failures, for reads or for writes.
 #[derive(Debug, Default)]
 struct Trust {
-    /// In doubt until then, in microseconds.
+    /// The end of its failure penalty, in microseconds.
     doubted: AtomicU64,
     /// Failures in a row.
     failures: AtomicU32,
@@ -88,12 +93,12 @@ impl Trust {
     }
 }
 
-/// Requests that were carried out, by any gateway.
+/// Statistics of successful requests at all gateways.
 #[derive(Debug, Default)]
 struct Successes {
-    /// The last one, in microseconds.
+    /// The time of the last success, in microseconds.
     last: AtomicU64,
-    /// How long they take, in microseconds.
+    /// The moving average of the latency, in microseconds.
     usual: AtomicU64,
 }
 
@@ -109,7 +114,7 @@ impl Known {
     }
 }
 
-/// All of them.
+/// All gateways of one cluster, and the state that their requests share.
 #[derive(Debug)]
 pub(super) struct Gateways {
     all: Vec<Arc<Gateway>>,
@@ -117,7 +122,7 @@ pub(super) struct Gateways {
     pub(super) late: Late,
     pub(super) stragglers: Stragglers,
     pub(super) drain: Arc<Drain>,
-    /// Behind the gateways.
+    /// The filers behind the gateways.
     pub(super) filers: Arc<Filers>,
     reads: Successes,
     writes: Successes,
@@ -148,7 +153,8 @@ impl Gateways {
         })
     }
 
-    /// Looks at each from time to time, so that its clock is known, and who is back.
+    /// Starts polling the gateways, to learn their clocks and versions and to detect failures, and follows the drain
+    /// notices.
     pub(super) fn watch(&self, tasks: &TaskTracker, stop: &CancellationToken) {
         tasks.spawn(stop.clone().run_until_cancelled_owned(self.filers.clone().reach()));
         for gateway in &self.all {
@@ -163,7 +169,7 @@ impl Gateways {
         &self.all
     }
 
-    /// A request that began then was carried out.
+    /// Records a successful request that started at `begun`.
     pub(super) fn succeeded(&self, writes: bool, begun: Moment) {
         let (now, of_kind) = (Clock.now(), self.successes(writes));
         of_kind.last.store(now.as_micros(), Ordering::Relaxed);
@@ -173,17 +179,18 @@ impl Gateways {
         of_kind.usual.store(usual, Ordering::Relaxed);
     }
 
-    /// How long such a request takes of late.
+    /// The recent average latency of reads or writes.
     pub(super) fn usual(&self, writes: bool) -> Duration {
         Duration::from_micros(self.successes(writes).usual.load(Ordering::Relaxed))
     }
 
-    /// After what silence to ask another one. A store that is slow must not get everything twice.
+    /// The delay before hedging to another gateway. It grows with the average latency, so that a slow store does not
+    /// get every request twice.
     pub(super) fn silence(&self, writes: bool, least: Duration) -> Duration {
         self.usual(writes).saturating_mul(SLOW).clamp(least, SILENCE_MAX)
     }
 
-    /// Whether any has succeeded since then.
+    /// Whether any read or write has succeeded since `then`.
     pub(super) fn succeeded_since(&self, writes: bool, then: Moment) -> bool {
         self.successes(writes).last.load(Ordering::Relaxed) > then.as_micros()
     }
@@ -192,7 +199,8 @@ impl Gateways {
         if writes { &self.writes } else { &self.reads }
     }
 
-    /// The one with the fewest requests under way; one that is draining, was `asked` already, is in doubt, or is `avoided`, only if there is no other.
+    /// The gateway with the fewest requests in flight. One that is draining, already in `asked`, recently failed or
+    /// `avoided` ranks behind the others.
     pub(super) fn choose(
         &self,
         writes: bool,
@@ -207,7 +215,7 @@ impl Gateways {
             let times = asked.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
             let doubted = gateway.trust(writes).doubted.load(Ordering::Relaxed) > now;
             let is_avoided = avoided.is_some_and(|other| Arc::ptr_eq(other, gateway));
-            // Nothing tells whether it would keep to an upload's condition.
+            // A gateway that has never responded may not enforce an upload's condition.
             let is_unknown = writes && gateway.known().is_none();
             (
                 is_unknown,
@@ -219,17 +227,18 @@ impl Gateways {
         })
     }
 
-    /// None of them has answered in time.
+    /// Penalises all gateways for reads, after none responded in time.
     pub(super) fn doubt_reads(&self) {
         self.all.iter().for_each(|gateway| gateway.doubt(false));
     }
 
-    /// Whether reading failed at all of them, a moment ago.
+    /// Whether reads have recently failed at all gateways.
     pub(super) fn fail_to_read(&self) -> bool {
         self.all.iter().all(|gateway| gateway.fails_to_read())
     }
 
-    /// Whether lookups of new names can keep them from changing to a filer that works, and it is known which of them can take locks.
+    /// Whether any paired gateway is old enough that lookups of new names can keep it from switching to a working
+    /// filer.
     pub(super) fn shun_filers(&self) -> bool {
         let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(ABSENCE_IS_NO_FAILURE));
         self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))
@@ -245,8 +254,8 @@ impl Gateways {
         self.all.len()
     }
 
-    /// Their clocks, if all keep to a condition: then a write can be made to fail when it comes too late. One that has never answered gets
-    /// no writes, and does not count.
+    /// The combined clock offset, if all gateways enforce conditions and their clocks are close enough. A late write
+    /// can then be made to fail. A gateway that has never responded is not counted, and ranks last for writes.
     pub(super) fn clocks(&self) -> Option<Offset> {
         let known = self.all.iter().filter_map(|gateway| gateway.known());
         let offsets = known.map(|known| known.is_at_least(CONDITIONS_HOLD).then_some(known.offset));
@@ -269,7 +278,7 @@ impl Gateway {
         if writes { &self.writes } else { &self.reads }
     }
 
-    /// Sends a request and returns the answer, whatever it is.
+    /// Sends a request and returns any response, updating the gateway's health and clock offset.
     pub(super) async fn send(&self, writes: bool, request: Request<Payload>) -> Result<Response<Answered>, Failure> {
         let _counted = Counted::new(&self.under_way);
         let sent = Clock.unix();
@@ -285,7 +294,7 @@ impl Gateway {
         answer
     }
 
-    /// Before a write that cannot be sent to a second gateway beside the first. At one that hangs it would wait, and be carried out late.
+    /// Checks the gateway before a write that cannot be hedged. At a hung gateway it would wait and be executed late.
     pub(super) async fn ensure_alive(&self, filers: &Filers) -> Result<(), Failure> {
         let why = match tokio::join!(self.is_alive(), self.can_lock(filers)) {
             (true, true) => return Ok(()),
@@ -305,18 +314,18 @@ impl Gateway {
         }
     }
 
-    /// It fails, or says nothing.
+    /// Penalises the gateway after a failure or a missing response.
     pub(super) fn doubt(&self, writes: bool) {
         let max = if writes { WRITE_DOUBT_MAX } else { READ_DOUBT_MAX };
         self.trust(writes).fail(max);
     }
 
-    /// Whether a read or a look has failed there, a moment ago.
+    /// Whether a read or poll has recently failed at this gateway.
     fn fails_to_read(&self) -> bool {
         self.reads.doubted.load(Ordering::Relaxed) > Clock.now().as_micros()
     }
 
-    /// Whether it answers a look now.
+    /// Whether the gateway responds to a poll now.
     pub(super) async fn is_alive(&self) -> bool {
         answers(&self.connections, LOOK_PATH).await
     }
@@ -327,7 +336,7 @@ impl Gateway {
 
     fn learn(&self, headers: &HeaderMap, sent: UnixMillis) {
         let came = Clock.unix();
-        // A rough time is better than none: without any it gets no writes.
+        // Accept a rough first estimate, because a gateway without one ranks last for writes.
         let took_max = self.known().map_or(LOOK_MAX, |_| PROMPT_MAX);
         if Duration::from_millis(came.0.saturating_sub(sent.0)) <= took_max
             && let Some(offset) = Offset::of(headers, sent, came)
@@ -376,7 +385,7 @@ fn version(headers: &HeaderMap) -> Option<(u32, u32)> {
     Some((major.parse().ok()?, minor.parse().ok()?))
 }
 
-/// Counts while it lives.
+/// Increments a counter until it is dropped.
 struct Counted<'a>(&'a AtomicUsize);
 
 impl<'a> Counted<'a> {

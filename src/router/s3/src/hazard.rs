@@ -26,7 +26,7 @@ enum Hazard {
     SelfCopy,
 }
 
-/// What a request would change.
+/// The kind of object that a request would change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Target {
     UnversionedBucket,

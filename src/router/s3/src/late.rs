@@ -1,19 +1,20 @@
-//! Uploads that are under way, or were left behind and may still be carried out.
+//! Tracks conditional uploads that are in flight, or were abandoned and may still be executed.
 //!
-//! Each has a condition: the object must not have changed since the second in which it was sent. Whatever is written in a later second
-//! is safe from it. So whoever writes the same object next waits until the upload has ended, or that second has passed.
+//! Each carries the condition that its object has not changed since the second in which it was sent, so it cannot
+//! overwrite a write from a later second. The next write of the same object therefore waits until the upload has ended
+//! or that second has passed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 
-/// Uploads that are remembered.
+/// The number of tracked uploads at which expired ones are purged.
 const MAX: usize = 100_000;
-/// Seconds after which a second has passed at every gateway.
+/// The age in seconds at which a condition's second has passed on every gateway's clock.
 const PASSED: u64 = 10;
 
-/// Those of one router: an object's path and the upload's number, and the second in its condition.
+/// One router's conditional uploads: the second in which each was sent, by object path and upload number.
 #[derive(Debug, Default)]
 pub(super) struct Late(Mutex<Uploads>);
 
@@ -21,7 +22,7 @@ pub(super) struct Late(Mutex<Uploads>);
 struct Uploads {
     all: BTreeMap<(String, u64), u64>,
     next: u64,
-    /// The present second, and the objects whose upload began in it.
+    /// The current second, and the objects whose upload began in it.
     recent: (u64, BTreeSet<String>),
     /// Writes that wait, by object.
     queues: BTreeMap<String, Weak<Queue<()>>>,
@@ -32,18 +33,19 @@ struct Uploads {
 pub(super) struct Condition {
     /// The second in which it was sent, by the fastest gateway's clock.
     pub(super) sent: u64,
-    /// An earlier second that it names instead. That has passed at every gateway, so any write from now on makes the attempt fail.
+    /// An earlier second that the header names instead. It has passed at every gateway, so any later write makes the
+    /// attempt fail.
     pub(super) backdated: Option<u64>,
 }
 
 impl Condition {
-    /// The second that it names.
+    /// The second that the header names.
     pub(super) fn second(self) -> u64 {
         self.backdated.unwrap_or(self.sent)
     }
 }
 
-/// The uploads of one request. Those that have not ended when this is dropped stay remembered.
+/// The open attempts of one request. Those that have not ended when this is dropped stay tracked.
 #[derive(Debug)]
 pub(super) struct Open<'a> {
     late: &'a Late,
@@ -57,14 +59,14 @@ impl Late {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The second that has to pass before this object is written; none if no upload of it is under way.
+    /// The second that must pass before this object is written; `None` if no upload of it is tracked.
     pub(super) fn of(&self, path: &str) -> Option<u64> {
         let uploads = self.uploads();
         let own = uploads.all.range((path.to_owned(), 0)..=(path.to_owned(), u64::MAX));
         own.map(|(_, second)| *second).max()
     }
 
-    /// Waits behind the writes of this object that came earlier and still wait. None: there is nothing to wait for.
+    /// Queues behind earlier waiting writes of this object. Returns `None` if there is nothing to wait for.
     pub(super) async fn queue_up(&self, path: &str) -> Option<OwnedMutexGuard<()>> {
         let is_under_way = self.of(path).is_some();
         let queue = {
@@ -80,7 +82,7 @@ impl Late {
         Some(queue.lock_owned().await)
     }
 
-    /// Notes an upload, and says whether it is the first of its object in this second.
+    /// Records an upload, and returns whether it is the first of its object in this second.
     pub(super) fn is_first(&self, path: &str, second: u64) -> bool {
         let (present, paths) = &mut self.uploads().recent;
         if std::mem::replace(present, second) != second {
@@ -89,7 +91,7 @@ impl Late {
         paths.len() < MAX && paths.insert(path.to_owned())
     }
 
-    /// These seconds have passed everywhere.
+    /// Forgets the uploads sent before `second`. Their seconds must have passed at every gateway.
     pub(super) fn forget_before(&self, second: u64) {
         self.uploads().all.retain(|_, late| *late >= second);
     }
@@ -131,7 +133,7 @@ impl<'a> Open<'a> {
         Some(condition)
     }
 
-    /// Whether none can do harm.
+    /// Whether every open attempt has a condition, so that none can overwrite a later write.
     pub(super) fn all_have_conditions(&self) -> bool {
         self.attempts.values().all(Option::is_some)
     }

@@ -1,22 +1,22 @@
-//! What is counted of S3.
+//! Metrics of the S3 router.
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 
-/// Handles, made once.
+/// Metric handles, registered once.
 pub struct S3Metrics {
-    /// Clients now.
+    /// Connected clients.
     pub clients: Gauge,
     /// Requests.
     pub(crate) requests: Counter,
-    /// Requests that were sent to a further gateway.
+    /// Attempts that were retried or hedged.
     pub(crate) repeated: Counter,
-    /// Objects whose rest came from another gateway.
+    /// Downloads that were resumed at another gateway.
     pub(crate) resumed: Counter,
-    /// Requests that nobody could carry out in time.
+    /// Requests that no gateway completed in time.
     pub(crate) failed: Counter,
-    /// Answers from copies kept here.
+    /// Responses served from the local cache.
     pub(crate) cached: Counter,
-    /// Uploads that could not have been sent again.
+    /// Uploads that were not spooled, and so could not have been retried.
     pub(crate) unspooled: Counter,
     /// Downloads that did not match their `ETag`.
     pub(crate) mismatches: Counter,
@@ -29,7 +29,7 @@ impl std::fmt::Debug for S3Metrics {
 }
 
 impl S3Metrics {
-    /// Registers with the recorder that is in place.
+    /// Registers the metrics with the current recorder.
     pub fn register() -> Self {
         Self {
             clients: gauge!("quorate_router_s3_clients"),
@@ -44,7 +44,7 @@ impl S3Metrics {
     }
 }
 
-/// Help texts.
+/// Registers the help texts.
 pub fn describe() {
     describe_gauge!("quorate_router_s3_clients", "S3 clients that are connected.");
     describe_counter!("quorate_router_s3_requests_total", "S3 requests.");

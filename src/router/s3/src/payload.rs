@@ -1,4 +1,4 @@
-//! Bodies of requests and answers.
+//! Bodies of requests and responses.
 
 use std::fs::File;
 use std::io;
@@ -12,19 +12,19 @@ use http_body_util::{BodyExt as _, Empty, Full, StreamBody};
 use hyper::body::Frame;
 use tokio_util::task::TaskTracker;
 
-/// Pieces on their way from a file, and the length of each in bytes.
+/// The number of concurrent reads from a file, and the size of each in bytes.
 const PIECES_MAX: usize = 2;
 const PIECE: usize = 256 * 1024;
 
-/// Any body, on its way in either direction.
+/// A request or response body.
 pub(super) type Payload = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Nothing.
+/// An empty body.
 pub(super) fn empty() -> Payload {
     Empty::new().map_err(|never| match never {}).boxed_unsync()
 }
 
-/// All of it at once.
+/// A body from memory.
 pub(super) fn full(bytes: Bytes) -> Payload {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }

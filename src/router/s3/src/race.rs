@@ -1,6 +1,10 @@
-//! Sends a request until a gateway has answered it.
+//! Retries and hedges one request over the gateways.
 //!
-//! A gateway that fails or says nothing is left behind, and the next one is asked. What keeps it from doing harm later is in [`order`].
+//! Inputs: the request's kind, the result of each attempt, and the gateways' health. Rule: a failed attempt is retried
+//! with backoff until the timeout. An unanswered one is hedged at another gateway only if a late execution is harmless:
+//! for reads, multipart parts, and uploads that carry the router's time condition. A client's conditional write that
+//! gets 412 after an attempt with an unclear outcome is reported as unknown. Invariant: an abandoned attempt must not
+//! undo a later acknowledged write; [`order`] has the mechanism and its limits.
 
 mod order;
 
@@ -29,82 +33,85 @@ use super::payload::empty;
 use super::request::{Ask, Kind};
 use super::upload::Upload;
 
-/// Silence after which another gateway is asked to read the same.
+/// The minimum delay before an unanswered read is hedged.
 const READ_SILENCE: Duration = Duration::from_millis(400);
-/// The same for uploads, from the end of the body.
+/// The minimum delay before an upload is hedged, counted from the end of its body.
 const WRITE_SILENCE: Duration = Duration::from_secs(1);
-/// The same for the first attempt of an upload with a backdated condition. A gateway tries a dead volume server for 1.2 s.
+/// The minimum hedging delay for the first attempt of an upload with a backdated condition. A gateway tries a dead
+/// volume server for 1.2 s.
 const BACKDATED_SILENCE: Duration = Duration::from_millis(500);
-/// So many failures of a read are final if others succeed meanwhile: then it is this one that cannot be carried out.
+/// A read that fails this often while other reads succeed is given up, because the fault is specific to it.
 const ALONE_MAX: u32 = 4;
-/// SeaweedFS answers 400 also when a call of its own was cancelled, as at a change of the masters' leader. So many are not believed of an
-/// upload.
+/// How many 400 responses to an upload are retried. SeaweedFS also returns 400 when one of its own calls is cancelled,
+/// as when the masters change their leader.
 const REJECTED_MAX: u32 = 2;
 /// Timeout for checking whether a key is a directory. The check is repeated after the next failure.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_millis(200);
-/// For a copy within the store. The largest, of 5 GiB, takes so long at 6 MiB a second.
+/// Timeout for a server-side copy. The largest, of 5 GiB, takes this long at 6 MiB per second.
 const COPY_MAX: Duration = Duration::from_mins(15);
 
-/// How it ended.
+/// The outcome of a request.
 #[derive(Debug)]
 pub(super) enum End {
-    /// A gateway has answered. If that is to be [confirmed](super::absence), the answer has this gateway as an extension.
+    /// A gateway responded. If the response must be [confirmed](super::absence), it carries that gateway as an
+    /// extension.
     Answer(Response<Answered>),
-    /// Nobody could carry it out. The last answer, if there was any.
+    /// No gateway could execute the request. Holds the last error response, if any.
     Nobody(Option<Response<Answered>>),
-    /// The only gateway that got the body has failed, and the body is not kept.
+    /// The only gateway that received the body failed, and the body was not spooled.
     NotAgain,
-    /// It may have been carried out, and its condition does not allow to find out.
+    /// The write may have been executed, and the client's condition prevents finding out.
     Unknown,
-    /// Gateways call the object missing, and it has versions: an upload that failed half-way hides them.
+    /// Gateways report the object as missing although it has versions: an upload that failed halfway hides them.
     Hidden,
     /// The key is a [directory], so no retry can succeed.
     Directory,
 }
 
-/// A request and its means.
+/// A request, and everything needed to send it.
 #[derive(Clone, Copy)]
 pub(super) struct Race<'a> {
     pub(super) gateways: &'a Gateways,
     pub(super) metrics: &'a S3Metrics,
     pub(super) ask: &'a Ask,
     pub(super) upload: Option<&'a Upload>,
-    /// Headers beside the client's. No signature covers them.
+    /// Headers added to the client's. No signature covers them.
     pub(super) further: &'a [(HeaderName, HeaderValue)],
-    /// Longest time, from the end of the body.
+    /// The timeout, counted from the end of the request body.
     pub(super) wait: Duration,
 }
 
-/// One gateway's part.
+/// The result of one attempt at one gateway.
 struct Attempt {
     nth: usize,
     begun: Moment,
     result: Result<Response<Answered>, Failure>,
 }
 
-/// What has become of it so far.
+/// The history of a request's attempts.
 struct Past<'a> {
     begun: Moment,
     asked: Vec<Arc<Gateway>>,
     avoided: Option<Arc<Gateway>>,
     open: Open<'a>,
     failures: u32,
-    /// Those that were a gateway's answer. One that is down says nothing about the request.
+    /// The failures that were error responses. An unreachable gateway is no evidence about the request itself.
     errors: u32,
-    /// When it was first seen that other requests succeed, and the failures of attempts that began after that.
+    /// When other reads were first seen to succeed. `alone` counts the failed attempts that began after that.
     others_since: Option<Moment>,
     alone: u32,
+    /// Attempts that failed the router's own condition because the object had changed.
     changed: u32,
     /// The next condition is [backdated](Condition::backdated).
     backdates: bool,
     rejected: u32,
-    /// An attempt ended without an answer.
+    /// An attempt was sent but got no response, so it may have been executed.
     unclear: bool,
     last: Option<Response<Answered>>,
 }
 
 impl Race<'_> {
-    /// `avoided` is asked first only if the others are in doubt.
+    /// Runs the request to its outcome. `avoided` is tried first only if the other gateways have recently failed.
     pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> End {
         self.give_way().await;
         let mut past = Past {
@@ -134,7 +141,7 @@ impl Race<'_> {
                         self.outlast(&past, running).await;
                         return end;
                     }
-                    // Some requests fail at every gateway while all is well, such as for the ACL of a folder.
+                    // Some requests fail at every gateway of a healthy cluster, such as reading a directory's ACL.
                     if past.errors >= ALONE_MAX
                         && self.ask.needs_no_volume()
                         && self.gateways.filers.store_works().await
@@ -166,7 +173,8 @@ impl Race<'_> {
                         over.set(self.time_limit());
                         continue;
                     }
-                    // Nothing is confirmed, so this answer need not wait for them. The next write of the object does.
+                    // Nothing is acknowledged, so this response need not wait for the running attempts. The object's
+                    // next write does.
                     self.follow(&past, running);
                     self.outlast_conditions(&past).await;
                     return End::Nobody(past.last);
@@ -185,7 +193,7 @@ impl Race<'_> {
         sleep(self.wait).await;
     }
 
-    /// Whether the attempt under way is a copy at a gateway that lives: that says nothing until all is copied.
+    /// Whether the running attempt is a copy at a live gateway, which sends nothing until the copy is complete.
     async fn is_copying(&self, past: &Past<'_>) -> bool {
         match past.asked.last() {
             Some(gateway) if self.ask.copies() && Clock.now().since(past.begun) < COPY_MAX => gateway.is_alive().await,
@@ -193,10 +201,10 @@ impl Race<'_> {
         }
     }
 
-    /// After what time to ask another gateway; none if not at all.
+    /// The delay before the next attempt; `None` if none may start now.
     fn pause(&self, past: &Past<'_>, running: usize) -> Option<Duration> {
         if running == 0 {
-            // Without a failure it was only our own condition.
+            // Retry at once if only the router's own condition failed.
             return Some(backoff::after_failures(past.failures) * u32::from(past.failures > 0));
         }
         if running >= backoff::AT_ONCE_MAX {
@@ -205,7 +213,7 @@ impl Race<'_> {
         let upload = || backoff::before_upload(running, self.silence(WRITE_SILENCE));
         match self.ask.kind {
             Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE), self.wait)),
-            // Only if the one that is left behind cannot do harm.
+            // Hedge only if the abandoned attempts cannot overwrite a later write.
             Kind::Put if !past.open.all_have_conditions() => None,
             Kind::Put if past.backdates && running == 1 => Some(self.silence(BACKDATED_SILENCE)),
             Kind::Put | Kind::Part => Some(upload()),
@@ -217,7 +225,7 @@ impl Race<'_> {
         self.gateways.silence(self.upload.is_some(), least)
     }
 
-    /// Returns once another gateway should be asked, or with `false` if the body cannot be sent again.
+    /// Returns true when the next attempt is due, or false if the body cannot be sent again.
     async fn again(&self, pause: Option<Duration>) -> bool {
         let Some(pause) = pause else { return pending().await };
         if let Some(upload) = self.upload
@@ -236,7 +244,7 @@ impl Race<'_> {
         }
     }
 
-    /// Asks the next gateway, beside so many `running` attempts.
+    /// Starts an attempt at the next gateway, in addition to `running` others.
     fn attempt(&self, past: &mut Past<'_>, running: usize) -> Option<impl Future<Output = Attempt> + use<>> {
         let gateway = self
             .gateways
@@ -265,7 +273,8 @@ impl Race<'_> {
             if is_sole {
                 Box::pin(gateway.ensure_alive(&filers)).await?;
             }
-            // The first one may be the client's repetition. If that cannot be found out, it goes as it would without a router.
+            // Even the first attempt may be a client's retry. If no filer can confirm that it is safe, the first is
+            // sent as it would be without a router, but later ones are not.
             if let Some(completion) = completion
                 && !Box::pin(completion.make_safe(&filers)).await
                 && was_sent
@@ -290,7 +299,7 @@ impl Race<'_> {
         headers.extend(self.further.iter().cloned());
     }
 
-    /// How an attempt ends the race, if it does.
+    /// Evaluates an attempt's result. Returns the outcome if it ends the request.
     fn judge(&self, attempt: Attempt, past: &mut Past<'_>) -> Option<End> {
         let mut answer = match attempt.result {
             Ok(answer) => answer,
@@ -310,23 +319,26 @@ impl Race<'_> {
         let status = answer.status();
         if status == StatusCode::PRECONDITION_FAILED {
             if let Some(condition) = condition {
-                // Somebody else has changed the object while the upload was under way, or just before: it comes after that.
+                // Another write changed the object during the upload or just before it. Retry, which orders this upload
+                // after that write.
                 past.changed += u32::from(condition.backdated.is_none());
                 past.backdates = false;
                 return None;
             }
-            // A gateway whose filer dies answers an error, though the object may be stored.
+            // The client's condition may have failed on our own earlier attempt: a gateway whose filer dies returns an
+            // error even if it stored the object.
             if (past.unclear || past.errors > 0) && self.ask.has_condition() && self.upload.is_some() {
                 return Some(End::Unknown);
             }
         }
-        // A gateway without a filer says so of every bucket.
+        // A gateway without a filer returns 404 for every bucket.
         let missing = self.ask.kind == Kind::HeadBucket && status == StatusCode::NOT_FOUND;
         let rejected = status == StatusCode::BAD_REQUEST && self.ask.stores_data() && past.rejected < REJECTED_MAX;
         past.rejected += u32::from(rejected);
         let doubtful = rejected || (missing && past.asked.len() < self.gateways.count());
         if !fails(status) && !doubtful {
-            // Reads that met a server that hangs must not make the store look slow: the next ones would get fewer tries.
+            // A read records only its successful attempt. Otherwise a hung server would make the store look slow, and
+            // later reads would get fewer attempts.
             let writes = self.upload.is_some();
             self.gateways
                 .succeeded(writes, if writes { past.begun } else { attempt.begun });
@@ -340,7 +352,8 @@ impl Race<'_> {
         past.failures += 1;
         past.errors += 1;
         past.last = Some(answer);
-        // At the end of an outage others succeed while this one is still told of it.
+        // At the end of an outage, other reads succeed while earlier attempts still fail. Only attempts begun after
+        // that count.
         match past.others_since {
             Some(since) if attempt.begun >= since => past.alone += 1,
             None if self.others_succeed(past.begun) => past.others_since = Some(Clock.now()),
@@ -352,7 +365,8 @@ impl Race<'_> {
         None
     }
 
-    /// Whether this is a read, and others have succeeded since then. For a write that proves nothing: its filer or its bucket may be the one in trouble.
+    /// Whether this is a read and other reads have succeeded since `then`. For a write that proves nothing, since the
+    /// fault may be in its own filer or bucket.
     fn others_succeed(&self, then: Moment) -> bool {
         self.upload.is_none() && self.gateways.succeeded_since(false, then)
     }

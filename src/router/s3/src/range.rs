@@ -24,7 +24,7 @@ impl Extent {
         }
     }
 
-    /// What a response to `GetObject` holds. Returns `None` for other responses, and for empty objects.
+    /// The extent in a `GetObject` response. Returns `None` for other responses and for empty objects.
     pub(super) fn of(ask: &Ask, head: &Parts) -> Option<Self> {
         if ask.head.method != Method::GET || !ask.is_for_content() || !head.headers.contains_key(ETAG) {
             return None;

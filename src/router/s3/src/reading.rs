@@ -1,4 +1,7 @@
-//! An object's content, read on from another gateway when one breaks off or says nothing more.
+//! Streams a download, and resumes it at another gateway when the stream breaks or stalls.
+//!
+//! Invariant: a resumed response is used only if it has the same `ETag` and the expected byte range, so the client
+//! never gets a mix of two versions.
 
 use std::io;
 use std::sync::Arc;
@@ -20,10 +23,11 @@ use super::race::{End, Race};
 use super::request::Ask;
 use super::sink::Sink;
 
-/// A gateway that sends nothing for so long is left, each further one later: the store may only be slow. A frozen volume
-/// server holds its readers up for half a minute.
+/// The stall timeout. It grows with each further break, because the store may only be slow. A frozen volume server
+/// blocks its readers for half a minute.
 const SILENCE: Duration = Duration::from_secs(2);
-/// How often in a row a read may break off. Each chunk of a large object can meet the server that hangs, so progress begins the count anew.
+/// Maximum number of consecutive breaks. Progress resets the count, because each chunk of a large object can hit the
+/// hung server.
 const BREAKS_MAX: u32 = 24;
 
 /// An object that is being read.
@@ -35,19 +39,19 @@ pub(super) struct Reading {
     /// First and last byte within the object.
     first: u64,
     last: u64,
-    /// Bytes that the client has.
+    /// The number of bytes sent to the client.
     sent: u64,
-    /// Bytes to pass over: the client has them.
+    /// The number of bytes to skip, because the client already has them.
     surplus: u64,
     breaks: u32,
-    /// Also takes every piece.
+    /// Receives every piece, for verification and caching.
     sink: Option<Sink>,
     /// The same bytes from the cache. A gateway sends its headers even if no volume server is up.
     fallback: Option<Payload>,
 }
 
 impl Reading {
-    /// The answer's body, which can be read on if it is an object's.
+    /// Wraps a response body so that it can be resumed, if it is an object's content.
     pub(super) fn of(
         s3: &Arc<S3>,
         ask: &Arc<Ask>,
@@ -104,7 +108,8 @@ impl Reading {
                         continue;
                     }
                     self.sent += piece.len() as u64;
-                    // A signed range is read from its beginning each time, which would not end.
+                    // A client's range is requested from its start each time, so resetting the count could loop
+                    // forever.
                     if self.breaks > 0 && !self.ask.head.headers.contains_key(RANGE) {
                         self.breaks = 0;
                     }
@@ -120,7 +125,8 @@ impl Reading {
                 (self.body, self.surplus) = (cached, self.sent);
                 continue;
             }
-            // A gateway answers 200 before it has reached any volume server. While those restart, all tries would be spent at once.
+            // A gateway returns 200 before it has reached a volume server. Without a pause, a restart of those would
+            // use up all attempts at once.
             sleep(after_failures(self.breaks)).await;
             self.breaks += 1;
             if self.breaks > BREAKS_MAX || !self.read_on().await {
@@ -129,7 +135,8 @@ impl Reading {
         }
     }
 
-    /// Asks another gateway for the rest. A range that the client has signed stays as it is; what the client has is passed over then.
+    /// Requests the rest of the object. A client's own range may be signed, so it is repeated unchanged and the bytes
+    /// already sent are skipped.
     async fn read_on(&mut self) -> bool {
         let whole = self.ask.head.headers.contains_key(RANGE);
         let mut further = vec![(IF_MATCH, self.etag.clone())];
@@ -164,7 +171,7 @@ impl Reading {
     }
 }
 
-/// Any other body. It cannot be read on, and breaks off after a silence of `wait`.
+/// Wraps a body that cannot be resumed. It fails if it stalls for `wait`.
 pub(super) fn once(body: Payload, sink: Option<Sink>, wait: Duration) -> Payload {
     if body.is_end_stream() {
         return body;
@@ -190,7 +197,7 @@ async fn feed(sink: &mut Option<Sink>, piece: &Bytes, is_last: bool) -> io::Resu
     }
 }
 
-/// First and last byte of an object that an answer holds, and the object's ETag.
+/// The first and last byte of the object in a response, and the object's ETag.
 fn extent(headers: &HeaderMap, status: StatusCode) -> Option<(u64, u64, HeaderValue)> {
     let etag = headers.get(ETAG)?.clone();
     let length: u64 = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
@@ -205,7 +212,7 @@ fn extent(headers: &HeaderMap, status: StatusCode) -> Option<(u64, u64, HeaderVa
     Some((first, first + length.checked_sub(1)?, etag))
 }
 
-/// Parts of an answer that the client may see.
+/// Splits a response, and removes its hop-by-hop headers.
 pub(super) fn passed_on(answer: Response<Answered>) -> (http::response::Parts, Answered) {
     let (mut head, body) = answer.into_parts();
     super::request::without_connection(&mut head.headers, |_| false);

@@ -1,4 +1,4 @@
-//! What a request asks for, as far as it matters here.
+//! Classifies S3 requests and builds the copies that are sent to gateways.
 
 use http::header::{
     AUTHORIZATION, CONNECTION, CONTENT_LENGTH, EXPECT, HeaderName, IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH,
@@ -10,13 +10,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::payload::Payload;
 
-/// What is escaped in a path.
+/// The characters that are percent-encoded in a path.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
 pub(super) const COPY_SOURCE: &str = "x-amz-copy-source";
 const RENAME: &str = "renameObject";
 /// A condition that always holds.
 const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
-/// Belong to one connection, not to the request.
+/// Hop-by-hop headers.
 static OF_CONNECTION: [HeaderName; 7] = [
     CONNECTION,
     TE,
@@ -27,23 +27,23 @@ static OF_CONNECTION: [HeaderName; 7] = [
     HeaderName::from_static("proxy-connection"),
 ];
 const CONDITIONS: [HeaderName; 4] = [IF_MATCH, IF_MODIFIED_SINCE, IF_NONE_MATCH, IF_UNMODIFIED_SINCE];
-/// Ask for something of an object other than its content.
+/// Query parameters that select something other than an object's content.
 const SUBRESOURCES: [&str; 6] = ["acl", "tagging", "retention", "legal-hold", "torrent", "attributes"];
 
 /// Kinds of request that are treated differently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// An object's content or header, a list, anything else that changes nothing.
+    /// Reads an object, its headers or a listing, or otherwise changes nothing.
     Read,
-    /// Whether a bucket is there.
+    /// Checks whether a bucket exists.
     HeadBucket,
-    /// A whole object.
+    /// Uploads a whole object.
     Put,
-    /// A whole object that the store copies from another one.
+    /// Copies a whole object within the store.
     Copy,
-    /// A part of an upload in several parts.
+    /// Uploads one part of a multipart upload.
     Part,
-    /// Whatever else changes something; it does the same when it is carried out twice, but see [`super::completion`].
+    /// Any other change. It is idempotent, except as described in [`super::completion`].
     Change,
 }
 
@@ -60,7 +60,7 @@ impl Ask {
         Self { head, kind }
     }
 
-    /// Names of the bucket and the object, as they stand in the path; the latter may be empty.
+    /// The bucket and object names, as they appear in the path. The object name may be empty.
     pub(super) fn names(&self) -> (&str, &str) {
         names(self.head.uri.path())
     }
@@ -107,17 +107,17 @@ impl Ask {
         self.head.method == Method::DELETE || (self.head.method == Method::POST && names.any(|name| name == "delete"))
     }
 
-    /// Whether it gives an object another name. The former one is in a header.
+    /// Whether it renames an object. The old name is in a header.
     pub(super) fn renames(&self) -> bool {
         parameters(self.head.uri.query()).any(|name| name == RENAME)
     }
 
-    /// Whether the store copies an object or a part for it, which takes the longer the larger that is.
+    /// Whether the store copies an object or part for it, which takes time in proportion to the size.
     pub(super) fn copies(&self) -> bool {
         self.head.headers.contains_key(COPY_SOURCE)
     }
 
-    /// Whether this answer may mean that something is missing. Of the source of a copy SeaweedFS says so with 400.
+    /// Whether `status` may mean that something is missing. SeaweedFS reports a missing copy source with 400.
     pub(super) fn is_absent(&self, status: StatusCode) -> bool {
         status == StatusCode::NOT_FOUND || (status == StatusCode::BAD_REQUEST && self.copies())
     }
@@ -130,13 +130,13 @@ impl Ask {
         reads && (key.is_empty() || names.any(|name| SUBRESOURCES.contains(&name)))
     }
 
-    /// Whether it asks for a list of versions, uploads or parts. Gateways leave out of these what they cannot read.
+    /// Whether it lists versions, uploads or parts. Gateways silently omit entries of these that they cannot read.
     pub(super) fn is_lossy_list(&self) -> bool {
         let query = self.head.uri.query().filter(|_| self.head.method == Method::GET);
         parameters(query).any(|name| matches!(name, "versions" | "uploads" | "uploadId"))
     }
 
-    /// Whether it reads an object as it is now: no certain version, and no upload in parts.
+    /// Whether it reads an object's current version, rather than a specific version or a multipart upload.
     pub(super) fn reads_latest(&self) -> bool {
         let mut names = parameters(self.head.uri.query());
         self.kind == Kind::Read
@@ -144,12 +144,12 @@ impl Ask {
             && !names.any(|name| matches!(name, "versionId" | "uploadId"))
     }
 
-    /// Whether it brings content for a volume server. An empty object is only an entry at the filers.
+    /// Whether it sends content to a volume server. An empty object is only an entry in the filers.
     pub(super) fn stores_data(&self) -> bool {
         matches!(self.kind, Kind::Put | Kind::Part) && self.length() != Some(0)
     }
 
-    /// Length of the body, if it is told.
+    /// The length of the body, if it is declared.
     pub(super) fn length(&self) -> Option<u64> {
         if self.head.headers.contains_key(TRANSFER_ENCODING) {
             return None;
@@ -165,7 +165,7 @@ impl Ask {
         CONDITIONS.iter().any(|name| self.head.headers.contains_key(name))
     }
 
-    /// Whether the client waits for `100 Continue`, and gets none since it has no body.
+    /// Whether the client expects `100 Continue` but gets none, because the request has no body.
     pub(super) fn expects_in_vain(&self) -> bool {
         self.head.headers.contains_key(EXPECT) && self.length() == Some(0)
     }
@@ -185,7 +185,7 @@ impl Ask {
             })
     }
 
-    /// The request as gateways get it: nothing that a signature covers is changed.
+    /// Builds the request for a gateway. Nothing that a signature covers is changed.
     pub(super) fn request(&self, body: Payload, further: impl FnOnce(&mut HeaderMap)) -> Request<Payload> {
         let mut request = Request::new(body);
         *request.method_mut() = self.head.method.clone();
@@ -202,7 +202,7 @@ impl Ask {
     }
 }
 
-/// Removes what belongs to one connection, unless it `stays`.
+/// Removes the hop-by-hop headers, except those for which `stays` is true.
 pub(super) fn without_connection(headers: &mut HeaderMap, stays: impl Fn(&str) -> bool) {
     for name in &OF_CONNECTION {
         if headers.contains_key(name) && !stays(name.as_str()) {
@@ -216,7 +216,7 @@ fn names(path: &str) -> (&str, &str) {
     path.split_once('/').unwrap_or((path, ""))
 }
 
-/// The one name that SeaweedFS makes of all that mean the same object. `name` is part of a request's path.
+/// The normalised name under which SeaweedFS stores an object. `name` is part of a request's path.
 pub(super) fn stored_name(name: &str) -> String {
     let plain = percent_encoding::percent_decode_str(name).decode_utf8_lossy();
     let mut parts = Vec::new();

@@ -1,11 +1,12 @@
-//! Settings of buckets reach every gateway.
+//! Propagates bucket settings to every gateway (docs/decisions/s3-retries.md).
 //!
-//! Gateways keep them in memory and hear of changes from their filer. One that connects to a filer before that knows the others, as after
-//! every restart of it, hears of the changes at that filer only: with versions switched on elsewhere it goes on overwriting objects. So
-//! whatever was set at one gateway is set at all. That is the same request: signatures do not say which gateway it is for.
+//! Gateways keep the settings in memory and learn of changes from their filer. A gateway that connects to a filer
+//! before that knows its peers, as after every filer restart, learns only of changes made at that filer. If versioning
+//! is enabled elsewhere, it keeps overwriting objects. So a setting accepted by one gateway is repeated at all; the
+//! same request works, because signatures do not name the gateway.
 //!
-//! A gateway may also hear of an older change afterwards, such as that the bucket was made, and then forgets the setting. So every filer
-//! is made to announce the bucket as it is now: that is the last that anybody hears from it (docs/decisions/s3-retries.md).
+//! A gateway may also receive an older event afterwards, such as the bucket's creation, and then lose the setting. So
+//! every filer is made to announce the bucket's current state, which is then its last event for that bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use super::payload::empty;
 use super::request::Ask;
 use super::upload::Upload;
 
-/// For a gateway's or a filer's answer. A gateway that is away reads all settings when it comes back.
+/// Timeout for a gateway's or filer's response. A gateway that is down loads all settings when it restarts.
 const TELL_MAX: Duration = Duration::from_secs(2);
 
 /// Whether a request changes a setting of a bucket, such as `PUT /bucket?versioning`.
@@ -34,7 +35,7 @@ fn is_one(ask: &Ask) -> bool {
     changes && !bucket.is_empty() && key.is_empty() && named
 }
 
-/// Passes on what a gateway has accepted, if that has made a bucket or changed its settings.
+/// Propagates a request that a gateway has accepted, if it created a bucket or changed its settings.
 pub(super) async fn spread(gateways: &Gateways, ask: &Ask, upload: Option<&Upload>) {
     let (bucket, key) = ask.names();
     if is_one(ask) {
@@ -54,7 +55,8 @@ pub(super) async fn spread(gateways: &Gateways, ask: &Ask, upload: Option<&Uploa
     join_all(announced).await;
 }
 
-/// Setting no tags writes the entry as it is. A gateway's repetition would not do: filers announce no update that changes nothing.
+/// Makes the filer announce the bucket by setting no tags, which rewrites its entry unchanged. Repeating the request at
+/// a gateway is not enough, because filers do not announce an update that changes nothing.
 async fn announce(filer: &Arc<Connections>, bucket: &str) -> Option<()> {
     let path = format!("/buckets/{bucket}?tagging").parse().ok()?;
     let answer = filer.ask(Method::PUT, path).await.ok()?;

@@ -27,7 +27,8 @@ pub(super) fn is_form(ask: &Ask) -> bool {
     ask.head.method == Method::POST && ask.names().1.is_empty() && !ask.deletes()
 }
 
-/// Whether a form that begins so asks for encryption. SeaweedFS would ignore that, and store the object in plain.
+/// Whether a form with this beginning requests encryption. SeaweedFS would ignore that and store the object
+/// unencrypted.
 pub(super) fn is_in_form(start: &[u8]) -> bool {
     let text = String::from_utf8_lossy(start).to_ascii_lowercase();
     let headers = text.lines().filter(|line| line.starts_with("content-disposition:"));

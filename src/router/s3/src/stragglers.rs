@@ -1,7 +1,8 @@
-//! Attempts of an upload that are still under way when its client is answered.
+//! Tracks upload attempts that are still in flight when their client gets its response.
 //!
-//! Their condition holds for an object that does not exist, so they would bring back one that is deleted meanwhile. A delete therefore
-//! waits until they have ended. For one without a condition every write does.
+//! An attempt's `If-Unmodified-Since` holds for an object that does not exist, so it would recreate an object that was
+//! deleted meanwhile. Rule: a delete or rename through this router waits until such attempts have ended. If an attempt
+//! has no condition, every write of its object waits. The wait is bounded by `FOLLOWED_MAX` and `UPLOADS_MAX`.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,12 +15,13 @@ use tokio_util::task::TaskTracker;
 
 use super::request::{Ask, Kind, stored_name};
 
-/// For how long they are followed. A server that hangs is disconnected after ten seconds, and a lock of a dead one ends after twenty.
+/// How long attempts are tracked. A hung server is disconnected after ten seconds, and a dead server's lock expires
+/// after twenty.
 const FOLLOWED_MAX: Duration = Duration::from_secs(30);
-/// Uploads that are followed; each has a few connections. The oldest makes room.
+/// Maximum number of tracked uploads, each of which holds a few connections. The oldest is dropped first.
 const UPLOADS_MAX: usize = 512;
 
-/// Those of one router.
+/// One router's uploads that still have attempts in flight.
 #[derive(Debug, Default)]
 pub(super) struct Stragglers {
     all: Mutex<VecDeque<Straggler>>,
@@ -35,7 +37,7 @@ struct Straggler {
 }
 
 impl Stragglers {
-    /// `attempts` ends when all that are left of this upload have.
+    /// Tracks an upload until `attempts` resolves, which it must when all of its remaining attempts have ended.
     pub(super) fn follow(
         &self,
         upload: &Ask,
@@ -60,7 +62,8 @@ impl Stragglers {
         });
     }
 
-    /// Waits for those that could undo this request. One that deletes several objects names them in its body, and a rename in a header: they wait for all of the bucket.
+    /// Waits for the attempts that could undo this request. `DeleteObjects` names its keys in the body and a rename
+    /// names one in a header, so these wait for all attempts in the bucket.
     pub(super) async fn outlast(&self, ask: &Ask) {
         if !matches!(ask.kind, Kind::Put | Kind::Copy | Kind::Change) {
             return;

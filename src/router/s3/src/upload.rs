@@ -1,7 +1,7 @@
-//! A body that can be sent more than once.
+//! A request body that can be sent more than once.
 //!
-//! A small one is in memory. A large one goes to the first gateway as it comes, and into a file that has no name; from there it is
-//! sent again if need be. So memory stays flat whatever is uploaded.
+//! A small body is kept in memory. A large one is streamed to the first gateway and spooled to an unnamed temporary
+//! file, from which retries read. Memory use is therefore independent of the upload's size.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -25,36 +25,36 @@ use crate::peek::Peeked;
 
 /// Up to this length a body is kept in memory, in bytes.
 const SMALL_MAX: u64 = 256 * 1024;
-/// Pieces on their way: to the gateway, and to the file.
+/// The capacity, in pieces, of the channels to the gateway and to the spool file.
 const PIECES_MAX: usize = 4;
-/// Uploads that are written to files at a time: each has a thread of its own.
+/// Maximum number of concurrent spool files. Each occupies a thread.
 const FILES_MAX: u64 = 256;
-/// A gateway that takes nothing for so long gets no more; the upload goes on into its file.
+/// A gateway that accepts no data for this long is abandoned, and the upload continues into its spool file.
 const STALL_MAX: Duration = Duration::from_secs(3);
 
-/// Where large bodies are kept, and how much of them.
+/// The directory, limits and usage of the spool.
 #[derive(Debug)]
 pub(super) struct Spool {
     pub(super) dir: PathBuf,
-    /// In bytes, all together.
+    /// The maximum total size, in bytes.
     pub(super) max: u64,
-    /// How long a gateway may take nothing of a body that is not kept.
+    /// How long a gateway may stall on a body that is not spooled.
     pub(super) wait: Duration,
     pub(super) used: AtomicU64,
     pub(super) files: AtomicU64,
     pub(super) tasks: TaskTracker,
-    /// Counts the bodies that were not kept.
+    /// Counts the bodies that were not spooled.
     pub(super) missed: metrics::Counter,
 }
 
 /// Pieces of a body, and then `None`. A channel that ends without it was cut off.
 type Pieces = mpsc::Receiver<Option<Bytes>>;
 
-/// How far the client is.
+/// The progress of receiving the body from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Receiving {
     UnderWay,
-    /// All is here, and can be sent again or not.
+    /// Receiving has ended. `again` is set if the whole body is spooled and can be sent again.
     Whole {
         again: bool,
     },
@@ -71,18 +71,18 @@ pub(super) enum BadBody {
     Corrupt,
 }
 
-/// One body.
+/// A request body.
 #[derive(Debug)]
 pub(super) enum Upload {
     /// All in memory.
     Small(Bytes),
-    /// On its way.
+    /// Streamed, and spooled if there is space.
     Large(Large),
 }
 
 #[derive(Debug)]
 pub(super) struct Large {
-    /// For whoever sends it first.
+    /// The live stream, which the first attempt takes.
     live: Mutex<Option<Pieces>>,
     receiving: watch::Receiver<Receiving>,
     file: Option<Arc<Spooled>>,
@@ -90,7 +90,7 @@ pub(super) struct Large {
     _wanted: DropGuard,
 }
 
-/// A file without a name, and its share of the room.
+/// An unnamed spool file, counted against the spool's limits until it is dropped.
 #[derive(Debug)]
 struct Spooled {
     file: Arc<File>,
@@ -99,7 +99,7 @@ struct Spooled {
 }
 
 impl Upload {
-    /// Begins to receive. A small body is whole when this returns.
+    /// Starts receiving. A small body is complete when this returns.
     ///
     /// # Errors
     /// The client is gone, or a small body does not match its checksum.
@@ -153,7 +153,7 @@ impl Upload {
         matches!(self, Self::Large(large) if *large.receiving.borrow() == Receiving::Corrupt)
     }
 
-    /// All of it, if it is small.
+    /// The whole body, if it is small.
     pub(super) const fn small(&self) -> Option<&Bytes> {
         match self {
             Self::Small(bytes) => Some(bytes),
@@ -161,7 +161,8 @@ impl Upload {
         }
     }
 
-    /// The body, from its beginning. The first time it may still be on its way; after that [`Upload::again`] must have said yes.
+    /// The body from its beginning. The first call may stream it from the client; later calls require that
+    /// [`Upload::again`] returned true.
     pub(super) fn body(&self) -> Payload {
         match self {
             Self::Small(bytes) if bytes.is_empty() => empty(),
@@ -178,7 +179,7 @@ impl Upload {
         }
     }
 
-    /// Returns once nothing more comes from the client: whether the body can be sent again.
+    /// Waits until receiving has ended, and returns whether the body can be sent again.
     pub(super) async fn again(&self) -> bool {
         let Self::Large(large) = self else { return true };
         let mut receiving = large.receiving.clone();
@@ -187,7 +188,7 @@ impl Upload {
     }
 }
 
-/// A body that is on its way; without any it is an error.
+/// A body that streams these pieces. It fails if the channel closes early.
 fn streamed(pieces: Option<Pieces>) -> Payload {
     let pieces = stream::unfold(pieces, async |pieces| {
         let mut pieces = pieces?;
@@ -221,7 +222,7 @@ impl Spooled {
         }
     }
 
-    /// Writes what comes; says whether all of it is here.
+    /// Writes the pieces to the file. Returns whether all of them were stored.
     fn write(&self, mut pieces: mpsc::Receiver<Bytes>) -> bool {
         while let Some(piece) = pieces.blocking_recv() {
             let length = piece.len() as u64;
@@ -312,7 +313,7 @@ impl Pump {
         self.tell.send_replace(Receiving::Whole { again });
     }
 
-    /// To the gateway. One that takes nothing is given up, and sooner if the body can be sent to another.
+    /// Passes a piece to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
     async fn pass(&mut self, piece: Option<Bytes>, again: bool) {
         let Some(live) = &self.live else { return };
         let patience = if again { STALL_MAX } else { self.spool.wait };

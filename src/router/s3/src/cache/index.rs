@@ -1,4 +1,4 @@
-//! Which answers are kept, and which goes first when there is no room.
+//! The index of cached responses, with LRU eviction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use super::key;
 use super::record::Record;
 use crate::range::Extent;
 
-/// Answers without a body of note count as if they had one of this length, in bytes: each takes two files.
+/// The minimum size charged for an entry, in bytes, because each takes two files.
 const LEAST: u64 = 4096;
 /// An entry takes about 2 KiB of memory, whatever the size of its object.
 const ENTRIES_MAX: usize = 2 * RANGES_MAX;
 /// A client that seeks in a large object creates one entry per read.
 const RANGES_MAX: usize = 16_384;
 
-/// All that is kept.
+/// All cached entries.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     records: BTreeMap<String, (u64, Arc<Record>)>,
@@ -71,7 +71,7 @@ impl Index {
         Some(cover)
     }
 
-    /// Adds an answer; returns those that have to go so that all together take `max` at most. It may be itself.
+    /// Adds an entry. Returns the entries evicted to keep the total within `max`, which may include the new one.
     pub(super) fn add(&mut self, record: Record, max: u64) -> Vec<Arc<Record>> {
         self.remove(&record.key);
         self.turn += 1;
@@ -119,7 +119,7 @@ impl Index {
         keys
     }
 
-    /// Keys of all answers for which `goes` holds.
+    /// The keys of all entries that satisfy `goes`.
     pub(super) fn keys(&self, goes: impl Fn(&Record) -> bool) -> Vec<String> {
         self.by_use
             .values()

@@ -23,7 +23,7 @@ enum Scope {
     Everything,
 }
 
-/// The key for a request, without what a signature adds.
+/// The key for a request, without its signature parameters.
 pub(super) fn of(method: &Method, ask: &Ask) -> String {
     let uri = &ask.head.uri;
     let query = uri.query().unwrap_or_default().split('&');
@@ -69,7 +69,7 @@ impl<'a> Change<'a> {
         Self { bucket, scope }
     }
 
-    /// Whether the response under `key` may have changed. `was_missing` says that it is a 404.
+    /// Whether the response under `key` may have changed. `was_missing` is set if it is a 404.
     pub(super) fn affects(&self, key: &str, was_missing: bool) -> bool {
         let (bucket, object, query) = split(key);
         if bucket != self.bucket {

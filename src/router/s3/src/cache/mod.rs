@@ -1,8 +1,9 @@
-//! Copies of some buckets' objects and lists, for the time when the store is away.
+//! A local cache of some buckets' objects and listings, for outages of the store.
 //!
-//! An application that starts, or looks for news, asks the same as the last time: what a bucket holds, and its objects. While the store
-//! works it answers all of that, and the copies are renewed on the way; an object that has not changed comes from the copy, after the
-//! store has checked the client's rights and said so. While it is away the copies answer alone.
+//! An application that starts or polls for changes repeats its earlier requests: a bucket's listing and its objects.
+//! While the store works it gets every request, and its responses refresh the cache. An unchanged object is served from
+//! the cache after the store has authorised the request and confirmed that it is unchanged. During an outage the cache
+//! answers alone.
 
 mod fill;
 mod hit;
@@ -31,10 +32,10 @@ use index::Index;
 use key::Change;
 use record::Record;
 
-/// A record's head is never longer, in bytes.
+/// Maximum size of a record's header file, in bytes.
 const HEAD_MAX: u64 = 1 << 20;
 
-/// What is kept.
+/// The cache directory and its index.
 #[derive(Debug)]
 pub struct Cache {
     buckets: BTreeSet<String>,
@@ -93,10 +94,10 @@ impl State {
 }
 
 impl Cache {
-    /// Opens the folder and finds what is there.
+    /// Opens the cache directory and indexes its entries.
     ///
     /// # Errors
-    /// The folder cannot be used.
+    /// The directory cannot be used.
     pub fn open(settings: &S3Cache, tasks: &TaskTracker) -> io::Result<Arc<Self>> {
         fs::DirBuilder::new()
             .recursive(true)
@@ -114,7 +115,7 @@ impl Cache {
         for file in fs::read_dir(&settings.dir)?.flatten() {
             match cache.read(&file.path()) {
                 Some(record) => cache.add(&mut cache.state().index, record),
-                // Left half done by an earlier run.
+                // An incomplete draft from an earlier run.
                 None if file.path().extension().is_some_and(|it| it == "new") => drop(fs::remove_file(file.path())),
                 None => {}
             }
@@ -215,7 +216,7 @@ impl Cache {
         })
     }
 
-    /// Invalidates what a write may have changed, given the `status` that the store returned.
+    /// Invalidates the entries that a write may have changed, given the `status` that the store returned.
     pub(super) fn forget(&self, ask: &Ask, body: Option<&Bytes>, status: StatusCode) {
         let is_invisible =
             ask.kind == Kind::Part || ask.parameter("uploads").is_some() || status == StatusCode::FORBIDDEN;

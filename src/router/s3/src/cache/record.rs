@@ -1,4 +1,4 @@
-//! An answer that is kept: its head in one file, its body in another.
+//! A cached response, stored as one file for its header and one for its body.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use sha2::{Digest as _, Sha256};
 
 use crate::range::Extent;
 
-/// Gateways' clocks differ by less.
+/// An upper bound on the clock skew between gateways.
 const SETTLED: Duration = Duration::from_secs(10);
 
-/// The head of an answer, and whose it is.
+/// The status and headers of a cached response, and its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     /// Method, path and query of the request.
     pub(super) key: String,
     status: u16,
     headers: Vec<(String, String)>,
-    /// Of the body that is kept, in bytes.
+    /// The length of the cached body, in bytes.
     pub(super) length: u64,
     /// Set if the body is only a range of the object. The body ends with that range; status and headers describe the whole object.
     pub(super) range: Option<Extent>,
@@ -43,7 +43,7 @@ pub(super) enum Integrity {
 }
 
 impl Record {
-    /// None if a header is no text.
+    /// Returns `None` if a header value is not UTF-8.
     pub(super) fn of(key: String, head: &Parts, length: u64) -> Option<Self> {
         let headers = head.headers.iter().map(|(name, value)| {
             let value = std::str::from_utf8(value.as_bytes()).ok()?;
@@ -139,7 +139,8 @@ impl Record {
         Some(value)
     }
 
-    /// When an object was changed last. Only if it was read long enough after that: a change in the same second would not show.
+    /// The object's `Last-Modified`, if it was read long enough afterwards. Otherwise a change within the same second
+    /// could go unnoticed.
     pub(super) fn unchanged_since(&self) -> Option<HeaderValue> {
         let headers = self.headers();
         let at = |name| httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok();
@@ -151,7 +152,7 @@ impl Record {
             .cloned()
     }
 
-    /// What its files are called.
+    /// The base name of its files.
     pub(super) fn name(&self) -> String {
         let hash = Sha256::digest(self.key.as_bytes());
         hash.iter().take(16).map(|byte| format!("{byte:02x}")).collect()

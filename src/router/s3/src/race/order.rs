@@ -1,13 +1,15 @@
-//! Keeps the writes of one object in the order in which they were confirmed.
+//! Keeps the writes of one object in the order in which they were acknowledged.
 //!
-//! **A gateway that was left behind may still carry the request out, minutes later**: gateways finish uploads whose client is gone.
-//! It would put the old content over a newer one that was confirmed meanwhile.
-//! So each upload of a whole object carries the condition that the object has not changed since it was sent
-//! (`If-Unmodified-Since`), and if anybody was left behind, the client gets its answer only when every gateway's clock is past that
-//! time: whatever is written after the answer makes the late one fail.
+//! **An abandoned attempt may still be executed minutes later**, because gateways finish uploads whose client is gone.
+//! It would overwrite newer content that was acknowledged meanwhile.
 //!
-//! A small upload names the second before, unless its object was just written. Then nobody need wait, so it can be sent again sooner
-//! (docs/decisions/s3-retries.md).
+//! Rule: each upload of a whole object carries the condition that the object has not changed since it was sent
+//! (`If-Unmodified-Since`). If any attempt was abandoned, the client gets its response only when every gateway's clock
+//! is past that time. Invariant: any write after the response makes the abandoned attempt fail.
+//!
+//! A small upload names the previous second instead, unless its object was just written. That needs no wait, so it can
+//! be hedged sooner (docs/decisions/s3-retries.md). The condition is omitted if the client has its own, if the
+//! gateways' clocks are unusable, or after `CHANGED_MAX` failures of it; such an upload is not hedged.
 
 use std::time::Duration;
 
@@ -22,15 +24,15 @@ use crate::late::Condition;
 use crate::request::Kind;
 use crate::upload::Upload;
 
-/// Between looks whether another upload of the same object has ended.
+/// The interval between checks whether another upload of the same object has ended.
 const GIVE_WAY: Duration = Duration::from_millis(5);
-/// An object that others change all the time: after so many tries the upload goes without its condition.
+/// After this many failed conditions the upload is sent without one, since other clients keep changing the object.
 pub(super) const CHANGED_MAX: u32 = 3;
-/// So many errors take some seconds: longer than a gateway needs to change its filer, if it can.
+/// This many errors take several seconds, longer than a gateway needs to switch filers if it can.
 const ERRORS_MAX: u32 = 8;
 
 impl Race<'_> {
-    /// Gives the condition up if it is what makes the upload fail.
+    /// Drops the condition if it is the cause of the upload's failure.
     pub(super) async fn review_condition(&self, past: &mut Past<'_>) {
         let last = past.last.as_ref().map(Response::status);
         if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
@@ -41,8 +43,9 @@ impl Race<'_> {
         }
     }
 
-    /// A gateway whose filer is lost tries one that has "failed" only once in 30 s. If that try is the lookup of a new name, for our
-    /// condition, it fails again, and so for ever. An upload without a condition begins with a call that succeeds.
+    /// Whether the condition keeps a gateway from switching filers. After losing its filer, a gateway tries one that
+    /// has "failed" only every 30 s. If that try is the condition's lookup of a new name, it counts as another failure,
+    /// indefinitely. An unconditional upload begins with a call that succeeds.
     async fn shuns_last_filer(&self, past: &Past<'_>) -> bool {
         past.errors >= ERRORS_MAX
             && self.gateways.shun_filers()
@@ -61,7 +64,7 @@ impl Race<'_> {
             && self.upload.and_then(Upload::small).is_some()
     }
 
-    /// Since when the object must not have changed.
+    /// The condition for the next attempt: the time since which the object must not have changed.
     pub(super) fn condition(&self, past: &Past<'_>) -> Option<Condition> {
         if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
             return None;
@@ -73,20 +76,21 @@ impl Race<'_> {
         })
     }
 
-    /// Waits until nothing that was left behind can undo what the client will do next.
+    /// Waits until no abandoned attempt can undo the client's next write.
     pub(super) async fn outlast(
         &self,
         past: &Past<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) {
         if self.follow(past, running) {
-            // One without a condition could undo a write through another router too.
+            // An attempt without a condition could also undo a write through another router, so wait for it here.
             self.gateways.stragglers.outlast(self.ask).await;
         }
         self.outlast_conditions(past).await;
     }
 
-    /// Lets later writes of the object wait for the attempts that could undo them. Says whether there are any.
+    /// Registers the running attempts, so that later writes of the object wait for them. Returns whether any could undo
+    /// such a write.
     pub(super) fn follow(
         &self,
         past: &Past<'_>,
