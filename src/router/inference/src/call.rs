@@ -117,7 +117,7 @@ impl Call {
         self.kind == Kind::Stream || self.sequence.is_some()
     }
 
-    /// Adds what the body says. `is_complete` is false if only its beginning is given.
+    /// Adds the information from the request body. `is_complete` is false if only its beginning is given.
     pub(crate) fn read_body(&mut self, protocol: Protocol, headers: &HeaderMap, body: &[u8], is_complete: bool) {
         let sequence = match protocol {
             Protocol::Grpc if self.is_inference() || self.kind == Kind::Read => self.read_message(headers, body),

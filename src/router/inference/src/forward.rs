@@ -190,7 +190,7 @@ impl<'a> Exchange<'a> {
         Ok(Response::from_parts(parts, body))
     }
 
-    /// Also returns whether another pod may be asked.
+    /// Also returns whether the call may be retried at another pod.
     fn judge(&self, lease: &Lease, response: &Response<Payload>) -> (Answer, bool) {
         let answer = Answer::of(
             self.client.protocol,

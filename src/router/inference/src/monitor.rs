@@ -114,7 +114,8 @@ impl Monitor {
         Ok(())
     }
 
-    /// A large request or a load blocks one of Triton's HTTP threads. A late pod is therefore also asked over gRPC.
+    /// A large request or a load blocks one of Triton's HTTP threads, so a pod that responds late is also probed over
+    /// gRPC.
     async fn watch_grpc(&self) {
         loop {
             sleep(TICK).await;

@@ -40,7 +40,8 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Calls {
     }
 }
 
-/// Serves a client until it leaves. From `stopping` on, it is told to reconnect, and its calls finish. Without a `slot`, they are refused.
+/// Serves a client until it leaves. After `stopping`, the client is requested to reconnect and its calls finish.
+/// Without a `slot`, its calls are refused.
 pub async fn serve(
     route: Arc<Route>,
     protocol: Protocol,
