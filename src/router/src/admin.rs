@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// What the handlers read.
+/// The state that the handlers read.
 #[derive(Debug, Clone)]
 pub(crate) struct Admin {
     pub(crate) serves_mariadb: bool,
@@ -44,7 +44,7 @@ struct Readiness {
 }
 
 impl Admin {
-    /// Why doors refuse this router while they serve others, if so.
+    /// Why agents' proxies refuse this router while they serve others, if they do.
     fn why_shut_out(&self) -> Option<String> {
         if self.tls.is_revoked() {
             return Some("this router's certificate was revoked".to_owned());
@@ -80,8 +80,8 @@ impl Admin {
     }
 }
 
-/// Ready means: this router knows where to go, so it serves, or holds until it can. Whether it reaches a primary is in
-/// the body only: applications that are taken out of service all at once because of a failover would be worse off.
+/// The router is ready once it has a route, so that it either serves or holds clients. Whether it reaches a primary is
+/// only reported in the body, because a failover must not take all applications out of service at once.
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
     let shut_out = admin.why_shut_out();

@@ -1,4 +1,4 @@
-//! Takes up replaced certificate files without a restart, and tells when the present one ends.
+//! Reloads replaced certificate files without a restart, and exports the current certificate's expiry time.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -9,7 +9,7 @@ use quorate_router_core::fleet_metrics::gauge_value;
 use quorate_router_core::metrics::Metrics;
 use tokio_util::sync::CancellationToken;
 
-/// Until `stop`.
+/// Runs until `stop`.
 pub(crate) async fn keep_fresh(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
     tokio::select! {
         () = tls::keep_fresh(tls.clone(), stop) => {}

@@ -23,13 +23,13 @@ use tokio_util::task::TaskTracker;
 use crate::sockets::{Sockets, raise_file_limit};
 use crate::{Config, Error, certificates};
 
-/// What the route takes from its router.
+/// The resources that the inference route gets from its router.
 pub(crate) struct Host {
     pub(crate) config: Live,
     pub(crate) plane: Arc<Plane>,
     pub(crate) tasks: TaskTracker,
     pub(crate) clients: TaskTracker,
-    /// Ends accepting, and asks the clients to reconnect.
+    /// Stops accepting, and requests the clients to reconnect.
     pub(crate) stopping: CancellationToken,
     /// Closes all connections.
     pub(crate) stopped: CancellationToken,

@@ -1,17 +1,17 @@
-//! Beside each application: one local address that follows the epoch.
+//! The router: a local address beside each application that follows the current primary.
 //!
-//! Applications connect to loopback; the router carries each connection through the door of the node that the
-//! supervisors' route table names. A connection lives under one epoch and is cut when that epoch ends; a new one waits
-//! while no primary is open. The last table is kept on disk, so that a router serves with every supervisor dead.
+//! Applications connect to loopback, and the router connects to the agent's proxy port on the node that the supervisors'
+//! route table names. A server connection belongs to one epoch and is closed when that epoch ends. New connections are
+//! held while no primary is open. The last table is stored on disk, so the router serves even if all supervisors are down.
 //!
 //! ```text
 //!   supervisors ──tables──► core: links ─► driver(machine) ─► routes ─┐  (a snapshot, replaced as a whole)
 //!               ◄─reports──                    │ cut                  ▼
-//!   application ──TCP──► core: listener ─► mysql: tunnel ─► door ═══mTLS═══► agent
+//!   application ──TCP──► core: listener ─► mysql: tunnel ═══════mTLS═══════► agent's proxy
 //! ```
 //!
-//! This crate composes the others: [`quorate_router_core`], and one crate each for MySQL, Redis, S3 and inference. Start with [`machine`], which
-//! decides everything, then `tunnel.rs` in [`quorate_router_mysql`].
+//! This crate composes [`quorate_router_core`] with one crate each for MySQL, Redis, S3 and inference. Start with
+//! [`machine`], the epoch state machine, then `tunnel.rs` in [`quorate_router_mysql`].
 
 mod admin;
 mod certificates;

@@ -1,4 +1,4 @@
-//! The router, put together; the only place where everything is named.
+//! The composition root: creates the router's components and starts their tasks.
 
 mod engines;
 
@@ -46,10 +46,10 @@ use tokio_util::task::TaskTracker;
 use crate::admin::Admin;
 use crate::{Config, certificates, reload};
 
-/// Tables not yet taken up; supervisors push few, and the links wait when it is full.
+/// The capacity of the driver's table queue. Supervisors send few tables, and the links wait when it is full.
 const TABLES_MAX: usize = 16;
 
-/// What the tasks share.
+/// The state that the router's tasks share.
 pub(crate) struct Parts {
     clock: Clock,
     metrics: Arc<Metrics>,
@@ -58,27 +58,28 @@ pub(crate) struct Parts {
     route: watch::Receiver<Route>,
     /// The router's certificate, which may be replaced or renewed.
     identity: Arc<Tls>,
-    /// Everything but clients, until `stop`.
+    /// All tasks except client sessions. They run until `stop`.
     tasks: TaskTracker,
     stop: CancellationToken,
-    /// Links, disk and accepting, which one process does at a time: until `stop`, or until another one takes over.
+    /// The links and the state file's writer, which only one process may run at a time. They run until `stop` or a
+    /// takeover.
     outward: TaskTracker,
     yielded: CancellationToken,
     accepting: CancellationToken,
-    /// Tells the router that was taken over, as long as it has clients. It may have taken over from another one itself.
+    /// The task that forwards tables to the predecessor while it has clients. The predecessor may have one of its own.
     behind: TaskTracker,
-    /// Below which epoch no connection is left, here and behind.
+    /// The epoch below which neither this process nor a predecessor has a connection left.
     left: OnceLock<watch::Receiver<Epoch>>,
-    /// To the driver.
+    /// Passes tables to the driver.
     tables: mpsc::Sender<RouteTable>,
     redis_maps: watch::Sender<PublishedMaps>,
-    /// Clients: they should end from `stopping` on, and there are none at all from `stopped` on.
+    /// The client sessions. `stopping` requests them to finish, and `stopped` closes them.
     clients: TaskTracker,
     stopping: CancellationToken,
     stopped: CancellationToken,
-    /// Clients run here, everything else on the runtime that the router was started on.
+    /// The worker threads that serve clients. Everything else runs on the runtime that started the router.
     plane: Arc<Plane>,
-    /// One for everything that is dialled, so that TLS sessions are resumed.
+    /// Shared by all connections to agents, so that TLS sessions are resumed.
     visitor: Arc<Visitor>,
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
@@ -86,26 +87,26 @@ pub(crate) struct Parts {
     /// One for each entry of `redis`.
     redis: Vec<LiveRedis>,
     inference: Option<Arc<quorate_router_inference::Route>>,
-    /// Once clients log in here.
+    /// Set if the router authenticates clients itself.
     accounts: OnceLock<Accounts>,
     login_fault: watch::Sender<Option<String>>,
 }
 
-/// What the decisions begin with.
+/// The initial state of the driver.
 pub(crate) struct Start {
     pub(crate) routes: Routes,
     pub(crate) tables: mpsc::Receiver<RouteTable>,
     pub(crate) file: StateFile,
-    /// Left by an earlier run.
+    /// The table stored by an earlier run.
     pub(crate) on_disk: Option<RouteTable>,
-    /// Told by the router that was taken over.
+    /// The table received from the predecessor.
     pub(crate) handed: Option<RouteTable>,
     pub(crate) predecessor: Option<Predecessor>,
     pub(crate) build: BuildInfo,
 }
 
 impl Parts {
-    /// Everything that is there before the first task, and the side that replaces the route snapshot.
+    /// Creates the shared state, the publisher of route snapshots and the driver's table queue. No task is started.
     pub(crate) fn new(
         config: &Config,
         tls: &Arc<Tls>,
@@ -160,7 +161,7 @@ impl Parts {
         (parts, routes, for_driver)
     }
 
-    /// The decisions, with what is known already taken up first, the disk and the links.
+    /// Starts the driver with the tables that are already known, then the state file's writer and the links.
     pub(crate) fn start_core(&self, start: Start) {
         let config = self.config.load();
         let (reports, latest_report) = watch::channel(None);
@@ -229,7 +230,7 @@ impl Parts {
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
 
-    /// Below which epoch no connection is left, here and at a router that was taken over.
+    /// The epoch below which neither this process nor its predecessor has a connection left.
     fn drained(&self, predecessor: Option<Predecessor>) -> watch::Receiver<Epoch> {
         let ours = self.connections.drained();
         let Some(predecessor) = predecessor else {
@@ -260,13 +261,13 @@ impl Parts {
         self.tasks.spawn(admin.run(socket, self.yielded.clone()));
     }
 
-    /// Looks after replaced certificates.
+    /// Starts reloading replaced certificates.
     pub(crate) fn start_certificates(&self, tls: Arc<Tls>) {
         self.tasks
             .spawn(certificates::keep_fresh(tls, self.metrics.clone(), self.stop.clone()));
     }
 
-    /// Takes up changed settings.
+    /// Starts applying configuration changes.
     pub(crate) fn start_reload(&self, changes: watch::Receiver<Config>) {
         self.tasks.spawn(reload::take_up(
             self.config.clone(),
@@ -344,8 +345,8 @@ impl Parts {
         }
     }
 
-    /// Lets another process take over, and waits until the clients have left for it, for as long as they may, or until
-    /// `shutdown`. Who is here goes on undisturbed.
+    /// Hands over to the successor, then waits until the remaining clients have left, `limits.hand_over_ms` has passed,
+    /// or `shutdown`. Connected clients are not disturbed.
     pub(crate) async fn hand_over(&self, mut successor: Successor, shutdown: &CancellationToken) {
         self.accepting.cancel();
         self.yielded.cancel();
@@ -369,7 +370,7 @@ impl Parts {
             ?patience,
             "another process took over; clients may go on here"
         );
-        // Without this one in the middle, the router behind would hear of no other primary any more.
+        // Also wait for the predecessor, which receives new route tables only through this process.
         let alone = async {
             self.clients.wait().await;
             self.behind.wait().await;
@@ -381,8 +382,8 @@ impl Parts {
         }
     }
 
-    /// What serves `rw`. Without an account of its own the router cannot log in as its clients: then `rw` is carried
-    /// unread, as `tunnel` is.
+    /// Starts read/write splitting for `rw`. Without a service account the router cannot log in for its clients, and
+    /// `rw` is relayed unparsed like `tunnel`.
     fn start_split(&self, files: ClientFiles) -> Option<Arc<Split>> {
         let config = self.config.load_full();
         let Some(service) = &config.service else {
@@ -411,7 +412,8 @@ impl Parts {
         Some(split)
     }
 
-    /// Lets clients end, then ends them. Supervisors hear of this router until its last client is gone.
+    /// Drains the clients, then closes the rest. The router keeps reporting to the supervisors until its last client is
+    /// gone.
     pub(crate) async fn end(self) {
         self.stopping.cancel();
         self.clients.close();

@@ -1,8 +1,8 @@
-//! Takes up a changed configuration while serving.
+//! Applies configuration changes while serving.
 //!
-//! Limits, reads, pooling, the supervisors' addresses and `redis` but for its listeners count from the moment of the change. Everything else is what the
-//! router *is* or what it has opened; a change there is kept for the next start, and a start that takes over from the
-//! running process loses nothing.
+//! Limits, reads, pooling, the supervisors' addresses and `redis` (except its listeners) take effect immediately. The
+//! other settings define the router's identity or resources that it has opened, and take effect at the next start. A
+//! start that takes over from the running process loses no connection.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Config;
 
-/// Takes up changes until `stop`.
+/// Applies changes until `stop`.
 pub(crate) async fn take_up(
     live: Live,
     redis: Vec<LiveRedis>,
@@ -49,9 +49,9 @@ pub(crate) async fn take_up(
     }
 }
 
-/// What counts from now on, and which changed fields do not.
+/// Returns the configuration to apply, and the changed fields that need a restart.
 fn merged(present: &Config, wanted: Config) -> (Config, Vec<&'static str>) {
-    // Named one by one, so that whoever adds a setting decides here.
+    // Destructured exhaustively, so that a new setting does not compile until it is handled here.
     let Config {
         router,
         cluster,

@@ -1,4 +1,4 @@
-//! A router's life: check, take the addresses, serve, drain.
+//! The router's lifecycle: validate, bind, serve, drain.
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ use crate::parts::{Parts, Start};
 use crate::sockets::{Sockets, raise_file_limit};
 use crate::{Config, Error};
 
-/// A router whose addresses are taken, but which serves nobody yet.
+/// A router that has bound its addresses but does not serve yet.
 #[derive(Debug)]
 pub struct Router {
     config: Config,
@@ -36,14 +36,14 @@ pub struct Router {
     metrics: Metrics,
     plane: Plane,
     sockets: Sockets,
-    /// What the router that was taken over followed, and itself.
+    /// The predecessor's route table, after a takeover.
     handed: Option<RouteTable>,
     predecessor: Option<Predecessor>,
     build: BuildInfo,
 }
 
 impl Router {
-    /// Checks everything that can be checked and takes the addresses.
+    /// Validates the configuration and files, and binds the addresses.
     ///
     /// # Errors
     /// If configuration, certificates, state file or addresses are unusable.
@@ -51,11 +51,12 @@ impl Router {
         Self::prepare(config, None).await
     }
 
-    /// As [`Router::bind`], but takes over from the router that runs with this state file, if one does: it gives up its
-    /// addresses and goes on with the clients that it has. To be run at once: nobody accepts clients until then.
+    /// Like [`Router::bind`], but takes over from a running router with the same state file, if there is one. That
+    /// router
+    /// passes on its listeners and keeps its existing clients. Run the result at once: no process accepts clients until then.
     ///
     /// # Errors
-    /// As of `bind`, or if the running one does not give anything away; then it goes on as before.
+    /// As for `bind`, or if the running router does not hand over. It then continues as before.
     pub async fn take_over(config: Config) -> Result<Self, Error> {
         config.check()?;
         let path = config.state_file.clone();
@@ -121,7 +122,7 @@ impl Router {
         &self.config
     }
 
-    /// The addresses for writing and for reading, with the ports that were given out for port 0.
+    /// The addresses of `rw` and `ro`, with the actual ports where port 0 was configured.
     ///
     /// # Errors
     /// If MariaDB is not served.
@@ -132,7 +133,7 @@ impl Router {
         ))
     }
 
-    /// The address of the connection level, if there is one.
+    /// The address of the `tunnel` listener, if there is one.
     #[must_use]
     pub fn tunnel_address(&self) -> Option<SocketAddr> {
         self.sockets.mysql_address(Port::Tunnel).ok()
@@ -144,15 +145,14 @@ impl Router {
         self.sockets.admin.as_ref().and_then(|admin| admin.local_addr().ok())
     }
 
-    /// Serves until `shutdown`, then lets open connections end for `drain_ms`, and closes what is left. Ends as well when
+    /// Serves until `shutdown`, then drains connections for `drain_ms` and closes the rest. It also returns when
     /// another process has taken over and the clients have left.
     pub async fn run(self, shutdown: CancellationToken) {
         let (_same, changes) = watch::channel(self.config.clone());
         self.run_changing(changes, shutdown).await;
     }
 
-    /// As [`Router::run`], taking up changed settings on the way; those that cannot change while it runs are named in the
-    /// log.
+    /// Like [`Router::run`], but applies configuration changes. Settings that need a restart are named in the log.
     pub fn run_changing(self, changes: watch::Receiver<Config>, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             raise_file_limit();
@@ -227,7 +227,7 @@ fn check_name(config: &Config, tls: &Tls) -> Result<(), Error> {
     ))
 }
 
-/// Makes it possible to be taken over. Where that cannot be, the router serves all the same.
+/// Opens the handover socket. If that fails, the router still serves but cannot be taken over.
 fn open_offer(config: &Config, sockets: &Sockets) -> Option<Offer> {
     let identity = Identity::new(config.router.clone(), config.cluster.clone());
     let opened = Offer::open(&config.state_file, identity).and_then(|mut offer| {

@@ -1,4 +1,4 @@
-//! The listening sockets: opened, or taken over open.
+//! The listening sockets, newly bound or inherited in a takeover.
 
 use std::io;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 use crate::{Config, Error};
 
-/// All of a router's.
+/// All listening sockets of a router.
 #[derive(Debug, Default)]
 pub(crate) struct Sockets {
     pub(crate) mysql: Vec<(Port, TcpListener)>,
@@ -22,7 +22,7 @@ pub(crate) struct Sockets {
     pub(crate) inference: Vec<(Protocol, TcpListener)>,
 }
 
-/// Those of one `redis` entry.
+/// The listeners of one `redis` entry.
 #[derive(Debug)]
 pub(crate) struct RedisSockets {
     pub(crate) store: TcpListener,
@@ -30,12 +30,13 @@ pub(crate) struct RedisSockets {
 }
 
 impl Sockets {
-    /// Takes what is offered and opens the rest.
+    /// Uses the sockets that the predecessor offers, and binds the others.
     pub(crate) async fn open(config: &Config, mut claimed: Option<&mut Claimed>) -> Result<Self, Error> {
         let mut one = async |name: &'static str, setting: &'static str, address: SocketAddr| {
             let offered = claimed.as_deref_mut().and_then(|claimed| claimed.socket(name, address));
             let opened = match offered {
-                // Non-blocking is a property of the socket itself, and it was when it was opened.
+                // An inherited socket is already non-blocking, since the flag belongs to the socket and not to the
+                // process.
                 Some(socket) => TcpListener::from_std(socket),
                 None => TcpListener::bind(address).await,
             };
@@ -78,7 +79,7 @@ impl Sockets {
         Ok(sockets)
     }
 
-    /// Adds them to what may be taken over. Sockets of the same name are told apart by their addresses.
+    /// Adds the sockets to a handover offer. Those with the same name are distinguished by address.
     pub(crate) fn offer(&self, offer: &mut Offer) -> io::Result<()> {
         let mysql = self.mysql.iter().map(|(port, socket)| (port.name(), socket));
         let mut all = mysql
@@ -101,7 +102,7 @@ impl Sockets {
     }
 }
 
-/// Two files per client, while many systems start processes with a soft limit of 1024.
+/// Raises the soft limit of open files to the hard limit. Each client needs two, and many systems default to 1024.
 pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     if limit.current < limit.maximum {

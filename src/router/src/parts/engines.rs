@@ -1,4 +1,4 @@
-//! The engines beside MySQL.
+//! Starts the Redis, S3 and inference listeners.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl Parts {
         }
     }
 
-    /// The same for `s3`.
+    /// Serves every entry of `s3`. `limits.max_connections` counts their clients together.
     pub(crate) fn start_s3(&self, sockets: Vec<TcpListener>) {
         let config = self.config.load();
         let addresses = Vec::from_iter(config.s3.iter().map(|side| side.listen));

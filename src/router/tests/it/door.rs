@@ -1,4 +1,4 @@
-//! An agent's door, as far as routers see it.
+//! A fake of an agent's proxy port, as routers see it.
 
 use std::net::{Shutdown, SocketAddr, TcpStream as StdStream};
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::world::{CLUSTER, World, endpoint, soon};
 
-/// Whom the door lets in.
+/// Which connections the proxy admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Admits {
     Nobody,
@@ -36,7 +36,7 @@ enum Behind {
     Server(PathBuf),
 }
 
-/// A door of one node. Closes when dropped.
+/// One node's proxy. It closes when dropped.
 pub(crate) struct Door {
     pub(crate) node: String,
     pub(crate) address: SocketAddr,
@@ -127,7 +127,7 @@ impl Door {
         self.listening.cancel();
     }
 
-    /// Ends new connections before the handshake and closes no old one, as if somebody else had the address now.
+    /// Closes new connections before the handshake and keeps existing ones, as if another host had taken the address.
     pub(crate) fn fail_handshakes(&self) {
         self.shaking_hands.cancel();
     }

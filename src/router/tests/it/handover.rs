@@ -116,7 +116,7 @@ async fn the_old_one_leaves_an_epoch_when_the_new_one_hears_of_it() {
     new.stop().await;
 }
 
-/// Once the old one, with nobody to wait for, ended before it had handed over.
+/// Regression: an old router without clients exited before it had handed over.
 #[tokio::test]
 async fn an_idle_router_hands_over_before_it_ends() {
     let world = World::new();
@@ -137,7 +137,7 @@ async fn an_idle_router_hands_over_before_it_ends() {
     serving.stop().await;
 }
 
-/// A router that was taken over and does what the test says.
+/// A fake predecessor that the test controls.
 struct Predecessor(UnixListener);
 
 impl Predecessor {
@@ -169,7 +169,7 @@ async fn no_epoch_is_confirmed_that_the_old_one_has_not_left() {
     let config = world.config(&[&supervisor]);
     let (router, mut old) = tokio::join!(Router::take_over(config), old.give(path, followed));
     let router = Running::of(router.unwrap());
-    // It never goes back below the table that the old one followed, and tells it what it follows.
+    // The new router never goes back below the old one's table, and forwards the tables that it follows.
     supervisor.push(table(2, 20, None, &[]));
     supervisor.push(table(4, 21, None, &[]));
     loop {
@@ -223,7 +223,7 @@ async fn who_only_asks_or_is_somebody_else_gets_nothing() {
 
     let mut client = connect(router.rw).await;
     assert_eq!(greeting(&mut client).await, "m1");
-    // One that asks for less leaves the rest closed: `ro` listens elsewhere from now on.
+    // Sockets that the successor does not claim are closed: `ro` moves to another address.
     let mut moved = again(config, &router);
     moved.listen.ro.set_port(0);
     moved.listen.ro.set_ip([127, 0, 0, 2].into());

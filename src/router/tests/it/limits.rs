@@ -1,4 +1,4 @@
-//! What a client is told when a limit is reached, and that nobody is forgotten in the waiting room.
+//! The errors that clients get when a limit is reached, and that no held client is forgotten.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -127,7 +127,7 @@ async fn health_readiness_and_metrics_are_told() {
     assert!(answer.contains("quorate_router_epoch 1"), "{answer}");
 }
 
-/// It stayed ready for good, and told its clients that no primary is open.
+/// Regression: the router stayed ready forever and reported to its clients that no primary was open.
 #[tokio::test]
 async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
     let world = World::new();
@@ -156,7 +156,7 @@ async fn a_router_that_hears_only_the_beginning_of_a_failover_finds_that_out() {
     router.stop().await;
 }
 
-/// No client was served, and `status`, `doctor` and `/readyz` said that all is well.
+/// Regression: no client was served, while `status`, `doctor` and `/readyz` reported no problem.
 #[tokio::test]
 async fn a_door_that_does_not_know_this_router_is_reported() {
     let world = World::new();

@@ -1,4 +1,4 @@
-//! The router between real sockets: supervisors and doors of the tests, a real `mariadbd` and its real client.
+//! Tests the router over real sockets, with fake supervisors and agent proxies, a real `mariadbd` and its real client.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on has failed")]
 
 mod door;

@@ -80,7 +80,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
     let said = String::from_utf8_lossy(&lost.stderr).into_owned();
     assert!(!lost.status.success() && said.contains("ERROR 2013"), "{said}");
 
-    // While no primary is open a client waits, and is told why it waited in vain.
+    // While no primary is open a client is held, and then gets an error with the reason.
     let vain = query(router.rw, "SELECT 1").await;
     let said = String::from_utf8_lossy(&vain.stderr).into_owned();
     assert!(!vain.status.success(), "{vain:?}");
@@ -100,7 +100,7 @@ async fn the_client_works_is_cut_held_released_and_told_why() {
     if held.status.success() {
         assert_eq!(text(&held), "released");
     } else {
-        // The server was not up when the door let the client in: a real door opens later than this one.
+        // This fake proxy admits clients before the server is up; a real one opens later.
         wait_until_up(router.rw).await;
     }
     assert_eq!(text(&query(router.rw, "SELECT LENGTH(b) FROM app.t").await), "20000000");

@@ -32,7 +32,7 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
     config.limits.hold_wait_ms = 50;
     config.limits.dial_timeout_ms = 300;
     let _router = Running::start(config).await;
-    // Its kernel takes connections, and nobody answers.
+    // The kernel accepts connections, but no process responds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let door = |node| endpoint(node, silent.local_addr().unwrap());
     let mut routes = table(1, 5, None, &[]);
@@ -41,8 +41,8 @@ async fn replicas_are_still_watched_after_the_primary_was_given_up() {
     supervisor.report(|report| report.unreachable.len() == 2).await;
 }
 
-/// Only a dial that timed out counted. Behind a firewall that rejects, or a lost machine whose neighbours say so, a statement hung for as
-/// long as TCP tried.
+/// Regression: only a dial timeout counted as a failure. Behind a rejecting firewall, or with a lost machine reported
+/// unreachable, a statement hung until TCP gave up.
 #[tokio::test]
 async fn connections_to_a_node_that_refuses_new_ones_are_given_up() {
     connections_are_given_up(Door::stop_listening).await;
@@ -127,7 +127,7 @@ async fn a_replica_is_fit_falls_behind_catches_up_dies_and_returns() {
     supervisor.push(table(1, 5, Some(&m1), &[&m2]));
     replicas(&router, "fit", 1).await;
 
-    // Nobody falls behind a primary that writes nothing, and everybody behind one that does.
+    // A stopped replica lags only if the primary writes.
     pair.replica.sql("STOP SLAVE SQL_THREAD");
     replicas(&router, "fit", 1).await;
     pair.primary.sql("INSERT INTO quorate.t VALUES (1)");

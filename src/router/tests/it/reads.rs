@@ -1,4 +1,4 @@
-//! The read-only port: replicas in turn, the next one if a door fails, the primary if none is left.
+//! The read-only port: replicas in turn, the next one if a proxy fails, and the primary if none is left.
 
 use std::collections::BTreeSet;
 
@@ -98,7 +98,7 @@ async fn a_header_says_who_a_reader_is_and_the_server_hears_it() {
         .await
         .unwrap();
     assert_eq!(String::from_utf8(heard).unwrap(), expected);
-    // Without one, nobody from there is served.
+    // A client from that network is not served without a PROXY header.
     let mut silent = connect(router.ro).await;
     silent
         .write_all(b"no header at all, but long enough\r\n")

@@ -1,4 +1,4 @@
-//! What a router that cannot start says, and that foreign peers do not lead it astray.
+//! The errors of a router that cannot start, and that it does not follow peers of another deployment.
 
 use quorate_api::tls::Role;
 use quorate_router::{Error, Router};

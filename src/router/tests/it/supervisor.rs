@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::world::{CLUSTER, World, soon};
 
-/// Pushes tables, hears reports. Dies when dropped.
+/// A fake supervisor that sends tables and receives reports. It stops when dropped.
 pub(crate) struct Supervisor {
     pub(crate) id: SupervisorId,
     pub(crate) address: SocketAddr,

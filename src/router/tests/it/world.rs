@@ -1,4 +1,4 @@
-//! What every test needs: certificates, a router, and patience.
+//! Shared test fixtures: certificates, a router and timeouts.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -84,7 +84,7 @@ impl World {
             .map(|supervisor| (supervisor.id.clone(), supervisor.address.to_string()))
             .collect();
         if links.is_empty() {
-            // Discard: nobody listens there.
+            // The discard port, on which no process listens.
             links.insert("s1".into(), "127.0.0.1:9".to_owned());
         }
         Config {
@@ -153,7 +153,7 @@ impl Running {
         }
     }
 
-    /// Asks it to stop.
+    /// Requests the router to shut down.
     pub(crate) fn ask_to_stop(&self) {
         self.shutdown.cancel();
     }
@@ -200,7 +200,7 @@ pub(crate) async fn connect(address: SocketAddr) -> TcpStream {
     TcpStream::connect(address).await.unwrap()
 }
 
-/// The name that a test door greets with: who is at the other end.
+/// Reads a fake proxy's greeting, which names its node.
 pub(crate) async fn greeting(client: &mut TcpStream) -> String {
     let mut packet = [0; 6];
     soon("a greeting", client.read_exact(&mut packet)).await.unwrap();
