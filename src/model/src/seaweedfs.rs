@@ -1,6 +1,6 @@
-//! SeaweedFS: which volume is where, what is missing, and the steps that mend it.
+//! SeaweedFS types: the location of volumes, findings, and repair steps.
 //!
-//! The truth about copies is what the masters' leader says ([`Topology`]); it hears it from the volume servers themselves.
+//! The leading master's [`Topology`] is authoritative for copies. It is built from the volume servers' heartbeats.
 
 mod agent;
 mod broken;

@@ -1,4 +1,4 @@
-//! What a SeaweedFS agent reports to the supervisors, and the order that binds it.
+//! A SeaweedFS agent's report to the supervisors, and their order to the agent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ pub struct AgentReport {
     pub address: String,
     /// The machine that it runs on.
     pub host: String,
-    /// What the process runs.
+    /// The services that the process runs.
     pub roles: BTreeSet<ServerRole>,
     /// The state of the process.
     pub server: ProcessState,
@@ -82,7 +82,7 @@ pub struct AgentOrder {
 }
 
 impl AgentOrder {
-    /// What forbids automatic restarts of this node at `now`.
+    /// The reason, if any, why automatic restarts of this node are forbidden at `now`.
     #[must_use]
     pub fn hold(&self, node: &str, address: &str, now: UnixMillis) -> Option<Hold> {
         if is_in_force(self.paused.as_ref(), now) {

@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Finding, Severity};
 
-/// Paths that are kept, since the result goes into the Raft log.
+/// The most example paths that are kept, since the result goes into the Raft log.
 const EXAMPLES_MAX: usize = 10;
-/// Characters of each.
+/// Each example path is truncated to this many characters.
 const PATH_MAX: usize = 300;
 
 /// The result of comparing the filers' entries with the volumes.
@@ -19,7 +19,7 @@ pub struct BrokenObjects {
 }
 
 impl BrokenObjects {
-    /// Counts one more.
+    /// Counts a broken object, and keeps its path as an example if there is room.
     pub fn add(&mut self, path: &str) {
         self.count = self.count.saturating_add(1);
         if self.examples.len() < EXAMPLES_MAX {
@@ -27,7 +27,7 @@ impl BrokenObjects {
         }
     }
 
-    /// None if there are none.
+    /// The `objects.broken` finding, unless the count is zero.
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
         (self.count > 0).then(|| {

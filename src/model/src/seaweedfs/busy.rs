@@ -1,24 +1,28 @@
-//! Which steps can run at the same time.
+//! Admission control for concurrent repair steps.
+//!
+//! Inputs: the due steps in order of urgency, each with its rate limit. Rule: a step starts if all its servers have
+//! capacity left in the step's queue. Invariant: a volume gets no second step until the result of the first has been
+//! observed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Step, VolumeId};
 
-/// What a server can do at a time in one queue. Putting a copy aside reads indexes and takes one part.
+/// The capacity of one server in one queue, in units. Quarantining a copy reads indexes and takes one unit.
 const CAPACITY: usize = 8;
 
-/// Steps wait only for those of the same queue, so that what is slow by choice holds up no repair of another bucket.
+/// Steps wait only for steps of the same queue, so a rate-limited copy never delays another bucket's repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Queue {
-    /// Repairs without a limit.
+    /// Repairs without a rate limit.
     Repairs,
-    /// Further copies for a policy, without a limit.
+    /// Additional copies for a policy, without a rate limit.
     Raises,
-    /// All that may copy so many bytes a second.
+    /// All steps that are limited to this many bytes per second.
     Budget(u64),
 }
 
-/// What a step takes of each of its servers.
+/// The capacity that a step uses on each of its servers.
 #[derive(Debug, Clone, Copy)]
 struct Share {
     queue: Queue,
@@ -26,7 +30,8 @@ struct Share {
 }
 
 impl Share {
-    /// Two copies without a limit share a server: one alone leaves the disk idle while it is sent, and the network while it is synced.
+    /// Two unlimited copies may share a server: a single one leaves the disk idle during the transfer, and the network
+    /// idle during the sync.
     const fn of(step: &Step, rate: u64) -> Self {
         let (queue, parts) = match (step, rate) {
             (Step::PutAside { .. }, _) => (Queue::Repairs, 1),
@@ -39,17 +44,18 @@ impl Share {
     }
 }
 
-/// The servers that are at work in one round of repairs.
+/// The load that running repair steps put on each server.
 #[derive(Debug, Clone, Default)]
 pub struct Busy {
     load: BTreeMap<(String, Queue), usize>,
-    /// A second step for one of these was planned without the result of the first. With the share that the first has taken.
+    /// Volumes with a started step, and its cost. A second step for one of them would have been planned without the
+    /// result of the first.
     volumes: BTreeMap<VolumeId, Share>,
 }
 
 impl Busy {
-    /// Notes a step as begun, unless one of its servers is busy or its volume has had a step and is not [released](Self::release).
-    /// `rate`: the most that it may copy in bytes a second; 0: no limit.
+    /// Starts a step, unless one of its servers is busy, or its volume has had a step and is not yet
+    /// [released](Self::release). `rate` is the step's limit in bytes per second; 0: no limit.
     pub fn begin(&mut self, step: &Step, rate: u64) -> bool {
         let (share, servers) = (Share::of(step, rate), step.servers());
         if !servers.iter().all(|server| self.has_time(server, share)) || self.volumes.contains_key(&step.volume()) {
@@ -62,9 +68,10 @@ impl Busy {
         true
     }
 
-    /// Takes out of `steps` those that can be [begun](Self::begin) at their rates, and notes them.
+    /// [Starts](Self::begin) every step that can run, removes these from `steps` and returns them.
     ///
-    /// A server that is too busy for one step begins no later one of that queue, or copies would keep it half busy for ever.
+    /// A server that is too busy for one step starts no later step of that queue. Otherwise copies could keep it half
+    /// busy forever and starve a step that needs its full capacity.
     pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
         let mut awaited = BTreeSet::new();
         let begins = |(step, rate): &mut (Step, u64)| {
@@ -85,7 +92,7 @@ impl Busy {
         load.copied().unwrap_or_default() + share.parts <= CAPACITY
     }
 
-    /// Frees the servers of a step that was begun.
+    /// Releases the server capacity of a finished step.
     pub fn end(&mut self, step: &Step) {
         let Some(share) = self.volumes.get(&step.volume()) else {
             return;

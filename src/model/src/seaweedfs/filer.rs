@@ -15,7 +15,7 @@ pub struct FilerConfig {
     pub buckets_dir: String,
     /// The replication without Quorate: an operator's rule for `/`, else the filers' default, else the masters'.
     pub configured: Placement,
-    /// The replication that the default policy has put in its place.
+    /// The replication with which the default policy has replaced `configured`.
     pub default_rule: Option<Placement>,
     /// The rules below `/`, by path prefix.
     pub rules: BTreeMap<String, PathRule>,
@@ -26,7 +26,7 @@ pub struct FilerConfig {
 pub struct PathRule {
     /// The replication of new data.
     pub replication: Option<Placement>,
-    /// Its collection.
+    /// The collection of new data.
     pub collection: Option<String>,
 }
 

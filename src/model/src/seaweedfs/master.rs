@@ -1,14 +1,14 @@
-//! What a master says of itself.
+//! The Raft role of a SeaweedFS master.
 
-/// A master's answer to the question whether it leads.
+/// The result of probing a master for its role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MasterRole {
-    /// It leads.
+    /// The master is the leader.
     Leader,
-    /// It answers, and does not lead.
+    /// The master responds and is not the leader.
     Follower,
-    /// No answer in time: its process or its machine hangs, or it waits for an election.
+    /// The probe timed out: the process or its machine hangs, or the master is waiting for an election.
     Silent,
-    /// The connection failed at once, so its clients know that too.
+    /// The connection failed immediately, so the master's clients notice the failure too.
     Down,
 }

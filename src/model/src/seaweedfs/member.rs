@@ -1,19 +1,19 @@
 //! The servers that report to the masters.
 
-/// A server that the masters' leader lists.
+/// A server that the leading master lists.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// What it does.
+    /// The type of server.
     pub kind: MemberKind,
     /// `host:port`, or `host:port.grpcport`.
     pub address: String,
 }
 
-/// Servers that other servers wait for. Nobody but clients waits for a gateway.
+/// The servers that other servers depend on. Gateways are omitted, because only clients call them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberKind {
-    /// Has copies of volumes.
+    /// Stores copies of volumes.
     VolumeServer,
-    /// Has the names of objects, and its share of their locks.
+    /// Stores object names, and holds a share of the locks on them.
     Filer,
 }

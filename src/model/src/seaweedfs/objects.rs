@@ -1,50 +1,55 @@
-//! What single copies of a volume have, object by object.
+//! Compares the copies of a volume object by object, and chooses the surplus copy to quarantine.
 //!
-//! A write is confirmed once it is in all copies that a volume should have. So a copy lacks something that was confirmed only if the volume
-//! had all its copies without it for a while: its server was away, and they were made elsewhere.
+//! A write is acknowledged once it is in the required number of copies. A copy therefore lacks acknowledged objects
+//! only if the volume was fully replicated without it for a while, because its server was down and the copy was
+//! recreated elsewhere.
+//!
+//! Inputs: the index of each copy. Rule: a deletion in any copy wins; other objects are copied to the copies that lack
+//! them. [`spare`] states which objects must be saved before a copy is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of an object within its volume. It is never given to another one.
+/// The id of an object within its volume. It is never reused.
 pub type ObjectId = u64;
 
-/// Where an object stands in a copy's file. Its size may differ from copy to copy: some carry the time of the upload, or are compressed.
+/// The location of an object in a copy's data file. Its size may differ between copies: some include the upload time,
+/// or are compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stored {
-    /// In bytes from the beginning.
+    /// Bytes from the start of the file.
     pub offset: u64,
     /// In bytes.
     pub size: i32,
 }
 
-/// The objects of one copy, or a selection that is the same for all copies.
+/// The index of one copy, or a subset of object ids that is the same for all copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Objects {
-    /// Those that can be read.
+    /// The readable objects.
     pub live: BTreeMap<ObjectId, Stored>,
-    /// Those that were deleted since the copy was compacted last.
+    /// The objects deleted since the copy was last compacted.
     pub deleted: BTreeSet<ObjectId>,
-    /// Where these still stand, if the copy ever had them.
+    /// The locations of the deleted objects' data, if this copy ever had it.
     pub remains: BTreeMap<ObjectId, Stored>,
-    /// How often it was compacted.
+    /// The number of times that the copy was compacted.
     pub revision: u32,
-    /// Whether it can be given more.
+    /// Whether the copy accepts writes.
     pub access: Access,
-    /// The highest id that is live both here and in another copy. It need only be set if the selection leaves it out.
+    /// The highest id that is live both here and in another copy. Only needed if the subset omits that object.
     pub last_shared: Option<ObjectId>,
 }
 
-/// Whether a copy can be written to. Of too many copies those that come first here are put aside first.
+/// Whether a copy accepts writes. Surplus copies are quarantined in the order of these variants.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Access {
-    /// Never again: [`Damage::Torn`](super::Damage::Torn). A write would fail, and make its file longer.
+    /// Permanently unwritable: [`Damage::Torn`](super::Damage::Torn). A write would fail and still extend the file.
     Torn,
-    /// Not now: its disk is full, or putting it aside was broken off.
+    /// Temporarily unwritable: the disk is full, or quarantining the copy was interrupted.
     ReadOnly,
-    /// It can.
+    /// The copy accepts writes.
     #[default]
     Writable,
-    /// An operator has marked it read-only for good.
+    /// An operator has marked the copy read-only permanently.
     Marked,
 }
 
@@ -54,25 +59,26 @@ pub type Copies = BTreeMap<String, Objects>;
 /// An object that one copy lacks and another one has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Missing<'a> {
-    /// Which.
+    /// The object's id.
     pub object: ObjectId,
-    /// The copy that lacks it.
+    /// The server whose copy lacks it.
     pub at: &'a str,
-    /// One that has it.
+    /// A server whose copy has it.
     pub from: &'a str,
-    /// Where it stands there.
+    /// Its location in the copy at `from`.
     pub stored: Stored,
 }
 
 impl Objects {
-    /// What it lacks of another copy. Whatever was deleted here is not missed.
+    /// The live objects of `other` that this copy neither has nor has deleted.
     pub fn lacks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ObjectId, Stored)> + 'a {
         let theirs = other.live.iter().map(|(object, stored)| (*object, *stored));
         theirs.filter(|(object, _)| !self.live.contains_key(object) && !self.deleted.contains(object))
     }
 }
 
-/// What single copies lack of the others. Whatever was deleted in one of them is not missed. A torn copy gets nothing: it is replaced.
+/// The objects that each copy lacks, except those deleted in any copy. Torn copies receive nothing, since they are
+/// replaced.
 #[must_use]
 pub fn missing(copies: &Copies) -> Vec<Missing<'_>> {
     let deleted = |object| copies.values().any(|copy| copy.deleted.contains(&object));
@@ -93,7 +99,8 @@ pub fn missing(copies: &Copies) -> Vec<Missing<'_>> {
     found.into_values().collect()
 }
 
-/// Deletions that writable copies have missed: `at` still has the object, and `from` has its remains.
+/// Deletions that writable copies have missed: `at` still serves the object, and `from` has deleted it but still has
+/// its data.
 #[must_use]
 pub fn undeleted(copies: &Copies) -> Vec<Missing<'_>> {
     let writable = copies.iter().filter(|(_, copy)| copy.access == Access::Writable);
@@ -112,22 +119,25 @@ pub fn undeleted(copies: &Copies) -> Vec<Missing<'_>> {
     missed.collect()
 }
 
-/// A copy that can be done without, once others have got what it may be the only one to have.
+/// A surplus copy that can be quarantined once the remaining copies have received the objects that they lack.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Spare<'a> {
-    /// Whose.
+    /// The server with the surplus copy.
     pub at: &'a str,
-    /// What others lack before.
+    /// The objects to write to the remaining copies beforehand.
     pub first: Vec<Missing<'a>>,
 }
 
-/// Which of too many copies can go: of `any_of` one whose objects the others can take; then by [`Access`]; then the one without which the others
-/// lack the least.
+/// Chooses which surplus copy among `any_of` to quarantine. It prefers a copy whose removal needs no write to an
+/// unwritable copy, then goes by [`Access`], then by the fewest objects to transfer.
 ///
-/// The others get every object that is not known to be deleted. Only where one of them was compacted since, an object in fewer copies than
-/// `wanted` is taken for deleted while a server was away. With two exceptions: if a copy is `valued`, further ones with the same objects may be
-/// away just now. And the newest objects of a copy may have been confirmed although no other one has them: a server says that it has written to a
-/// volume also if it no longer has that.
+/// The remaining copies receive every object that is not known to be deleted. Compaction erases the record of
+/// deletions, so an object that is only in copies with an older revision, and in fewer than `wanted`, is assumed to
+/// have been deleted while its server was down. There are two exceptions:
+///
+/// - The copy is `valued`: other copies with the same objects may be offline.
+/// - The object is newer than all that the copy shares with others. It may have been acknowledged, because a server reports
+///   success for a replicated write even if it no longer has the volume.
 #[must_use]
 pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &[String]) -> Option<Spare<'a>> {
     let deleted = |object: &ObjectId| copies.values().any(|copy| copy.deleted.contains(object));
@@ -137,12 +147,14 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
     };
     let mut counts: BTreeMap<ObjectId, (usize, &str, Stored)> = BTreeMap::new();
     for (holder, copy) in copies {
-        // Numbers only grow: what comes after the last common one was written while the others were away, or by mistake.
+        // Ids only increase: objects after the last shared one were written while the other copies were offline, or by
+        // mistake.
         let common = copy.live.keys().rfind(|object| elsewhere(holder, object)).copied();
         let common = common.max(copy.last_shared);
         let is_outdated = copies.values().any(|other| other.revision > copy.revision);
         for (object, stored) in &copy.live {
             let found = counts.entry(*object).or_insert((0, holder, *stored));
+            // An object is kept if its count reaches `wanted`, so one trusted copy is enough.
             let counts = !is_outdated || valued.contains(holder) || Some(*object) > common;
             found.0 += if counts { wanted } else { 1 };
         }
@@ -151,7 +163,7 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
     let access = |at: &str| copies.get(at).map(|copy| copy.access).unwrap_or_default();
     let any_sound = copies.values().any(|copy| copy.access != Access::Torn);
     let without = |at: &'a String| {
-        // Torn copies go one after the other, and a sound one gets everything.
+        // Torn copies are removed one after another, so only the intact copies must receive everything.
         let goes_too = move |copy: &Objects| any_sound && copy.access == Access::Torn && access(at) == Access::Torn;
         let others = || copies.iter().filter(|(holder, copy)| *holder != at && !goes_too(copy));
         let lacks = counts.iter().flat_map(|(object, (_, from, stored))| {
@@ -168,7 +180,7 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
             first: lacks.collect(),
         }
     };
-    // Of equal ones it is the one with the least that nobody else has.
+    // Tie-break: the copy with the fewest objects that no other copy has.
     let alone = |spare: &Spare<'_>| {
         let own = copies.get(spare.at).into_iter().flat_map(|copy| copy.live.keys());
         own.filter(|object| !elsewhere(spare.at, object) && !deleted(object))
@@ -232,7 +244,8 @@ mod tests {
         assert_eq!(found([&[1, 3], &[1, 2, 3], &[1, 2]], &[]), ("a".to_owned(), first));
     }
 
-    /// Two copies had a flipped bit in the index entry of object 2, and the only one with it was put aside.
+    /// Two copies have a flipped bit in the index entry of object 2. The only copy with that object is the one to be
+    /// quarantined.
     #[test]
     fn without_a_compaction_every_object_is_kept() {
         let all = copies([copy(&[1, 3, 66], &[]), copy(&[1, 3, 66], &[]), copy(&[1, 2, 3], &[])]);

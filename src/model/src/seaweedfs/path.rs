@@ -1,6 +1,7 @@
-//! Paths outside buckets that have a policy. Each gets a collection of its own, as a bucket has: copies are kept volume by volume.
+//! Directories outside buckets that have a policy. Like a bucket, each gets its own collection, because replication is
+//! per volume.
 //!
-//! The collection is named after the path, with `_` for `/` and `=` for `_`. No bucket's name has either.
+//! The collection is named after the path, with `_` for `/` and `=` for `_`. A bucket name can contain neither.
 
 /// The collection of the empty volume that makes the masters skip ids. No bucket can have this name.
 pub const PLACEHOLDER: &str = "quorate_placeholder";
@@ -8,7 +9,8 @@ pub const PLACEHOLDER: &str = "quorate_placeholder";
 /// Longest path, in bytes: the collection is part of the names of a volume's files.
 const PATH_MAX: usize = 100;
 
-/// The collection of a folder such as `/data/logs`. None unless it has 1 to 100 of letters, digits and `/._-`, and is absolute and plain.
+/// The collection of a directory such as `/data/logs`. None unless the path is absolute, has no empty, `.` or `..`
+/// component, and consists of at most 100 letters, digits and `/._-`.
 #[must_use]
 pub fn collection_of(path: &str) -> Option<String> {
     let inner = path.strip_prefix('/')?;
@@ -19,14 +21,14 @@ pub fn collection_of(path: &str) -> Option<String> {
         .then(|| format!("_{}", inner.replace('_', "=").replace('/', "_")))
 }
 
-/// The folder of a collection, with a `/` at its end. None for a bucket.
+/// The directory of a collection, with a trailing `/`. None for a bucket.
 #[must_use]
 pub fn path_of(collection: &str) -> Option<String> {
     let inner = collection.strip_prefix('_')?;
     Some(format!("/{}/", inner.replace('_', "/").replace('=', "_")))
 }
 
-/// What people call a collection: its bucket or its folder.
+/// The display name of a collection: its bucket or directory.
 #[must_use]
 pub fn label(collection: &str) -> String {
     if collection.is_empty() {

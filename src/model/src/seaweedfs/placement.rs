@@ -1,18 +1,19 @@
-//! Where the copies of a volume belong.
+//! SeaweedFS's replica placement codes.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Where a volume server stands.
+/// The location of a volume server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// Its data centre.
     pub center: String,
-    /// Its rack there.
+    /// Its rack in that data centre.
     pub rack: String,
 }
 
-/// Further copies in other data centres, in other racks, and on other servers of the same rack: three digits, as in `010`.
+/// A replication code such as `010`: the number of additional copies in other data centres, in other racks, and on
+/// other servers of the same rack.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Placement {
     centers: usize,
@@ -21,7 +22,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// From the number that volumes carry: 10 for `010`.
+    /// Decodes the number that is stored in a volume: 10 for `010`.
     #[must_use]
     pub const fn from_number(number: u32) -> Self {
         Self {
@@ -31,19 +32,20 @@ impl Placement {
         }
     }
 
-    /// Copies altogether.
+    /// The total number of copies.
     #[must_use]
     pub const fn copies(self) -> usize {
         1 + self.centers + self.racks + self.servers
     }
 
-    /// Further copies in other data centres, in other racks of the same one, and on other servers of the same rack.
+    /// The additional copies in other data centres, in other racks of the same data centre, and on other servers of the
+    /// same rack.
     #[must_use]
     pub const fn digits(self) -> (usize, usize, usize) {
         (self.centers, self.racks, self.servers)
     }
 
-    /// Whether copies at these places are, or can become by adding further ones, what is wanted. Each place is another server.
+    /// Whether copies at `places` satisfy this placement, or can once more are added. Each entry is a different server.
     #[must_use]
     pub fn allows(self, places: &[&Place]) -> bool {
         let centers = counted(places.iter().map(|place| &place.center));
@@ -71,7 +73,7 @@ fn most<'a>(counts: &BTreeMap<&'a str, usize>) -> Option<&'a str> {
     counts.iter().max_by_key(|(_, count)| **count).map(|(name, _)| *name)
 }
 
-/// Only one of them has more than one copy.
+/// Whether at most one data centre or rack has more than one copy.
 fn alone(counts: &BTreeMap<&str, usize>) -> bool {
     counts.values().filter(|count| **count > 1).count() <= 1
 }

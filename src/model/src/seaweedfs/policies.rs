@@ -1,4 +1,4 @@
-//! All policies of a cluster: as they are stored, as they are edited, and as they apply.
+//! A cluster's replication policies: their stored form, their edits, and the policies in force.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -159,9 +159,9 @@ impl PolicyFile {
 /// The policies in force.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policies {
-    /// Those of single collections.
+    /// The policies of individual collections.
     pub own: BTreeMap<String, Policy>,
-    /// That of the other collections.
+    /// The policy of all other collections.
     pub default: Option<Policy>,
     /// SeaweedFS's configured replication, which the default policy prefers to other placements.
     pub configured: Placement,

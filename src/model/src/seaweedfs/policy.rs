@@ -1,4 +1,4 @@
-//! How many copies a bucket shall have, and with how many it goes on.
+//! A bucket's replication policy: its target and minimum number of copies.
 
 use std::fmt;
 
@@ -6,37 +6,37 @@ use serde::{Deserialize, Serialize};
 
 use super::Placement;
 
-/// Most copies of a volume that a policy can ask for.
+/// The highest number of copies that a policy can require.
 pub const COPIES_MAX: usize = 5;
 
-/// What a bucket's owner wants.
+/// The replication policy of a bucket or directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Copies of everything, as long as there are servers for them.
+    /// The target number of copies, kept as long as there are enough servers.
     pub copies: usize,
-    /// With fewer nothing is written.
+    /// Writes fail if fewer copies than this can be made.
     pub minimum: usize,
-    /// What no two copies share.
+    /// The failure domain that no two copies may share.
     #[serde(default)]
     pub apart: Apart,
-    /// How long a server may be away before its volumes are copied, in seconds; none: as for the whole cluster.
+    /// Seconds for which a server may be down before its volumes are re-replicated; none: the cluster's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_s: Option<u32>,
-    /// Most that one copy takes, in MiB a second; 0: no limit; none: as for the whole cluster.
+    /// The rate limit of one copy operation in MiB/s; 0: no limit; none: the cluster's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_mib: Option<u32>,
 }
 
-/// What no two copies share.
+/// The failure domain that no two copies may share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Apart {
-    /// A server. They stand in different racks where they can.
+    /// Copies are on different servers, and in different racks where possible.
     #[default]
     Servers,
-    /// A rack.
+    /// Copies are in different racks.
     Racks,
-    /// A data centre.
+    /// Copies are in different data centres.
     Centers,
 }
 
@@ -49,9 +49,9 @@ impl Policy {
             && self.placements(self.copies).next().is_some()
     }
 
-    /// The placements that give so many copies, the best first.
+    /// The placements with this number of copies, best first.
     pub fn placements(&self, copies: usize) -> impl Iterator<Item = Placement> {
-        // Whatever fits into the byte in which a volume carries it.
+        // A volume stores its placement in one byte, so codes above 255 are impossible.
         let digits = || 0..COPIES_MAX as u32;
         let all = digits().flat_map(move |x| digits().flat_map(move |y| digits().map(move |z| (x, y, z))));
         let all = all.filter(|(x, y, z)| x * 100 + y * 10 + z <= u32::from(u8::MAX));
@@ -64,7 +64,7 @@ impl Policy {
                 Apart::Centers => *y == 0 && *z == 0,
             })
             .collect();
-        // Another data centre is far; the same rack is near.
+        // Prefer other racks: another data centre adds latency, and the same rack shares failures.
         fit.sort_unstable_by_key(|(x, _, z)| (*x, *z));
         fit.into_iter()
             .map(|(x, y, z)| Placement::from_number(x * 100 + y * 10 + z))

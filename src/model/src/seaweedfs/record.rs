@@ -71,9 +71,9 @@ pub struct Roster {
     pub volume_servers: BTreeMap<String, KnownServer>,
     /// Filers, and roughly when each last answered.
     pub filers: BTreeMap<String, UnixMillis>,
-    /// The same for S3 gateways.
+    /// S3 gateways, and roughly when each last answered.
     pub gateways: BTreeMap<String, UnixMillis>,
-    /// What agents have reported, by node name.
+    /// The agents that have reported, by node name.
     pub agents: BTreeMap<String, KnownAgent>,
 }
 
@@ -86,7 +86,7 @@ pub struct KnownServer {
     pub heard: UnixMillis,
 }
 
-/// The lasting part of an agent's report.
+/// The persistent part of an agent's report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownAgent {
     /// Its server's `host:port`.
@@ -101,7 +101,7 @@ pub struct KnownAgent {
     pub heard: UnixMillis,
 }
 
-/// What a step destroys.
+/// The copy that a destructive step takes out of use.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Removal {
     /// The volume.
@@ -166,11 +166,11 @@ pub enum Change {
     Incidents(BTreeSet<String>),
     /// Replaces [`State::approved`].
     Approved(BTreeSet<Removal>),
-    /// A volume server is kept empty, or no longer.
+    /// Starts or stops keeping a volume server empty.
     Drained {
         /// Its address.
         server: String,
-        /// Whether it is.
+        /// Whether it is kept empty.
         on: bool,
     },
 }
@@ -178,7 +178,7 @@ pub enum Change {
 /// The parameters and checkpoint of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// What it does after its scrub, if it has one.
+    /// The work that follows the job's scrub, if it has one.
     pub goal: Goal,
     /// The lowest volume id that is still to be scrubbed.
     pub scrub_from: Option<VolumeId>,

@@ -1,87 +1,88 @@
-//! What is wrong, and what mends it.
+//! Findings about a SeaweedFS cluster, and the steps that repair them.
 
 use std::fmt;
 
 use super::{ObjectId, Placement, VolumeId};
 use crate::Finding;
 
-/// One change at one volume server.
+/// One repair action on one volume.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// A further copy of a volume.
+    /// Creates an additional copy of a volume.
     Copy {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
-        /// `host:port` of the server that has it.
+        /// `host:port` of the source server.
         from: String,
-        /// `host:port` of the one that gets it.
+        /// `host:port` of the target server.
         to: String,
-        /// In bytes.
+        /// The volume's size in bytes.
         size: u64,
     },
-    /// A volume that was written with fewer copies than its bucket shall have gets them.
+    /// Raises a volume's replication to its bucket's target, and creates the additional copies.
     Raise {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
-        /// Where its copies belong from now on.
+        /// Its new placement.
         placement: Placement,
-        /// `host:port` of the servers that have it.
+        /// `host:port` of the servers that have a copy.
         holders: Vec<String>,
-        /// `host:port` of those that get it.
+        /// `host:port` of the servers that receive one.
         to: Vec<String>,
-        /// In bytes.
+        /// The volume's size in bytes.
         size: u64,
     },
-    /// Copies that were not written to together are compared, and each gets what it lacks.
+    /// Compares copies that may have received different writes, and gives each the objects that it lacks.
     Reconcile {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
-        /// `host:port` of all servers that have it.
+        /// `host:port` of all servers that have a copy.
         holders: Vec<String>,
     },
-    /// A copy more than wanted is taken out of use: one that the others can do without. Its files stay.
+    /// Quarantines one surplus copy that the others make redundant. Its files are kept.
     PutAside {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
-        /// `host:port` of all servers that have it.
+        /// `host:port` of all servers that have a copy.
         holders: Vec<String>,
-        /// Those that may do without it, the best one first.
+        /// The servers whose copy may be removed, best first.
         any_of: Vec<String>,
-        /// Those whose objects count even if no other copy has them: servers that have them may be away.
+        /// Servers whose objects are kept even if no other copy has them, because their other copies may be offline.
         valued: Vec<String>,
     },
-    /// A torn copy is made anew on its own server, since no other one can take a copy. The others first get what only it has.
+    /// Recreates a torn copy on its own server, because no other server can take a copy. The other copies first receive
+    /// the objects that only the torn one has.
     Replace {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
         /// `host:port` of the server with the torn copy.
         at: String,
-        /// `host:port` of one with a sound copy.
+        /// `host:port` of a server with an intact copy.
         from: String,
-        /// `host:port` of all servers that have it.
+        /// `host:port` of all servers that have a copy.
         holders: Vec<String>,
-        /// In bytes.
+        /// The volume's size in bytes.
         size: u64,
     },
-    /// Corrupt objects of a copy are written again, from copies where they match their checksums.
+    /// Rewrites the corrupt objects of a copy from copies in which their checksums match.
     Restore {
-        /// Which.
+        /// The volume.
         volume: VolumeId,
-        /// `host:port` of the server where they are corrupt.
+        /// `host:port` of the server with the corrupt objects.
         at: String,
-        /// Those objects.
+        /// The corrupt objects.
         objects: Vec<ObjectId>,
         /// `host:port` of all servers that have the volume.
         holders: Vec<String>,
     },
 }
 
-/// A further, empty volume for a bucket whose writable volumes all have a copy on one server.
+/// An additional empty volume for a bucket whose writable volumes all have a copy on the same server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Growth {
     /// The bucket.
     pub collection: String,
-    /// Where its copies belong.
+    /// The new volume's placement.
     pub placement: Placement,
     /// `host:port` of the server that all writes depend on.
     pub without: String,
@@ -89,23 +90,23 @@ pub struct Growth {
     pub at: String,
 }
 
-/// An empty volume that is made at these servers, not by the masters: they would choose one that hangs.
+/// An empty volume that Quorate creates directly on these servers, because the masters might choose a hung one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Allocation {
     /// The bucket.
     pub collection: String,
-    /// Where its copies belong.
+    /// The new volume's placement.
     pub placement: Placement,
     /// `host:port` of the server for each copy.
     pub servers: Vec<String>,
 }
 
-/// Something that is wrong.
+/// A finding together with the steps that repair it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// The finding. Its remedy is for what no step repairs.
+    /// The finding. Its remedy covers the part that no step repairs.
     pub finding: Finding,
-    /// What mends it, in this order.
+    /// The repair steps, in order.
     pub steps: Vec<Step>,
 }
 
@@ -126,19 +127,19 @@ impl From<Finding> for Trouble {
     }
 }
 
-/// What was found out about a cluster.
+/// The result of checking a cluster's volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Examination {
-    /// Volumes.
+    /// The number of volumes.
     pub volumes: usize,
-    /// Those with all copies that they should have.
+    /// The number of volumes with exactly their required copies.
     pub complete: usize,
-    /// What is wrong, worst first.
+    /// The findings, most severe first.
     pub troubles: Vec<Trouble>,
 }
 
 impl Step {
-    /// Whose copies it is about.
+    /// The volume that the step acts on.
     #[must_use]
     pub const fn volume(&self) -> VolumeId {
         match self {
@@ -151,7 +152,7 @@ impl Step {
         }
     }
 
-    /// The bytes that it is known to copy.
+    /// The number of bytes that the step is known to copy.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         match self {
@@ -171,7 +172,7 @@ impl Step {
         }
     }
 
-    /// The servers that it keeps busy.
+    /// The servers that the step puts load on.
     #[must_use]
     pub fn servers(&self) -> Vec<&str> {
         match self {
@@ -272,7 +273,7 @@ fn mib(bytes: u64) -> f64 {
     bytes as f64 / 1_048_576.0
 }
 
-/// A volume server that does not answer shall get no new data.
+/// A proposal to stop writes to an unresponsive volume server.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Fence {
     /// `host:port`.

@@ -1,4 +1,4 @@
-//! What the masters' leader knows.
+//! The volume servers and volumes that the leading master knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ObjectId, Place, Placement, VolumeMap};
 
-/// Number of a volume.
+/// The id of a volume.
 pub type VolumeId = u32;
 
 /// One copy of a volume, as its server reports it.
@@ -14,24 +14,25 @@ pub type VolumeId = u32;
 pub struct Volume {
     /// The bucket, or empty.
     pub collection: String,
-    /// Where copies belong.
+    /// The volume's replication.
     pub placement: Placement,
-    /// Of its file, in bytes.
+    /// The size of its data file in bytes.
     pub size: u64,
-    /// Whether its server takes no writes for it.
+    /// Whether its server refuses writes to it.
     pub read_only: bool,
-    /// How much was written.
+    /// Its object counts and compaction revision.
     pub written: Written,
-    /// Whether it has a time to live or a disk type. Only data that asks for the same goes there.
+    /// Whether it has a TTL or a disk type. Only data with the same attributes is written to it.
     pub is_special: bool,
-    /// What was found wrong with its files. The masters do not know that.
+    /// Damage that Quorate has found in its files. The masters do not track this.
     pub damage: Option<Damage>,
 }
 
-/// What is wrong with the files of a copy.
+/// Damage in the files of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Damage {
-    /// Its data does not end where its index does: the server died during a write. SeaweedFS reads such a copy, and never writes to it again.
+    /// The data file does not end where the index does, because the server died during a write. SeaweedFS serves reads
+    /// from such a copy, and never writes to it again.
     Torn,
     /// These objects do not match their checksums.
     Corrupt(Vec<ObjectId>),
@@ -45,18 +46,18 @@ impl Volume {
     }
 }
 
-/// How much was written to a copy. Copies of the same volume that agree in this and their size have the same objects.
+/// The write counters of a copy. Copies of a volume with equal counters and equal size have the same objects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Written {
-    /// Objects, deleted ones included.
+    /// The number of objects, including deleted ones.
     pub objects: u64,
-    /// Those that were deleted.
+    /// The number of deleted objects.
     pub deleted: u64,
-    /// How often it was compacted.
+    /// The number of compactions.
     pub revision: u32,
 }
 
-/// Where a volume was. The masters forget one of which they hear no more.
+/// The last known location of a volume. The masters forget a volume as soon as no server reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastSeen {
     /// The bucket, or empty.
@@ -66,9 +67,9 @@ pub struct LastSeen {
     /// Earlier holders, for as long as the volume lacks copies.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub absent: BTreeSet<String>,
-    /// Another one had deleted it, as when its bucket is deleted.
+    /// A running server has dropped its copy, as happens when the bucket is deleted.
     pub is_dwindling: bool,
-    /// All of these went away, and none has brought it back.
+    /// All holders went down, and none has returned with the volume.
     pub is_lost: bool,
 }
 
@@ -94,7 +95,7 @@ impl Disk {
         }
     }
 
-    /// The space for copies. A further 1 % is left for what clients write meanwhile.
+    /// The space available for new copies. A further 1 % is left for concurrent client writes.
     #[must_use]
     pub const fn usable(&self) -> u64 {
         self.free.saturating_sub(self.reserve).saturating_sub(self.total / 100)
@@ -104,11 +105,11 @@ impl Disk {
 /// A volume server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct VolumeServer {
-    /// Where it stands.
+    /// Its data centre and rack.
     pub place: Place,
     /// Port for gRPC.
     pub grpc: u32,
-    /// Further volumes that it could take.
+    /// Its free volume slots.
     pub free: u64,
     /// Its copies.
     pub volumes: VolumeMap<Volume>,
@@ -116,12 +117,12 @@ pub struct VolumeServer {
     pub shards: BTreeMap<VolumeId, u32>,
 }
 
-/// All volume servers that the masters hear, by `host:port`.
+/// All volume servers that are registered with the masters, by `host:port`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topology {
-    /// The master that says so. A new one hears of the servers one after the other.
+    /// The master that reported this topology. After an election, the servers register with the new leader one by one.
     pub leader: String,
-    /// A volume of so many bytes is full; 0 if that is not known.
+    /// The size in bytes at which a volume is full; 0 if unknown.
     pub size_limit: u64,
     /// The servers.
     pub servers: BTreeMap<String, VolumeServer>,
@@ -159,13 +160,14 @@ impl Topology {
         self.copies(id).map(|(address, _, _)| address.clone()).collect()
     }
 
-    /// Any copy of a volume, for what all of them have in common.
+    /// Any copy of a volume, for the attributes that all copies share.
     #[must_use]
     pub fn volume(&self, id: VolumeId) -> Option<&Volume> {
         self.copies(id).next().map(|(_, _, volume)| volume)
     }
 
-    /// Whether the masters give out places in a volume for ordinary data: it has exactly its copies, and none is read-only or full.
+    /// Whether the masters assign ordinary writes to a volume: it has exactly its required copies, and none is
+    /// read-only or full.
     #[must_use]
     pub fn takes_writes(&self, id: VolumeId) -> bool {
         let count = self.copies(id).count();

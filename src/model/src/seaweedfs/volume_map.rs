@@ -118,7 +118,7 @@ impl<T> VolumeMap<T> {
 }
 
 impl<T: Clone> VolumeMap<T> {
-    /// The value of a volume, for a change.
+    /// A mutable reference to the value of a volume.
     pub fn get_mut(&mut self, id: &VolumeId) -> Option<&mut T> {
         let page = self.page_with(*id)?;
         let position = page.position(*id);
@@ -175,7 +175,7 @@ impl<T: Clone> VolumeMap<T> {
         }
     }
 
-    /// The values by ascending id, for a change.
+    /// Mutable references to the values, by ascending id.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         let pages = self.tables.iter_mut().flatten().flatten();
         pages
