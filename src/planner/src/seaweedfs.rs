@@ -1,8 +1,12 @@
-//! SeaweedFS: what is wrong with the copies of its volumes, and what mends it.
+//! Checks the copies of SeaweedFS volumes, and derives findings with their repair steps.
 //!
-//! SeaweedFS writes to a volume only while it has exactly the copies that it should have: one too few or too many, and it is out of use.
-//! Nothing here deletes anything. A copy is made only on a server that has none of that volume, and one is put aside only while enough
-//! others are there.
+//! Inputs: the topology, the policies, the comparison state, and the servers in maintenance or draining.
+//!
+//! Rule: SeaweedFS writes to a volume only while it has exactly its required copies, so missing copies are created, the
+//! most endangered volume first, and surplus ones are quarantined.
+//!
+//! Invariant: no step deletes a volume. A new copy goes only to a server without one, and a copy is quarantined only
+//! while enough others exist.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -56,10 +60,10 @@ pub use servers::{
 pub use silence::Silence;
 pub use withheld::{released, withheld};
 
-/// Free volume slots of each server, without those that steps will take.
+/// The free volume slots of each server, less those reserved by planned steps.
 type Slots<'a> = BTreeMap<&'a String, u64>;
 
-/// Takes a slot of the server with the most room of those that `fit`.
+/// Reserves a slot on the server in `fit` that has the most free slots.
 fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> Option<&'a String> {
     let server = fit.max_by_key(|address| (free.get(address).copied(), Reverse(*address)))?;
     let slots = free.get_mut(server)?;
@@ -67,7 +71,8 @@ fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> O
     Some(server)
 }
 
-/// Examines all volumes, and whether the buckets with a policy get what it says. `compared` has taken in the same topology.
+/// Checks all volumes, and whether each bucket meets its policy. `compared` must have been updated with the same
+/// topology.
 #[must_use]
 pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) -> Examination {
     examine_with(topology, policies, compared, &Restrictions::default())
@@ -103,7 +108,7 @@ pub fn examine_with(
         let Some((_, _, volume)) = copies.first() else { continue };
         let is_torn = copies.iter().any(|(_, _, copy)| copy.is_torn());
         match copies.len().cmp(&volume.placement.copies()) {
-            // Without a sound copy a torn one is copied as it is.
+            // Without an intact copy, a torn one is replicated as it is.
             order if is_torn && (order.is_ge() || damage::has_sound_copy(topology, id)) => torn.push(id),
             std::cmp::Ordering::Less => lacking.push((copies.len(), id)),
             std::cmp::Ordering::Equal => {
@@ -113,8 +118,8 @@ pub fn examine_with(
             std::cmp::Ordering::Greater => surplus.push(id),
         }
     }
-    // The fewest copies first: one more loss would be the last. Of these the smallest, which are safe soonest.
-    // Empty ones last, or they would take the slots that data needs.
+    // Volumes with the fewest copies go first, since they are closest to data loss, and among these the smallest, which
+    // finish soonest. Empty volumes go last, or they would take slots that data needs.
     lacking.sort_by_cached_key(|(copies, id)| {
         let size = topology.copies(*id).map(|(_, _, copy)| copy.size).max();
         (size <= Some(coverage::EMPTY), *copies, size)
@@ -176,10 +181,11 @@ fn missing<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut
     })
 }
 
-/// The copy from which further ones are made: not a damaged one while there is another.
+/// Chooses the source for a new copy. A damaged copy is used only if there is no other.
 fn source(topology: &Topology, id: VolumeId) -> Option<(&String, &Volume)> {
     let copies = topology.copies(id).map(|(address, _, copy)| (address, copy));
-    // Of equal copies each server has its turn, or one would send most of them while the others wait.
+    // Hashing the id spreads ties over the servers. Otherwise one server would send most copies while the others are
+    // idle.
     let turn = (id.wrapping_mul(0x9E37_79B9) >> 16) as usize % topology.copies(id).count().max(1);
     let best = copies.enumerate().max_by_key(|(nth, (_, copy))| {
         (
@@ -193,10 +199,11 @@ fn source(topology: &Topology, id: VolumeId) -> Option<(&String, &Volume)> {
     best.map(|(_, copy)| copy)
 }
 
-/// The next copy of a volume: on the server with the most room that has none, where it belongs.
+/// Plans the next copy of a volume, on the server with the most free slots that has no copy and satisfies the
+/// placement.
 fn copy<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
     let (from, volume) = source(topology, id)?;
-    // Torn copies will go, unless there are no others.
+    // Torn copies will be removed, so they do not count for the placement unless there are no others.
     let copies: Vec<_> = topology
         .copies(id)
         .filter(|(_, _, copy)| volume.is_torn() || !copy.is_torn())
@@ -240,10 +247,12 @@ fn too_many(
     })
 }
 
-/// One copy too many, where the others still stand as they should: preferably on the server with the least room.
+/// Plans to quarantine one surplus copy whose removal leaves a valid placement. It prefers a draining server, then the
+/// one with the fewest free slots.
 fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restrictions: &Restrictions) -> Option<Step> {
     let copies: Vec<_> = topology.copies(id).collect();
-    // Their indexes would say that the others have everything. Corrupt objects are restored first.
+    // A damaged copy's index lists objects that may be unreadable, so the others would wrongly seem complete. Corrupt
+    // objects are restored first.
     if copies.iter().any(|(_, _, copy)| copy.damage.is_some()) {
         return None;
     }
@@ -252,7 +261,7 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restriction
         let others: Vec<_> = others.map(|(_, server, _)| &server.place).collect();
         volume.placement.allows(&others)
     };
-    // More than one too many: any will do, and the next look finds the next one.
+    // With more than one surplus copy any may go, and the next poll finds the next one.
     let wanted = copies.first()?.2.placement.copies();
     let several = copies.len() > wanted + 1;
     let candidates = copies
@@ -274,7 +283,7 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restriction
     })
 }
 
-/// How a finding about so many volumes begins.
+/// The start of a finding's text: "1 volume has" or "N volumes have".
 fn volumes_have(count: usize) -> String {
     match count {
         1 => "1 volume has".to_owned(),
@@ -282,7 +291,7 @@ fn volumes_have(count: usize) -> String {
     }
 }
 
-/// The first names, and how many follow.
+/// Joins the first few names, and counts the rest.
 fn listed(names: &[String]) -> String {
     const NAMED_MAX: usize = 8;
     match names.split_at_checked(NAMED_MAX) {

@@ -1,4 +1,8 @@
 //! An independent check of plans against the safety rules. It shares no logic with the planner.
+//!
+//! Inputs: the planner's inputs, including the running steps, and the planned steps or `filer.conf` changes. Rule: each
+//! is checked against every [`Violation`]; running steps only count towards disk space. Invariant: no accepted step
+//! overwrites an intact copy, removes the last intact one, or quarantines a copy that the replication requires.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,7 +14,7 @@ use super::Situation;
 /// A safety rule that a plan would break.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Violation {
-    /// A step names a server or copy that is not there, or overlooks a copy.
+    /// A step names a server or copy that does not exist, or omits a copy.
     StaleTopology,
     /// The id belongs to two collections, or the volume is being erasure-coded.
     ForeignData,

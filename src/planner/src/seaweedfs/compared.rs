@@ -1,11 +1,13 @@
-//! Which copies have to be compared.
+//! Anti-entropy: decides which volumes need their copies compared.
 //!
-//! A volume counts as complete by the number of its copies. But a server may come back with one that the others went on without, at a moment
-//! when another of them is away: then the number is right, and the objects written meanwhile have one copy less than anybody thinks, and
-//! cannot be read from the one that came back.
+//! The number of copies is not enough. A server can return with an outdated copy just as another goes down. The count
+//! is then right, but objects written meanwhile lack a copy and cannot be read from the returned server. Also, a volume
+//! server caches the locations of the other copies for ten minutes, and **a server that no longer has the volume still
+//! reports success for a replicated write**.
 //!
-//! And a volume server remembers for ten minutes where the other copies of a volume were. It goes on writing there, and **a server that no longer
-//! has the volume says that it has written**. So after each change copies are compared whenever their servers tell different numbers.
+//! Inputs: successive topologies and the completed steps. Rule: copies that are not known to have received the same
+//! writes are compared at once; others after they move, and whenever their counters keep differing. Invariant: a
+//! returning copy is not considered complete until it has been compared.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,45 +18,47 @@ use quorate_model::{Finding, Moment, Severity};
 use super::irregular::Irregular;
 use super::volumes_have;
 
-/// For so long servers remember where copies were.
+/// How long volume servers cache the locations of copies, plus a margin.
 const REMEMBERED: Duration = Duration::from_secs(610);
-/// Servers tell their numbers every five seconds, one after the other. While a volume is written to they always differ a little.
+/// How long the counters of recently moved copies may differ. Servers report them every five seconds at different
+/// times, so they always differ slightly during writes.
 const TOLD: Duration = Duration::from_secs(10);
-/// The same for a volume whose copies have not moved of late.
+/// The same for a volume whose copies have not moved recently.
 const RARELY: Duration = Duration::from_hours(1);
 
-/// Which servers' copies are known to have the same objects.
+/// Tracks which servers' copies are known to have the same objects.
 #[derive(Debug, Clone, Default)]
 pub struct Compared {
     groups: VolumeMap<Vec<Group>>,
 }
 
-/// Servers that were written to together: whatever was confirmed then is in the copy of each. A volume has more than one such group after all
-/// servers of one went away and others came back with old copies.
+/// Servers that received writes together: each has every object acknowledged during that time. A volume has several
+/// groups after all servers of one went down and others returned with outdated copies.
 #[derive(Debug, Clone)]
 struct Group {
     servers: BTreeSet<String>,
-    /// Whether they have everything that was confirmed before, too.
+    /// Whether they also have everything that was acknowledged earlier.
     whole: bool,
-    /// When copies of the volume came or went last.
+    /// When a copy of the volume was last added or removed.
     moved: Moment,
-    /// Whether they were compared after everybody had forgotten the places before.
+    /// Whether they were compared after all cached locations from before that move had expired.
     settled: bool,
-    /// Since when their servers tell different numbers.
+    /// Since when their servers have reported different counters.
     unlike: Option<Moment>,
-    /// What they told when the copies were compared last: differences that nothing mends, such as a deletion that one of them missed.
+    /// Their counters at the last comparison. These are differences that no repair removes, such as a deletion that one
+    /// copy missed.
     told: Vec<Numbers>,
 }
 
-/// What a server tells of a copy: its size, and how much was written.
+/// The size and write counters that a server reports for a copy.
 type Numbers = (u64, Written);
 
 impl Compared {
-    /// Takes in who is there. The steps compare copies that nobody knows to be alike.
+    /// Updates the groups from `topology`, and returns comparisons for the copies that are not known to be equal.
     pub fn due(&mut self, topology: &Topology, now: Moment) -> Vec<Step> {
         let volumes = topology.volumes();
         let away = |server: &String| !topology.servers.contains_key(server);
-        // One that its servers no longer have was deleted.
+        // A volume that is gone although one of its servers is up was deleted.
         self.groups.retain(|id, groups| {
             topology.volume(*id).is_some() || groups.iter().flat_map(|group| &group.servers).all(away)
         });
@@ -64,8 +68,8 @@ impl Compared {
             .collect()
     }
 
-    /// Steps that compare copies which should be alike, and have been told to be different for a while. They are for when nothing else is to
-    /// be done.
+    /// Low-priority comparisons of copies that should be equal: their counters have differed for a while, or the
+    /// location caches have expired since they moved.
     #[must_use]
     pub fn doubtful(&self, topology: &Topology, now: Moment) -> Vec<Step> {
         let is_doubtful = |group: &&Group| {
@@ -77,7 +81,7 @@ impl Compared {
         let groups = self.groups.iter();
         let found = groups.filter_map(|(volume, groups)| Some((*volume, groups.iter().find(is_doubtful)?)));
         let mut found: Vec<_> = found.collect();
-        // One of them may be away just now.
+        // Skip groups with a member that is currently down.
         found.retain(|(volume, group)| topology.copies(*volume).map(|(server, _, _)| server).eq(&group.servers));
         found.retain(|(volume, _)| !is_left_alone(topology, *volume));
         found.sort_by_key(|(_, group)| group.unlike);
@@ -91,7 +95,8 @@ impl Compared {
     fn compare(&mut self, topology: &Topology, volume: VolumeId, now: Moment) -> Option<Step> {
         let copies: Vec<_> = topology.copies(volume).collect();
         let (_, _, first) = copies.first()?;
-        // Nothing is written to a volume with another number of copies. Of too many one is put aside, which compares them too.
+        // A volume with the wrong number of copies takes no writes. Quarantining a surplus copy compares the copies
+        // too.
         if copies.len() != first.placement.copies() || is_left_alone(topology, volume) {
             return None;
         }
@@ -102,7 +107,7 @@ impl Compared {
         let alike = looks_alike(&copies);
         let whole = match groups.iter_mut().find(|group| servers.is_subset(&group.servers)) {
             Some(group) => {
-                // Others miss what is written from now on.
+                // The servers that left the group miss all further writes.
                 if group.servers != servers {
                     (group.servers, group.moved, group.settled) = (servers, now, false);
                 }
@@ -112,7 +117,8 @@ impl Compared {
             }
             None => {
                 let whole = copies.len() == 1 || is_new && alike;
-                // The others miss what is written from now on. Only the supervisor that made a new copy knows where it came from.
+                // The other groups miss all further writes. Only the supervisor that created a new copy knows its
+                // source.
                 groups.iter_mut().for_each(|other| other.whole &= copies.len() == 1);
                 groups.push(Group {
                     settled: is_new,
@@ -131,13 +137,13 @@ impl Compared {
         }
     }
 
-    /// Servers whose copies have objects that may be nowhere else now.
+    /// The servers whose copies may have objects that currently exist nowhere else.
     pub(super) fn valued(&self, volume: VolumeId) -> BTreeSet<&String> {
         let groups = self.groups.get(&volume).into_iter().flatten();
         groups.flat_map(|group| &group.servers).collect()
     }
 
-    /// Notes what a step has done; `topology` is what was known when it began.
+    /// Records a completed step. `topology` is the one from when the step began.
     pub fn note(&mut self, step: &Step, topology: &Topology, now: Moment) {
         let volume = step.volume();
         let groups = self.groups.get_or_insert_with(volume, Vec::new);
@@ -168,7 +174,7 @@ impl Compared {
                     ..group
                 });
             }
-            // Those that are left have everything, unless somebody wrote meanwhile: they are compared once more.
+            // The remaining copies have everything unless a client wrote meanwhile, so they are compared once more.
             Step::PutAside { holders, .. } | Step::Replace { holders, .. } => {
                 groups.retain(|group| !holders.iter().any(|holder| group.servers.contains(holder)));
             }
@@ -195,13 +201,13 @@ fn numbers(copies: &[(&String, &VolumeServer, &Volume)]) -> Vec<Numbers> {
     copies.map(|(_, _, volume)| (volume.size, volume.written)).collect()
 }
 
-/// Whether their servers tell the same of them, as they do of all copies that are not being written to, until one is compacted.
+/// Whether the copies have equal counters. Copies that receive no writes do, until one of them is compacted.
 fn looks_alike(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
     let numbers = numbers(copies);
     numbers.windows(2).all(|pair| pair.first() == pair.last())
 }
 
-/// What to say of volumes whose copies were compared and differ: each step with the objects that copies lack.
+/// The finding for volumes whose copies differ. Each step comes with the number of missing objects.
 #[must_use]
 pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
     let objects: usize = unlike.iter().map(|(_, objects)| objects).sum();
@@ -219,7 +225,8 @@ steps: unlike.into_iter().map(|(step, _)| step).collect(),
 })
 }
 
-/// To give each what it lacks would put one bucket's objects into the other's volume, or change one that is being encoded.
+/// Whether repairs must skip a volume: merging its copies would mix two buckets' objects, or modify a volume that is
+/// being erasure-coded.
 pub(super) fn is_left_alone(topology: &Topology, volume: VolumeId) -> bool {
     matches!(
         Irregular::of(topology, volume),

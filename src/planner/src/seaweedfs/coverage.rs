@@ -1,7 +1,9 @@
-//! Whether writes would go on after the loss of any one server.
+//! Checks that writes survive the loss of any one server, and plans volumes so that they do.
 //!
-//! A bucket needs a writable volume without a copy on that server, or free slots for one on the others. The masters take up to 20 s for a
-//! volume while they still count on a server that hangs. So it is made beforehand ([`growth`]), or else without them ([`allocations`]).
+//! Inputs: the topology and the policies. Rule: a bucket needs a writable volume without a copy on that server, or free
+//! slots for one on the others. The masters take up to 20 s to create a volume while they still list a hung server, so
+//! it is created in advance ([`growth`]), or else without the masters ([`allocations`]). Invariant: neither takes the
+//! slots that are reserved for repairs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +16,10 @@ use quorate_model::{Finding, Severity};
 use super::Slots;
 use super::policy::{has_room, rules};
 
-/// What gives new volumes a place.
+/// The remedy for a lack of volume slots.
 const MORE_ROOM: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise their `-max`, or lower the masters' `-volumeSizeLimitMB`";
-/// Writable volumes of a bucket, above which it gets no more. The masters choose the servers by chance, and may pick the wrong one each time.
+/// A bucket with this many writable volumes gets no more. The masters choose servers at random, and may pick the wrong
+/// one every time.
 const WRITABLE_MAX: usize = 12;
 /// Size of a volume without objects, in bytes.
 pub(super) const EMPTY: u64 = 8;
@@ -39,7 +42,7 @@ impl Bucket {
 fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str, Bucket> {
     let rules = rules(topology, policies);
     let mut buckets: BTreeMap<&str, Bucket> = BTreeMap::new();
-    // Without a policy the newest volume tells what new data gets.
+    // Without a policy, the newest volume shows the replication of new data.
     for id in topology.volumes().into_iter().rev() {
         let Some(volume) = topology.volume(id).filter(|volume| !volume.is_special) else {
             continue;
@@ -56,7 +59,7 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
     buckets
 }
 
-/// The next volume to make beforehand. The slots that a repair would need stay free.
+/// The next volume to create in advance. The slots that a repair would need stay free.
 #[must_use]
 pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
     let servers = || topology.servers.values();
@@ -89,10 +92,11 @@ pub fn growth(topology: &Topology, policies: &Policies) -> Option<Growth> {
         })
 }
 
-/// A volume for each bucket that has none to write to beside the `silent` servers and the `withheld` volumes. One that seems empty too:
-/// the masters hear of its first objects only after seconds.
+/// Plans a volume for each bucket whose writable volumes are all `withheld` or on `silent` servers. That includes
+/// buckets that seem empty, because the masters learn of the first objects only after some seconds.
 ///
-/// `topology` has the silent servers for as long as rules count on them. `reserved` slots stay free for repairs.
+/// `topology` includes the unresponsive servers for as long as the filer rules count them. `reserved` slots stay free
+/// for repairs.
 pub(super) fn allocations(
     topology: &Topology,
     policies: &Policies,
@@ -126,7 +130,8 @@ pub(super) fn allocations(
     needy.filter_map(allocate).collect()
 }
 
-/// A server for each copy, those with the most room first. Each is tried as the first, since its rack may have to take several.
+/// Chooses a server for each copy, preferring those with the most free slots. Each is tried as the first, since the
+/// first server's rack may have to take several copies.
 fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option<Vec<String>> {
     let mut roomy: Vec<_> = topology
         .servers
@@ -146,13 +151,14 @@ fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option
     })
 }
 
-/// Says where no volume could be made, now or after a loss, or else no copy.
+/// Reports a lack of slots for new volumes, now or after the loss of a server, or else for repairs.
 pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     let for_writes = full(topology, policies).or_else(|| room(topology, policies));
     for_writes.or_else(|| slots(topology))
 }
 
-/// Whether the others have the slots to repair the loss of any one server. Racks are not considered, so it may be worse than is said.
+/// Reports if the loss of one server could not be repaired for lack of slots. Racks are ignored, so the real shortage
+/// may be greater.
 fn slots(topology: &Topology) -> Option<Trouble> {
     let lacking = |(address, lost): (&String, &VolumeServer)| {
         let others = || {
@@ -194,9 +200,9 @@ fn slots(topology: &Topology) -> Option<Trouble> {
     })
 }
 
-/// Whether a new bucket could be written to: its first volumes need a server for each copy.
+/// Reports if a new bucket could not be written to: its first volumes need a server with a free slot for each copy.
 fn full(topology: &Topology, policies: &Policies) -> Option<Trouble> {
-    // The masters' default shows in the buckets without a policy.
+    // The masters' default replication is inferred from the buckets without a policy.
     let mut counts: BTreeMap<(bool, usize), usize> = BTreeMap::new();
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
         *counts
@@ -225,10 +231,10 @@ steps: Vec::new(),
 })
 }
 
-/// Whether every bucket could still be written to after the loss of any one server.
+/// Reports the buckets that could not be written to after the loss of one server.
 fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     let fatal = |(collection, bucket): (&str, Bucket)| {
-        // With a policy new volumes get what can be had.
+        // Under a policy, new volumes may fall back to its minimum.
         let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
         let placements: Vec<Placement> = lowest.into_iter().flatten().chain([bucket.placement]).collect();
         let grows = |lost: &String| {

@@ -1,7 +1,8 @@
-//! Copies whose files are damaged (docs/decisions/seaweedfs-repair.md).
+//! Plans the repair of damaged copies (docs/decisions/seaweedfs-repair.md).
 //!
-//! A torn copy counts as a copy for SeaweedFS, and keeps its volume from taking writes for ever. A sound one takes its place. Corrupt objects
-//! are written again where they are.
+//! Inputs: the topology with the damage that scrubs have found. Rule: SeaweedFS counts a torn copy, which blocks writes
+//! to its volume forever, so it is replaced from an intact one. Corrupt objects are rewritten in place. Invariant: a
+//! torn copy is removed only if a copy that is not torn exists.
 
 use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
 use quorate_model::{Finding, Severity};
@@ -19,7 +20,7 @@ fn torn_copies(topology: &Topology, id: VolumeId) -> Vec<String> {
     torn.map(|(address, _, _)| address.clone()).collect()
 }
 
-/// These volumes have torn copies.
+/// The finding and repair steps for `volumes`, which have torn copies.
 pub(super) fn torn<'a>(
     topology: &'a Topology,
     volumes: &[VolumeId],
@@ -57,7 +58,8 @@ pub(super) fn torn<'a>(
     })
 }
 
-/// First a further copy; then the torn one is put aside. Where there is no further server it is made anew in its place.
+/// The next step for a torn copy: first an additional copy, then quarantine of the torn one. If no other server can
+/// take a copy, it is recreated in place.
 fn replace<'a>(topology: &'a Topology, volume: VolumeId, compared: &Compared, free: &mut Slots<'a>) -> Option<Step> {
     let (from, sound) = source(topology, volume)?;
     let (holders, torn) = (topology.holders(volume), torn_copies(topology, volume));
@@ -80,7 +82,7 @@ fn replace<'a>(topology: &'a Topology, volume: VolumeId, compared: &Compared, fr
     })
 }
 
-/// Objects that do not match their checksums.
+/// The finding and repair steps for objects that do not match their checksums.
 pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
     let copies = topology
         .servers

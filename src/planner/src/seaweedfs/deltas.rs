@@ -1,13 +1,13 @@
-//! Splits what the leader knows about volumes into commits that are too small to delay a failover.
+//! Splits changes of the leader's volume inventory into commits that are too small to delay a failover.
 
 use std::collections::BTreeSet;
 
 use quorate_model::UnixMillis;
 use quorate_model::seaweedfs::{InventoryDelta, LastSeen, State, VolumeId, VolumeMap};
 
-/// The most that one delta takes as JSON.
+/// The maximum size of one delta as JSON.
 pub const DELTA_BYTES_MAX: usize = 32 << 10;
-/// Deltas per round. The next round finds the rest.
+/// The most deltas per round. The next round commits the rest.
 const DELTAS_MAX: usize = 32;
 /// Upper bounds for the JSON of an entry without strings, and of the fixed part of an object.
 const ENTRY_BYTES: usize = 36;
@@ -15,7 +15,7 @@ const OBJECT_BYTES: usize = 96;
 /// A fence lasts this much longer than it must, so a smaller extension needs no commit.
 const FENCE_SLACK_MS: u64 = 5000;
 
-/// What one supervisor knows; see the fields of [`State`].
+/// One supervisor's local knowledge of the volumes; see the fields of [`State`].
 #[derive(Debug, Clone, Copy)]
 pub struct VolumeFacts<'a> {
     /// The highest volume id.

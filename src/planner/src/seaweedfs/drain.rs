@@ -1,4 +1,7 @@
-//! Emptying a volume server. Each volume first gets a further copy; the drained server's is then the surplus one.
+//! Plans the draining of a volume server.
+//!
+//! Inputs: the topology and the draining servers. Rule: each volume first gets an additional copy, which makes the one
+//! on the draining server surplus. Invariant: draining never takes a volume below its required copies.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +14,9 @@ use super::{Slots, reserve, source, volumes_have};
 /// Volume servers that get no new copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Restrictions {
-    /// Their copies are not replaced while they are down.
+    /// Servers in maintenance mode. Their copies are not replaced while they are down.
     pub maintenance: BTreeSet<String>,
-    /// Their copies are moved elsewhere.
+    /// Servers whose copies are being moved elsewhere.
     pub draining: BTreeSet<String>,
 }
 
@@ -36,7 +39,7 @@ impl Restrictions {
     }
 }
 
-/// Plans the copies for complete volumes, each named with the server that it leaves.
+/// Plans new copies for fully replicated volumes. `leaving` pairs each volume with its draining server.
 pub(super) fn examine<'a>(
     topology: &'a Topology,
     leaving: &[(VolumeId, &String)],
@@ -88,10 +91,7 @@ fn relocate<'a>(topology: &'a Topology, id: VolumeId, leaving: &str, free: &mut 
     })
 }
 
-/// The copies that draining `server` takes.
-///
-/// # Errors
-/// The server is down or has erasure-coded shards, or a volume fits nowhere else.
+/// The copy steps needed to drain `server`.
 pub fn drain_steps(topology: &Topology, server: &str, restrictions: &Restrictions) -> Result<Vec<Step>, Rejection> {
     let Some(drained) = topology.servers.get(server) else {
         return reject(

@@ -1,16 +1,20 @@
-//! When a server stops waiting for another one.
+//! Decides when an agent closes its server's connections to a hung peer.
+//!
+//! Inputs: the agent's probes of the masters, volume servers and filers. Rule: a silent master is abandoned once
+//! another leads, and another member after three missed probes. Invariant: at most half of the members of one kind
+//! count as hung.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{MasterRole, Member};
 
-/// Probes in a row without an answer, after which a member hangs.
+/// The number of consecutive missed probes after which a member counts as hung.
 const MISSES_MAX: u32 = 3;
-/// After so many, one that the masters do not list is forgotten: a day, as a rule.
+/// After this many missed probes, normally a day, a member that the masters do not list is forgotten.
 const MISSES_KEPT: u32 = 43_200;
 
-/// The masters to which a server's connections are ended: silent ones, once another master leads. Without another leader a slow master
-/// is still the best that there is, and leaving it would cost the server its place in the master's list.
+/// The masters from which to disconnect a server: the silent ones, once another master leads. Without another leader a
+/// slow master is still the best choice, and disconnecting would remove the server from its topology.
 #[must_use]
 pub fn abandoned(masters: &BTreeMap<String, MasterRole>) -> BTreeSet<String> {
     let has_leader = masters.values().any(|role| *role == MasterRole::Leader);
@@ -20,23 +24,24 @@ pub fn abandoned(masters: &BTreeMap<String, MasterRole>) -> BTreeSet<String> {
     silent.map(|(master, _)| master.clone()).collect()
 }
 
-/// Finds the volume servers and filers that hang, probe after probe.
+/// Detects hung volume servers and filers from successive probes.
 #[derive(Debug, Clone, Default)]
 pub struct FailureDetector {
-    /// Probes in a row that each has missed.
+    /// The consecutive probes that each member has missed.
     misses: BTreeMap<Member, u32>,
 }
 
 impl FailureDetector {
-    /// Whom to probe. Servers go on calling one that the masters have dropped, so it is watched for as long as it is silent.
+    /// The members to probe. Servers keep calling a member that the masters have dropped, so it is probed for as long
+    /// as it is silent.
     #[must_use]
     pub fn targets(&self, listed: &BTreeSet<Member>) -> BTreeSet<Member> {
         let silent = self.misses.iter().filter(|(_, misses)| **misses < MISSES_KEPT);
         listed.iter().chain(silent.map(|(member, _)| member)).cloned().collect()
     }
 
-    /// Takes in a round of probes, and returns the members that hang. If more than half of a kind are silent none of it does: they are
-    /// rather slow together, and the rest could not do their work.
+    /// Records a round of probes, and returns the hung members. If more than half of one kind are silent, none of them
+    /// counts: they are more likely all slow, and the rest could not take over their work.
     pub fn probed(&mut self, targets: &BTreeSet<Member>, is_silent: impl Fn(&Member) -> bool) -> BTreeSet<Member> {
         let count = |member: &Member| {
             (

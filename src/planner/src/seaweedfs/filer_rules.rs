@@ -1,7 +1,9 @@
-//! How policies map to the rules in `filer.conf`, and where they cannot.
+//! Maps policies to rules in `filer.conf`, and reports the data that they cannot cover.
 //!
-//! The longest prefix with a replication wins. The default policy is a rule for `/`, so it also covers buckets that are created later and
-//! the filers' metadata log. A gateway copies a bucket's current replication into each lifecycle rule, which must inherit it instead.
+//! Inputs: the policies, the topology and the current `filer.conf`. Rule: the longest prefix with a replication wins.
+//! The default policy is a rule for `/`, so it also covers future buckets and the filers' metadata log. A gateway
+//! copies a bucket's current replication into each lifecycle rule, where it is removed so that the rule inherits.
+//! Invariant: unless its policy was edited, an existing rule gains copies only while the servers are stable.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +19,7 @@ use super::policy::{default_rule, rules};
 /// A rule with a replication that no policy has written.
 struct Override<'a> {
     prefix: &'a str,
-    /// Where its data goes; none if that can be any bucket.
+    /// The collection of its data; none if the rule can match any bucket.
     collection: Option<String>,
     is_lifecycle: bool,
 }
@@ -79,7 +81,7 @@ pub fn in_force(file: &PolicyFile, by_default: bool, config: Option<&FilerConfig
     policies
 }
 
-/// How far rules may follow the servers.
+/// Which rule changes are allowed in response to the available servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Follow {
     /// Only the rules of edited policies change.
@@ -135,7 +137,7 @@ pub fn rule_changes(
     changes
 }
 
-/// The changes in words.
+/// Describes the changes for operators.
 #[must_use]
 pub fn describe_rules(changes: &RuleChanges) -> Vec<String> {
     let set = changes.set.iter().map(|(key, rule)| {
@@ -158,7 +160,7 @@ pub fn describe_rules(changes: &RuleChanges) -> Vec<String> {
     set.chain(inherit).collect()
 }
 
-/// The ways to store data that no policy covers.
+/// Findings for the ways to store data that no policy covers.
 #[must_use]
 pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
     let mut findings = Vec::new();

@@ -1,4 +1,8 @@
-//! How long each volume has waited for a copy: a server that only restarts is back before anything is copied.
+//! The grace period, which lets a restarting server return before its volumes are re-replicated.
+//!
+//! Inputs: each poll's repair steps and responsive servers. Rule: each volume's timer starts when a copy is first
+//! planned, and runs until the volume is fully replicated. A copy that never existed waits at most ten seconds, since
+//! no server can bring it back.
 
 use std::time::Duration;
 
@@ -7,22 +11,22 @@ use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId, 
 
 use super::coverage::EMPTY;
 
-/// Whoever makes a volume has made all its copies by then, or has given up.
+/// The creation of a volume has made all its copies, or has failed, within this time.
 const FINISHED_WITHIN: Duration = Duration::from_secs(10);
-/// A volume without a plan is forgotten after so long: it may have been deleted.
+/// A volume without a planned step is forgotten after this time, since it may have been deleted.
 const REMEMBERED: Duration = Duration::from_hours(24);
 
-/// When copies are made, and how fast.
+/// The grace period and rate limit of repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// How long a server may be away before its volumes are copied.
+    /// How long a server may be down before its volumes are re-replicated.
     pub grace: Duration,
-    /// Most that one copy takes; 0: no limit.
+    /// The rate limit of one copy operation; 0: no limit.
     pub bytes_per_second: u64,
 }
 
 impl Limits {
-    /// From seconds, and MiB a second.
+    /// Converts from seconds and MiB/s.
     #[must_use]
     pub fn new(grace_s: u32, rate_mib: u32) -> Self {
         Self {
@@ -31,7 +35,7 @@ impl Limits {
         }
     }
 
-    /// Those of a step: the cluster's, unless the policy of its bucket has others.
+    /// The limits of a step: the cluster's, unless the policy of its bucket overrides them.
     #[must_use]
     pub fn of(self, step: &Step, topology: &Topology, policies: &Policies) -> Self {
         let policy = topology
@@ -45,18 +49,20 @@ impl Limits {
     }
 }
 
-/// Since when volumes have been in need. Each has its own time, or a restart during a long repair would get none.
+/// Since when each volume has needed a copy. With one shared timer, a restart during a long repair would get no grace
+/// period.
 #[derive(Debug, Clone, Default)]
 pub struct Grace {
     since: VolumeMap<Moment>,
-    /// How many copies each volume had when it last had all, and when that was.
+    /// Each volume's number of copies when it was last fully replicated, and when that was.
     whole: VolumeMap<(usize, Moment)>,
     /// Since when volumes have lacked only copies that never existed.
     unfinished: VolumeMap<Moment>,
 }
 
 impl Grace {
-    /// Takes in a look. A volume keeps its time until it has all its copies: while its source hangs for a moment, no copy is planned.
+    /// Records a poll. A volume keeps its timer until it is fully replicated, because no copy is planned while its
+    /// source hangs briefly.
     pub fn note(&mut self, found: &Examination, living: &Topology, now: Moment) {
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let waiting = steps.filter(|step| waits(step)).map(Step::volume);
@@ -68,7 +74,7 @@ impl Grace {
         self.note_unfinished(living, now);
     }
 
-    /// A volume whose making or raising was broken off lacks a copy that no server will bring back.
+    /// Finds volumes whose creation or raise was interrupted. They lack a copy that no server will bring back.
     fn note_unfinished(&mut self, living: &Topology, now: Moment) {
         let copies = |id: VolumeId| living.copies(id).count();
         let (lacking, whole): (Vec<_>, Vec<_>) = living.volumes().into_iter().partition(|id| lacks(living, *id));
@@ -78,13 +84,13 @@ impl Grace {
         let is_anybody_away = lacking.iter().any(|id| has_lost(*id) == Some(true));
         let is_unfinished = |id: &VolumeId| match has_lost(*id) {
             Some(has_lost) => !has_lost,
-            // Only a whole volume takes writes, so one with data was whole before the first look.
+            // Only a fully replicated volume takes writes, so one with data had all its copies before the first poll.
             None => !is_anybody_away && living.copies(*id).all(|(_, _, copy)| copy.size <= EMPTY),
         };
         self.unfinished = timed(lacking.into_iter().filter(is_unfinished), &self.unfinished, now);
     }
 
-    /// How much of `length` a step still has to wait.
+    /// The part of the grace period `length` that a step still has to wait.
     #[must_use]
     pub fn left(&self, step: &Step, length: Duration, now: Moment) -> Duration {
         if !waits(step) {
@@ -105,7 +111,7 @@ fn lacks(living: &Topology, id: VolumeId) -> bool {
         .is_none_or(|volume| living.copies(id).count() < volume.placement.copies())
 }
 
-/// Each with the time that it had `before`, or `now`.
+/// Maps each volume to its time in `before`, or else to `now`.
 fn timed(volumes: impl Iterator<Item = VolumeId>, before: &VolumeMap<Moment>, now: Moment) -> VolumeMap<Moment> {
     volumes
         .map(|id| (id, before.get(&id).copied().unwrap_or(now)))
@@ -115,7 +121,7 @@ fn timed(volumes: impl Iterator<Item = VolumeId>, before: &VolumeMap<Moment>, no
 fn waits(step: &Step) -> bool {
     match step {
         Step::Copy { .. } | Step::Replace { .. } => true,
-        // Copies that disagree may be somebody's change of which not every server has told yet.
+        // Copies that disagree on their replication may be a change in progress that not every server has reported yet.
         Step::Raise { to, .. } => to.is_empty(),
         Step::Reconcile { .. } | Step::PutAside { .. } | Step::Restore { .. } => false,
     }

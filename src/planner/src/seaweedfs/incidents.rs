@@ -1,11 +1,11 @@
-//! When findings about servers begin and end. A server that was away at night leaves no other trace if it cost no repair.
+//! Tracks when findings about servers begin and end. An outage that needed no repair would otherwise leave no trace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
 
-/// These name their servers and nothing else, so other words are news.
+/// Findings whose text only names servers, so a changed text is reported as a new event.
 const NAMING: [&str; 8] = [
     "servers.gone",
     "servers.hang",
@@ -16,7 +16,7 @@ const NAMING: [&str; 8] = [
     "gateways.hang",
     "gateways.one",
 ];
-/// The words of these may change with every look.
+/// Findings whose text may change with every poll.
 const OTHERS: [&str; 6] = [
     "volumes.lost",
     "bucket.unwritable",
@@ -26,26 +26,26 @@ const OTHERS: [&str; 6] = [
     "gateways.none",
 ];
 
-/// What a look has changed.
+/// A change of the findings between two polls.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// A finding is new, or concerns other servers now.
+    /// A finding is new, or concerns different servers.
     Began {
         /// Its code.
         code: &'static str,
-        /// What it says.
+        /// Its text.
         problem: String,
     },
-    /// It is found no more.
+    /// A finding has disappeared.
     Ended {
         /// Its code.
         code: &'static str,
-        /// Since the first look that found it.
+        /// The time since the first poll that found it.
         lasted: Duration,
     },
 }
 
-/// The findings that have not ended: since when, and their last words.
+/// The open findings by code, each with its start time and last reported text.
 #[derive(Debug, Default)]
 pub struct Ongoing(BTreeMap<&'static str, (Moment, String)>);
 
@@ -56,12 +56,13 @@ impl Ongoing {
         self.0.keys().map(|code| (*code).to_owned()).collect()
     }
 
-    /// Lets the findings begin again that no earlier leader has `reported`.
+    /// Forgets the findings that no earlier leader has `reported`, so that they begin again.
     pub fn resume(&mut self, reported: &BTreeSet<String>) {
         self.0.retain(|code, _| reported.contains(*code));
     }
 
-    /// Takes in the problems of one look, by their codes. Only one that `is_whole` ends anything: the others leave findings out.
+    /// Records the problem texts of one poll, by code. Only a complete poll (`is_whole`) ends findings, since a partial
+    /// one omits some.
     pub fn note(&mut self, found: &BTreeMap<&str, &str>, is_whole: bool, now: Moment) -> Vec<Change> {
         let over = self.0.extract_if(.., |code, _| is_whole && !found.contains_key(code));
         let ended = over.map(|(code, (since, _))| Change::Ended {

@@ -1,4 +1,8 @@
-//! Volumes whose copies cannot simply be counted: they belong to different buckets, disagree on where they belong, or stand too close.
+//! Volumes for which counting copies is not enough.
+//!
+//! Inputs: the topology. Rule: copies that disagree on their replication get the highest one, and copies that share a
+//! failure domain are spread out. Invariant: no step is planned for a volume whose id two buckets share, or that is
+//! being erasure-coded.
 
 use std::collections::BTreeSet;
 
@@ -7,16 +11,17 @@ use quorate_model::{Finding, Severity};
 
 use super::{Slots, reserve, volumes_have};
 
-/// What is wrong with a volume, other than the number of its copies.
+/// A problem of a volume other than its number of copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Irregular {
-    /// Two volumes have one number: masters that had lost their state gave it out again, or a disk of another cluster was put in.
+    /// Two volumes have the same id: masters that lost their state reused it, or a disk from another cluster was added.
     Duplicate,
-    /// It has shards beside its copies: somebody encodes or decodes it, and takes the copies away one after the other.
+    /// The volume has both shards and copies: it is being erasure-coded or decoded, which removes its copies one by
+    /// one.
     Encoded,
-    /// A change of its replication was broken off between two servers.
+    /// A change of its replication was interrupted after reaching only some servers.
     Unsettled,
-    /// It has all its copies, but one failure would take more than one.
+    /// It has all its copies, but one rack or data centre failure would destroy more than one.
     Misplaced,
 }
 
@@ -28,7 +33,7 @@ impl Irregular {
         let (centers, racks, _) = first.placement.digits();
         let in_centers: BTreeSet<_> = places.iter().map(|place| &place.center).collect();
         let in_racks: BTreeSet<_> = places.iter().map(|place| (&place.center, &place.rack)).collect();
-        // Copies that are further apart than was asked for harm nobody.
+        // Copies that are further apart than required are harmless.
         let too_close = in_centers.len() <= centers || in_racks.len() <= centers + racks;
         if copies.iter().any(|(_, _, copy)| copy.collection != first.collection) {
             Some(Self::Duplicate)
@@ -37,13 +42,13 @@ impl Irregular {
         } else if copies.iter().any(|(_, _, copy)| copy.placement != first.placement) {
             Some(Self::Unsettled)
         } else {
-            // A torn copy is replaced first, by one that stands where it should.
+            // A torn copy is replaced first, by a correctly placed one.
             let is_sound = copies.iter().all(|(_, _, copy)| !copy.is_torn());
             (copies.len() == first.placement.copies() && too_close && is_sound).then_some(Self::Misplaced)
         }
     }
 
-    /// These volumes are so.
+    /// The finding and repair steps for `volumes`, which all have this irregularity.
     pub(super) fn trouble<'a>(self, topology: &'a Topology, volumes: &[VolumeId], free: &mut Slots<'a>) -> Trouble {
         let (code, severity, what, remedy) = match self {
             Self::Duplicate => (
@@ -94,8 +99,8 @@ impl Irregular {
     }
 }
 
-/// The highest replication counts, since volumes are never lowered; unless it has no place, for a bit may have flipped. The next look
-/// finds what copies are missing then.
+/// Gives all copies the highest of their replications, since a volume's replication is never lowered. One that no
+/// servers can satisfy is not applied, as it may be a flipped bit. The next poll finds the missing copies.
 fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
     let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
     let placement = placements.max_by_key(|it| (it.copies(), it.digits()))?;
@@ -108,7 +113,7 @@ fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
     })
 }
 
-/// A further copy, with which one of the others can be done without. The next look puts that one aside.
+/// Plans an additional copy that makes a misplaced one surplus. The next poll quarantines that one.
 fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
     let (from, volume) = super::source(topology, id)?;
     let mends = |new: &Place| {

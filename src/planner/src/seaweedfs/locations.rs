@@ -1,7 +1,10 @@
-//! Volumes whose servers may have a wrong list of the other copies, and then refuse writes.
+//! Tracks volumes whose servers may have cached a stale list of the other copies, and would then refuse writes.
 //!
-//! A volume server looks that list up at a write, and caches it for ten minutes, also if it is too short. It gets wrong when a copy moves. It
-//! is wrong from the start when a write comes while a copy is away: a server that hangs holds writes up until just then.
+//! A volume server looks up that list on a write and caches it for ten minutes, even if it is incomplete. It becomes
+//! stale when a copy moves. It is wrong from the start if a write arrives while a copy is missing, and a hung server
+//! delays writes until exactly that moment.
+//!
+//! Inputs: successive topologies. Rule: after either event, a volume is stale for the cache's lifetime.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,15 +12,15 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Topology, VolumeId, VolumeMap};
 
-/// For how long a volume server caches a list, and a little more.
+/// How long a volume server caches a list, plus a margin.
 const CACHED: Duration = Duration::from_secs(610);
 
-/// Every supervisor finds them by itself, whoever has moved a copy.
+/// The volumes with stale location caches. Every supervisor derives them itself, regardless of which one moved a copy.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StaleLocations {
-    /// When the masters last knew each volume.
+    /// When the masters last listed each volume.
     listed: VolumeMap<Moment>,
-    /// Who had each volume when it last took writes.
+    /// The holders of each volume when it last took writes.
     holders: VolumeMap<Vec<String>>,
     /// Volumes that lacked a copy while a server hung, and have taken no writes since.
     exposed: BTreeSet<VolumeId>,
@@ -25,11 +28,11 @@ pub(super) struct StaleLocations {
 }
 
 impl StaleLocations {
-    /// Takes in what the masters say now.
+    /// Records the masters' current topology.
     pub(super) fn observe(&mut self, topology: &Topology, a_server_hangs: bool, now: Moment) {
         let volumes = topology.volumes();
         self.until.retain(|_, until| now < *until);
-        // A new leader of the masters lacks volumes for a while.
+        // A newly elected master lacks some volumes for a while.
         self.listed.extend(volumes.iter().map(|id| (*id, now)));
         self.listed.retain(|_, then| now.since(*then) < CACHED);
         self.holders.retain(|id, _| self.listed.contains_key(id));
@@ -52,7 +55,7 @@ impl StaleLocations {
         self.until.insert(volume, now.after(CACHED));
     }
 
-    /// Takes over a fence. The cap bounds the effect of another supervisor's clock.
+    /// Restores a committed fence. The cap bounds the effect of another supervisor's clock.
     pub(super) fn restore(&mut self, volume: VolumeId, left: Duration, now: Moment) {
         let until = self.until.get_or_insert_with(volume, || now);
         *until = now.after(left.min(CACHED)).max(*until);

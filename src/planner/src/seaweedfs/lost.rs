@@ -1,4 +1,8 @@
-//! Volumes of which no copy is left. The masters do not know what they no longer hear of, so it is remembered here.
+//! Detects volumes with no copy left, and prevents the reuse of volume ids.
+//!
+//! The masters forget a volume that no server reports, so the supervisors keep an inventory. Inputs: successive
+//! topologies and the stored inventory. Rule: a volume that vanishes while one of its holders is down is lost; if all
+//! are up, it was deleted. A lost volume is reported for a day, or until a copy appears.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,28 +12,31 @@ use quorate_model::{Finding, Moment, Severity};
 
 use super::volumes_have;
 
-/// For how long a lost volume is told of.
+/// How long a lost volume is reported.
 const TOLD: Duration = Duration::from_hours(24);
-/// Of the volumes those that are named.
+/// The most volumes, buckets or servers that the finding names.
 const NAMED_MAX: usize = 5;
 
-/// Volume ids that are left out after the masters have forgotten theirs: volumes may have been made since the last look.
+/// The number of volume ids to skip after the masters have forgotten theirs, since volumes may have been created after
+/// the last poll.
 const ID_MARGIN: VolumeId = 1000;
 
-/// The id after which the masters must go on, if the highest that they know is below one that was `used`. They would give that out again.
+/// The id from which the masters must continue if their highest `known` id is below one already `used`. They would
+/// otherwise reuse it.
 #[must_use]
 pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
     (known < used).then(|| used.saturating_add(ID_MARGIN))
 }
 
-/// The id for a volume that the masters do not make, above the `highest` that anybody knows. They go on counting until they hear of it,
-/// and a supervisor that no longer leads may make one too: hence the margin, and any number as `chance`.
+/// The id for a volume that is created without the masters, above the `highest` known id. The masters keep counting
+/// until they learn of it, and a deposed supervisor may create one too: hence the margin and the random number
+/// `chance`.
 #[must_use]
 pub const fn spare_id(highest: VolumeId, chance: u32) -> Option<VolumeId> {
     highest.checked_add(ID_MARGIN + chance % ID_MARGIN)
 }
 
-/// Who had which volume.
+/// The inventory of which servers held each volume.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
     last: VolumeMap<LastSeen>,
@@ -38,7 +45,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// Takes in a stored inventory. A volume that is lost by either account stays lost until a copy is seen.
+    /// Merges a stored inventory. A volume that is lost in either stays lost until a copy is seen.
     pub fn merge(&mut self, stored: &VolumeMap<LastSeen>) {
         for (id, seen) in stored.iter() {
             if self.last.get(id).is_none_or(|own| !own.is_lost && own != seen) {
@@ -47,7 +54,7 @@ impl Memory {
         }
     }
 
-    /// What must outlast a restart.
+    /// The part of the inventory that must survive a restart.
     #[must_use]
     pub const fn volumes(&self) -> &VolumeMap<LastSeen> {
         &self.last
@@ -70,9 +77,10 @@ impl Memory {
         servers
     }
 
-    /// Notes what is there, and says what is not. A volume that vanishes while all its servers are up was deleted.
+    /// Records the volumes in `topology`, and reports the lost ones. A volume that vanishes while all its servers are
+    /// up was deleted.
     pub fn note(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
-        // After an election the masters hear of the servers one after the other.
+        // After an election, the servers register with the new master one by one.
         if topology.servers.is_empty() {
             return None;
         }
@@ -132,7 +140,8 @@ impl Memory {
         self.last.insert(id, seen);
     }
 
-    /// Collections that may have been deleted, and not lost: a server can die before it has told the masters of its part in that.
+    /// Collections that may have been deleted rather than lost: a server can die before it reports its part of a
+    /// deletion to the masters.
     #[must_use]
     pub fn maybe_deleted(&self) -> BTreeSet<String> {
         let is_gone = |last: &&LastSeen| last.is_lost && last.is_dwindling && !last.collection.is_empty();
@@ -148,12 +157,12 @@ impl Memory {
         gone
     }
 
-    /// A collection was deleted.
+    /// Forgets a deleted collection.
     pub fn forget(&mut self, collection: &str) {
         self.last.retain(|_, last| last.collection != collection);
     }
 
-    /// What is lost, as of the last [`Memory::note`].
+    /// The finding for the volumes that were lost as of the last [`Memory::note`].
     #[must_use]
     pub fn trouble(&self, topology: &Topology) -> Option<Trouble> {
         let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.is_lost).collect();

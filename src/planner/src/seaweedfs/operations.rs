@@ -105,7 +105,7 @@ pub struct Forecast {
     pub waiting: usize,
     /// The cost of the copies.
     pub estimate: Estimate,
-    /// What the operator may not expect.
+    /// Consequences that the operator may not expect.
     pub warnings: Vec<String>,
 }
 
@@ -113,7 +113,7 @@ pub struct Forecast {
 const DEFAULT_NAME: &str = "(default)";
 
 impl Forecast {
-    /// The effect in words, without the warnings.
+    /// Describes the effect, without the warnings.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let gets = self.rule.map_or_else(

@@ -1,4 +1,9 @@
-//! One planning round: which repairs are due, and why the others wait.
+//! One planning round: decides which repairs are due, and why the others wait.
+//!
+//! Inputs: a [`Situation`] and the [`History`] of earlier rounds. Rule: required comparisons go first, then repairs by
+//! severity, then routine comparisons. A step is due unless a [`Wait`] reason applies. Invariant: no step is due for a
+//! volume that has a running one, no copy of an unverified volume is removed, and the due copies fit on their targets'
+//! disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,26 +35,27 @@ pub struct Situation<'a> {
     pub running: &'a BTreeMap<VolumeId, Step>,
     /// Volumes with a corrupt copy whose location is unknown.
     pub unverified: &'a BTreeSet<VolumeId>,
-    /// No server has come or gone recently.
+    /// No server has joined or left recently.
     pub is_stable: bool,
-    /// An operator has asked for the repairs, so they do not wait for servers to return.
+    /// An operator has requested the repairs, so they do not wait for servers to return.
     pub is_forced: bool,
     /// The time.
     pub now: Moment,
 }
 
-/// What earlier rounds have learned.
+/// The state that is carried from one round to the next.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     /// Which copies are known to be equal.
     pub compared: Compared,
-    /// Where volumes were.
+    /// The last known location of each volume.
     pub inventory: Memory,
     grace: Grace,
     retries: BTreeMap<RetryKey, Retry>,
 }
 
-/// A volume whose copies cannot be compared or restored may still get further ones, and is then worth another attempt.
+/// The volume, whether the step only compares or restores, and its number of servers. A failed comparison thus delays
+/// no new copy, and is retried as soon as the volume has one.
 type RetryKey = (VolumeId, bool, usize);
 
 fn retry_key(step: &Step) -> RetryKey {
@@ -72,7 +78,7 @@ struct Retry {
 pub enum Wait {
     /// Its server may only be restarting.
     Grace,
-    /// Servers have just come or gone.
+    /// Servers have just joined or left.
     Stability,
     /// The missing copy is on a server in maintenance.
     Maintenance,

@@ -1,7 +1,8 @@
-//! Buckets with a policy: how many copies new data gets now, and what was written with fewer.
+//! Chooses the replication of new data under each policy, and raises volumes that were written with fewer copies.
 //!
-//! SeaweedFS refuses writes that cannot have all copies that the rule of their bucket asks for. So the rule follows the servers: down to the
-//! minimum while some are away, and up again after them. Existing volumes are never lowered.
+//! Inputs: the topology and the policies. Rule: SeaweedFS refuses writes that cannot get all copies of their bucket's
+//! filer rule, so that rule follows the available servers: down while some are missing, and up when they return.
+//! Invariant: a rule stays between the policy's minimum and target, and existing volumes are never lowered.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +103,7 @@ fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placeme
     let copies = (policy.minimum..=policy.copies).rev();
     let mut placements = copies.flat_map(|copies| policy.placements(copies));
     let possible = placements.find(|placement| layouts.accepts(bucket, *placement));
-    // Nothing will do: writes wait for the servers that are missing, and not for one more.
+    // No placement is possible. With the minimum, writes wait for as few servers as the policy allows.
     possible.unwrap_or_else(|| {
         policy
             .placements(policy.minimum)
@@ -111,7 +112,7 @@ fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placeme
     })
 }
 
-/// Whether a new volume has a place on the servers that are `there`.
+/// Whether a new volume with this placement fits on the servers that pass the filter `there`.
 pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn(&String) -> bool) -> bool {
     let (centers, racks, servers) = placement.digits();
     let mut free: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
@@ -127,7 +128,8 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn
     free.len() > centers && free.values().any(main)
 }
 
-/// Buckets that get fewer copies than wanted, and volumes that have fewer although there are servers for them.
+/// Reports buckets whose new data gets fewer copies than the target, and volumes below the target although there are
+/// enough servers.
 pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<Trouble> {
     let layouts = WritableLayouts::of(topology);
     let rules = layouts.rules(policies);
@@ -188,7 +190,7 @@ fn below_policy<'a>(
         let Some((rule, policy)) = rules.get(&volume.collection).zip(policies.get(&volume.collection)) else {
             continue;
         };
-        // One that lacks copies by its own measure gets those first.
+        // A volume that lacks copies under its own replication gets those first.
         let is_sound = copies.iter().all(|(_, _, copy)| copy.damage.is_none()) || copies.len() == 1;
         let whole = copies.len() == volume.placement.copies() && is_sound && Irregular::of(topology, id).is_none();
         // Data with a single copy does not wait until the whole target can be met.
@@ -222,7 +224,7 @@ steps,
 })
 }
 
-/// All missing copies at once: from the first moment on until they are there the volume takes no writes.
+/// Plans all additional copies in one step, because the volume takes no writes from its start until all of them exist.
 fn raise<'a>(topology: &'a Topology, id: VolumeId, placement: Placement, free: &mut Slots<'a>) -> Option<Step> {
     let holders: Vec<_> = topology.copies(id).collect();
     let size = holders.iter().map(|(_, _, volume)| volume.size).max()?;

@@ -1,4 +1,4 @@
-//! How long steps take.
+//! Estimates the duration of repair steps.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::Bytes;
 use quorate_model::seaweedfs::{Busy, Step};
 
-/// Steps that an estimate schedules, at a quadratic cost.
+/// The most steps that an estimate simulates, since the cost is quadratic.
 const SAMPLE_MAX: usize = 512;
 /// The assumed rate of a copy without a limit, in MiB/s: a network of 1 Gbit/s.
 const ASSUMED_MIB: u64 = 100;
@@ -49,9 +49,9 @@ impl fmt::Display for Estimate {
     }
 }
 
-/// How long these steps take if each copies so many bytes a second, and begins as soon as its servers are free.
+/// The total duration of `steps`, if each copies at its `bytes_per_second` and starts as soon as its servers are free.
 ///
-/// It counts with one copy at a time for each server and rate: two would share its disk.
+/// It assumes one copy at a time per server and rate, since two would share the disk.
 #[must_use]
 pub fn duration(steps: &[&Step], bytes_per_second: impl Fn(&Step) -> u64) -> Duration {
     let takes = |step: &Step| Duration::from_secs_f64(step.bytes() as f64 / bytes_per_second(step).max(1) as f64);

@@ -1,6 +1,8 @@
-//! Which copy is checked next, and what the checks have found.
+//! Schedules the checks of each copy, and keeps their results.
 //!
-//! A new copy may have lost its files, and one that has become read-only may be torn; the index tells. Bits that flip show only when an object is read, so all are read once a week.
+//! Inputs: the topology, check results and completed steps. Rule: a new copy may have lost its files and a newly
+//! read-only one may be torn, so both get a tail check, which needs only the index. Flipped bits show only when an
+//! object is read, so all objects are read once a week. Invariant: a failed check never clears known damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,42 +10,42 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Damage, Step, Topology, Volume, VolumeId};
 
-/// Between two readings of a copy, unless it has doubled in size.
+/// The interval between two checks of a copy, unless it has doubled in size.
 const READ_EVERY: Duration = Duration::from_hours(7 * 24);
-/// The same for a copy with damage: its objects may have been uploaded again.
+/// The interval for a damaged copy, whose objects may have been uploaded again.
 const DAMAGED_EVERY: Duration = Duration::from_hours(1);
-/// After a check that failed.
+/// The delay after a failed check.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// How far a check goes.
+/// The thoroughness of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Depth {
-    /// Whether data and index are there, and end alike.
+    /// Checks that the data and index files exist and end at the same object.
     Tail,
-    /// Whether every object matches its checksum.
+    /// Checks that every object matches its checksum.
     Objects,
 }
 
 /// One copy to check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Check {
-    /// Of which volume.
+    /// The volume.
     pub volume: VolumeId,
     /// `host:port` of its server.
     pub at: String,
-    /// How far.
+    /// The kind of check.
     pub depth: Depth,
-    /// Another copy was put aside, which may have been the only sound one.
+    /// Another copy, possibly the only intact one, was quarantined.
     pub is_urgent: bool,
     size: u64,
     read_only: bool,
 }
 
-/// What is known of the files of each copy.
+/// The check results for each copy.
 #[derive(Debug, Clone, Default)]
 pub struct Scrub {
     checked: BTreeMap<(VolumeId, String, Depth), Checked>,
-    /// Copies that stayed when another one was put aside, until their objects were read.
+    /// Copies that remained when another was quarantined, until their objects have been read.
     urgent: BTreeSet<(VolumeId, String)>,
 }
 
@@ -56,7 +58,7 @@ struct Checked {
 }
 
 impl Scrub {
-    /// Writes what was found into a new topology, and forgets what no longer holds.
+    /// Marks the known damage in a new topology, and forgets results that are out of date.
     pub fn mark(&mut self, topology: &mut Topology) {
         self.checked.retain(|(volume, at, depth), checked| {
             let Some(volumes) = topology.servers.get_mut(at).map(|server| &mut server.volumes) else {
@@ -68,7 +70,7 @@ impl Scrub {
             {
                 return false;
             }
-            // `Tail` comes first: a torn copy goes, whatever else is wrong with it.
+            // `Tail` sorts first, so `Torn` wins: a torn copy is replaced regardless of other damage.
             if let Some(damage) = &checked.damage
                 && let Some(copy) = volumes.get_mut(volume)
             {
@@ -89,7 +91,7 @@ impl Scrub {
         let check = |at: &String, volume: VolumeId, copy: &Volume| {
             let last = self.checked.get(&(volume, at.clone(), depth));
             let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
-            // Also one that seems empty: the masters hear the numbers of a new copy five seconds late.
+            // Includes copies that seem empty: the masters receive a new copy's counters five seconds late.
             is_due.then(|| self.check(volume, at, copy, depth))
         };
         let copies = topology
@@ -142,7 +144,8 @@ impl Scrub {
         corrupt.map(|((volume, _, _), _)| *volume).collect()
     }
 
-    /// Notes what a check has found. New damage may have been copied from another server, so the other copies are due at once.
+    /// Records the result of a check. New damage may have been copied from another server, so the other copies become
+    /// due at once.
     pub fn note(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
         let before = self.checked.get(&(check.volume, check.at.clone(), check.depth));
         if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
@@ -159,14 +162,15 @@ impl Scrub {
         self.keep(check, damage, again);
     }
 
-    /// Notes that a check has failed. What was found before still holds.
+    /// Records a failed check and schedules a retry. The previous result is kept.
     pub fn postpone(&mut self, check: Check, now: Moment) {
         let before = self.checked.remove(&(check.volume, check.at.clone(), check.depth));
         self.keep(check, before.and_then(|before| before.damage), now.after(RETRY_AFTER));
     }
 
-    /// A copy that a step has mended is checked again. So are those that stay when one was put aside: their indexes were compared, and not
-    /// their objects. To read them beforehand would keep the volume from taking writes for as long.
+    /// Schedules a new check of the copy that `step` has repaired. After a quarantine the remaining copies are checked,
+    /// since only their indexes were compared. Reading their objects beforehand would block writes to the volume for
+    /// that long.
     pub fn mended(&mut self, step: &Step) {
         if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
             for depth in [Depth::Tail, Depth::Objects] {

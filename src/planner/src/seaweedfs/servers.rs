@@ -1,4 +1,5 @@
-//! What to say of the servers: those that hang, are gone or full, and those that have the names of objects.
+//! Findings about servers: volume servers that hang, are gone or are full, and failures of masters, filers and
+//! gateways.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ pub(super) fn none_registered() -> Trouble {
     }
 }
 
-/// What to say of volume servers that hang; they count as lost.
+/// The finding for hung volume servers, which count as lost.
 #[must_use]
 pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
@@ -32,7 +33,7 @@ pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
     })
 }
 
-/// What to say of masters that do not answer, of `all`.
+/// The finding for unresponsive masters. `all` is the number of masters.
 #[must_use]
 pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<Trouble> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
@@ -51,7 +52,7 @@ steps: Vec::new(),
     })
 }
 
-/// Commands of `weed shell` that copy, move or delete copies by rules of their own.
+/// Commands of `weed shell` that copy, move or delete copies independently of Quorate.
 const COMPETING: [&str; 4] = [
     "volume.fix.replication",
     "volume.balance",
@@ -59,13 +60,14 @@ const COMPETING: [&str; 4] = [
     "volume.fsck",
 ];
 
-/// What to say of the scripts that the masters run every few minutes, one command a line. `servers`: how many volume servers there are.
+/// The finding for harmful commands in the masters' periodic maintenance scripts. `text` has one command per line, and
+/// `servers` is the number of volume servers.
 #[must_use]
 pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
     let commands = text
         .split(['\n', ';'])
         .filter_map(|line| line.split_whitespace().next());
-    // On three servers one has five of the 14 shards, and four may be lost.
+    // With three servers, one holds five of the 14 shards, but only four may be lost.
     let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
     let found: Vec<&str> = commands.filter(harms).collect();
     (!found.is_empty()).then(|| {
@@ -85,7 +87,7 @@ steps: Vec::new(),
     })
 }
 
-/// What to say of volume servers that were there and are gone. Copies are made elsewhere after `grace_s` seconds.
+/// The finding for known volume servers that have disappeared. Their volumes are re-replicated after `grace_s` seconds.
 #[must_use]
 pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
     let names: Vec<&str> = gone.iter().map(String::as_str).collect();
@@ -103,7 +105,8 @@ steps: Vec::new(),
 })
 }
 
-/// What to say while the masters' leader does not hear of volume servers that run: after an election they come one after the other.
+/// The finding for running volume servers that have not registered with the leading master. After an election they
+/// register one by one.
 #[must_use]
 pub fn unheard(running: &BTreeSet<String>) -> Trouble {
     let names: Vec<&str> = running.iter().map(String::as_str).collect();
@@ -121,7 +124,7 @@ pub fn unheard(running: &BTreeSet<String>) -> Trouble {
     }
 }
 
-/// The same for a single look, which cannot know who runs.
+/// The equivalent for a one-off check, which cannot know which servers are running.
 #[must_use]
 pub fn new_leader() -> Trouble {
     Trouble {
@@ -135,14 +138,16 @@ pub fn new_leader() -> Trouble {
     }
 }
 
-/// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but looks only once a minute.
+/// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but checks only once a
+/// minute.
 #[must_use]
 pub fn exhausted(room: &BTreeMap<String, Disk>) -> BTreeSet<String> {
     let full = room.iter().filter(|(_, disk)| disk.free < disk.reserve);
     full.map(|(server, _)| server.clone()).collect()
 }
 
-/// Volume servers whose disk has no room for another copy get none, and the copies of [`exhausted`] ones count as read-only; says which.
+/// Reports the volume servers without disk space for another copy. In `topology`, it clears their free slots and marks
+/// the copies of [`exhausted`] ones as read-only.
 #[must_use]
 pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<Trouble> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
@@ -181,17 +186,17 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<T
     })
 }
 
-/// What cannot be read from the filers, and why.
+/// A failed read from the filers, with its error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unread {
-    /// Names of objects: their database is away.
+    /// Object names: the metadata store is unavailable.
     Names(String),
-    /// A file with rules for copies.
+    /// A file with replication settings.
     Rules(String),
 }
 
-/// What to say of the filers, which have the names of all objects. `answer`: whether each that the masters know answers. `unread`: what one
-/// that answers cannot read.
+/// The finding for the filers, which hold all object names. `answer`: whether each filer that the masters list
+/// responds. `unread`: a failed read from one that does.
 #[must_use]
 pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Option<Trouble> {
     let silent = answer.iter().filter(|(_, answers)| !**answers);
@@ -227,7 +232,8 @@ pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Optio
     })
 }
 
-/// What to say of the S3 gateways: whether each that the masters know answers. Without any nothing is wrong, unless there were some.
+/// The finding for the S3 gateways. `answer`: whether each gateway that the masters list responds. Having none is a
+/// problem only if there were some before.
 #[must_use]
 pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Trouble> {
     let silent = answer.iter().filter(|(_, answers)| !**answers);
@@ -258,7 +264,7 @@ pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Tro
     })
 }
 
-/// Filers or gateways: any one of them can do the work of all.
+/// A kind of stateless server, of which any one can do the work of all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Front {
     /// Filers.
@@ -267,7 +273,8 @@ pub enum Front {
     Gateways,
 }
 
-/// What to say if one is left. The masters forget a server that has died, so only `most`, the most that answered together, misses it.
+/// The finding for a single remaining filer or gateway. The masters forget a dead server, so it is missed only by
+/// comparison with `most`, the largest set that responded at the same time.
 #[must_use]
 pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: &BTreeSet<String>) -> Option<Trouble> {
     let (left, _) = answer

@@ -1,4 +1,5 @@
-//! Erasure-coded volumes. Nothing is done to them; it is said when one server's loss would be their end.
+//! Reports erasure-coded volumes that are unreadable, or would be after the loss of one server. They are never
+//! repaired.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
             volumes.entry(*id).or_default().push((address, *shards));
         }
     }
-    // While it is encoded its copies are still there.
+    // A volume that is still being encoded also has its ordinary copies.
     volumes.retain(|id, _| topology.volume(*id).is_none());
     let left = |holders: &[(&String, u32)], lost: Option<&String>| {
         let others = holders.iter().filter(|(address, _)| Some(*address) != lost);

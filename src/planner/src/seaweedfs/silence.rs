@@ -1,4 +1,12 @@
-//! Which volume servers hang or are full, and which volumes were just repaired: the reasons for a fence, and when they end.
+//! The failure detector for volume servers: decides which volumes are fenced, and when a fence ends.
+//!
+//! Inputs: this supervisor's pings, the masters' pings, the other supervisors' votes, free disk space and the topology.
+//!
+//! Rule: a server is fenced once this supervisor has missed it twice, and most masters and enough other supervisors
+//! miss it too. The fence ends when it answers. Full servers and volumes whose copies have just moved are fenced as
+//! well.
+//!
+//! Invariant: this supervisor's own pings are never enough to fence a server or to count it as lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,44 +22,45 @@ use super::withheld::{are_few, withheld};
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
-/// Parents end their connections to a server that hangs after about so long.
+/// Agents close their connections to a hung server after about this time.
 const HOPELESS_AFTER: Duration = Duration::from_secs(8);
-/// A silent server that the masters still list after so long hangs. They drop a dead one sooner.
+/// A silent server that the masters still list after this time is hung. They drop a dead one sooner.
 const HANGS_AFTER: Duration = Duration::from_secs(4);
-/// Writes that it has held up go on within so long after it was last listed.
+/// Writes that a hung server has delayed resume within this time after it was last listed.
 const HELD_UP: Duration = Duration::from_secs(30);
-/// A look shows a volume within so long after it was made.
+/// A new volume appears in a poll within this time.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
-/// Volumes that are made between two rounds of pings.
+/// The most volumes that are created between two rounds of pings.
 const ALLOCATIONS_MAX: usize = 16;
 
-/// What one supervisor has found, ping after ping.
+/// One supervisor's state of the failure detector.
 #[derive(Debug, Clone, Default)]
 pub struct Silence {
     /// Servers that have missed the last ping.
     missed: BTreeSet<String>,
-    /// Those that have missed another one, and the masters' too; since when.
+    /// Servers that have also missed a second ping and the masters' pings, and since when.
     silent: BTreeMap<String, Moment>,
-    /// Those of them that other supervisors have missed as well.
+    /// The silent servers that other supervisors have missed as well.
     fenced: BTreeSet<String>,
-    /// Servers whose disk takes nothing more.
+    /// Servers below their minimum free space.
     exhausted: BTreeSet<String>,
     stale: StaleLocations,
     /// When a server was last seen to hang.
     hung: Option<Moment>,
-    /// When a bucket last got a volume with such copies.
+    /// When each bucket was last allocated a volume with this placement.
     allocated: BTreeMap<(String, Placement), Moment>,
 }
 
 impl Silence {
-    /// Servers that the masters shall ping, at the same time as this supervisor does again.
+    /// The servers that the masters should ping, at the same time as this supervisor's next ping.
     #[must_use]
     pub fn suspects(&self) -> Vec<String> {
         let new = self.missed.iter().filter(|server| !self.silent.contains_key(*server));
         new.cloned().collect()
     }
 
-    /// Takes in a round of pings: the servers that this supervisor has `missed`, and the suspects that most masters have.
+    /// Records a round of pings: the servers that this supervisor has `missed`, and the suspects that most masters have
+    /// missed.
     pub fn pinged(&mut self, missed: BTreeSet<String>, by_masters: &BTreeSet<String>, now: Moment) {
         self.silent.retain(|server, _| missed.contains(server));
         self.fenced.retain(|server| missed.contains(server));
@@ -64,13 +73,13 @@ impl Silence {
         }
     }
 
-    /// Takes in where the copies are now.
+    /// Records the current locations of the copies.
     pub fn observe(&mut self, topology: &Topology, now: Moment) {
         let hangs = self.hung.is_some_and(|then| now.since(then) < HELD_UP);
         self.stale.observe(topology, hangs, now);
     }
 
-    /// Takes over the committed fences, and fences the volumes that gained a copy after the last commit.
+    /// Restores the committed fences, and fences the volumes that gained a copy after the last commit.
     pub fn restore(&mut self, state: &State, topology: &Topology, now: Moment, unix: UnixMillis) {
         for (id, until) in state.fences.iter() {
             self.stale
@@ -120,13 +129,14 @@ impl Silence {
         self.missed.contains(server) && !self.fenced.contains(server)
     }
 
-    /// What the other supervisors are told.
+    /// This supervisor's vote, which is sent to the others.
     #[must_use]
     pub fn opinion(&self) -> Vec<Fence> {
         self.missed.iter().cloned().map(|server| Fence { server }).collect()
     }
 
-    /// Takes in what the others say, of which `needed` must agree. Returns the servers that are fenced from now on, until they answer.
+    /// Counts the other supervisors' votes, of which `needed` must agree. Returns the newly fenced servers, which stay
+    /// fenced until they answer.
     pub fn agree(&mut self, others: &[Opinion<Fence>], needed: usize) -> Vec<String> {
         let names = |other: &Opinion<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
         let is_agreed = |server: &&String| others.iter().filter(|other| names(other, server)).count() >= needed;
@@ -140,7 +150,8 @@ impl Silence {
         self.silent_for(LOST_AFTER, now)
     }
 
-    /// Those whose repairs under way are given up. A copy begins anew then, and its own load may be what delays the pings.
+    /// Servers whose running repairs are aborted. The timeout is long because a copy must then start over, and its own
+    /// load may be delaying the pings.
     #[must_use]
     pub fn hopeless(&self, now: Moment) -> BTreeSet<String> {
         self.silent_for(HOPELESS_AFTER, now)
@@ -151,12 +162,12 @@ impl Silence {
         silent.map(|(server, _)| server.clone()).collect()
     }
 
-    /// Takes in the servers that are [`exhausted`](super::exhausted) by their own word.
+    /// Records the servers whose own disk reports show them as [`exhausted`](super::exhausted).
     pub fn measured(&mut self, exhausted: BTreeSet<String>) {
         self.exhausted = exhausted;
     }
 
-    /// A step was tried. Afterwards copies may be at other servers than before.
+    /// Records an attempted step, after which the volume's copies may be on different servers.
     pub fn tried(&mut self, step: &Step, now: Moment) {
         match step {
             Step::Copy { volume, .. } | Step::Raise { volume, .. } => self.stale.add(*volume, now),
@@ -164,19 +175,20 @@ impl Silence {
         }
     }
 
-    /// The volumes in which the masters shall give out no places now, as [`withheld`] names them.
+    /// The volumes to which the masters must currently assign no writes; see [`withheld`].
     #[must_use]
     pub fn withheld(&self, topology: &Topology, now: Moment) -> BTreeMap<VolumeId, String> {
         withheld(topology, &(&self.fenced | &self.exhausted), &self.stale.volumes(now))
     }
 
-    /// Whether the masters still count on a server that is fenced.
+    /// Whether the masters still list a fenced server, unless more than half of all servers are fenced.
     #[must_use]
     pub fn misleads(&self, topology: &Topology) -> bool {
         self.fenced.iter().any(|server| topology.servers.contains_key(server)) && are_few(topology, &self.fenced)
     }
 
-    /// The volumes to make now, for buckets that a fence leaves without any (docs/decisions/seaweedfs-hangs.md). Each is named once.
+    /// The volumes to create now, for buckets that a fence leaves without a writable one
+    /// (docs/decisions/seaweedfs-hangs.md). Each is returned once.
     pub fn allocate(&mut self, topology: &Topology, policies: &Policies, now: Moment) -> Vec<Allocation> {
         self.allocated.retain(|_, then| now.since(*then) < SHOWN_WITHIN);
         if !self.misleads(topology) {

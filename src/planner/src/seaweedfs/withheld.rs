@@ -1,7 +1,10 @@
-//! Volumes in which the masters should give out no places for now.
+//! Chooses the volumes to fence, so that the masters assign no writes to them.
 //!
-//! A volume server that is frozen keeps its connections, and whoever writes through it waits for up to two minutes. And a server that has had
-//! a volume for long knows for ten minutes where the other copies were: after a repair it fails to write to them.
+//! A frozen volume server keeps its connections open and stalls writes for up to two minutes. After a repair, a server
+//! writes to cached copy locations for ten minutes, and fails.
+//!
+//! Inputs: the topology, the silent servers and the recently repaired volumes. Rule: their volumes are fenced.
+//! Invariant: a bucket's volumes are fenced only if it has another writable volume, or room for one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +12,11 @@ use quorate_model::seaweedfs::{Topology, VolumeId};
 
 use super::policy::has_room;
 
-/// For each such volume a server that has it. `silent` are servers that nobody reaches, `repaired` volumes whose copies have moved of late.
+/// The volumes to fence, each with a server that has it. `silent` are unreachable servers, and `repaired` are volumes
+/// whose copies have moved recently.
 ///
-/// A bucket that could not be written to at all then keeps its repaired volumes, and if need be the others: slow is better than not at all.
+/// If that would leave a bucket unwritable, its repaired volumes stay open, and if necessary the others too: slow
+/// writes are better than none.
 #[must_use]
 pub fn withheld(
     topology: &Topology,
@@ -23,12 +28,12 @@ pub fn withheld(
     withheld
 }
 
-/// Whether these servers are believed to be silent. More than half of them at once: rather our own network.
+/// Whether at most half of the servers are silent. If more are, the supervisors' own network is the likelier cause.
 pub(super) fn are_few(topology: &Topology, silent: &BTreeSet<String>) -> bool {
     silent.len() * 2 <= topology.servers.len()
 }
 
-/// All such volumes of the buckets that can do without them.
+/// The volumes to fence in those buckets that stay writable without them.
 fn as_far_as_possible(
     topology: &Topology,
     silent: &BTreeSet<String>,
@@ -62,8 +67,8 @@ fn as_far_as_possible(
         .collect()
 }
 
-/// The volumes whose mark is to be lifted. `marked`: those that may have one. The masters would give out places in a volume with a read-only
-/// copy too, so that one waits.
+/// The volumes whose read-only mark is to be lifted, out of those that may be `marked`. A volume with a read-only copy
+/// keeps its mark, or the masters would assign writes to it.
 #[must_use]
 pub fn released(
     topology: &Topology,

@@ -49,7 +49,7 @@ fn a_replication_that_has_no_place_is_not_passed_on() {
     assert_eq!(steps(&topology), [""; 0]);
 }
 
-/// The sound copy that had come back was put aside, each time.
+/// The intact copy that has returned must not be the one that is quarantined.
 #[test]
 fn s40_no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
     let mut topology = servers(&[1, 2, 3], 5);
@@ -72,7 +72,8 @@ fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     assert!(matches!(&found.troubles[0].steps[..], [Step::PutAside { any_of, .. }] if *any_of == ["1", "2"]));
 }
 
-/// Takes in a look at some second, and says which volumes have had their grace of a minute.
+/// Returns a function that records a poll at a given second, and returns the volumes whose one-minute grace period has
+/// ended.
 fn looks() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
     let (mut grace, length) = (Grace::default(), Duration::from_secs(60));
     move |topology, seconds| {

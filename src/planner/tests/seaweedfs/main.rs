@@ -368,7 +368,7 @@ fn further_copies_are_spread_over_the_slots_that_there_are() {
     assert!(below.remedy.contains("no server with room"));
 }
 
-/// Nothing was said until a server was lost, and its volumes stayed at one copy.
+/// Without this finding, the shortage would show only after a server is lost, and its volumes would stay at one copy.
 #[test]
 fn too_few_slots_for_a_repair_are_told_before_the_loss() {
     let mut topology = servers(&[1, 2, 3, 4], 2);
