@@ -1,4 +1,4 @@
-//! Where a server is spoken to: gRPC has a port of its own.
+//! Converts between the HTTP and gRPC addresses of a server.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use quorate_model::seaweedfs::Topology;
 
 use crate::Error;
 
-/// For what takes milliseconds.
+/// The timeout of calls that normally take milliseconds.
 pub(crate) const LIMIT: Duration = Duration::from_secs(10);
 
-/// gRPC is ten thousand above, unless an address says otherwise.
+/// The gRPC port is the HTTP port plus this, unless the address names it.
 const GRPC_ABOVE: u16 = 10_000;
 
 /// The gRPC `host:port` of `host:port` or `host:port.grpcport`.
@@ -37,7 +37,7 @@ pub(crate) fn with_grpc(seen: &Topology, address: &str) -> String {
     }
 }
 
-/// `host:port` for HTTP, from the same.
+/// The HTTP `host:port` of `host:port` or `host:port.grpcport`.
 #[must_use]
 pub fn http_address(address: &str) -> &str {
     let ports = address.rfind(':').unwrap_or_default();
@@ -45,7 +45,7 @@ pub fn http_address(address: &str) -> &str {
     grpc.and_then(|dot| address.get(..dot)).unwrap_or(address)
 }
 
-/// Of `host:port`.
+/// The port of `host:port`.
 pub(crate) fn port(address: &str) -> Option<u16> {
     address.rsplit_once(':')?.1.parse().ok()
 }

@@ -13,16 +13,16 @@ use tonic_prost::ProstCodec;
 use crate::Error;
 use crate::pool::Pool;
 
-/// Of one message, in bytes: lists of many thousand volumes.
+/// The maximum message size in bytes. A topology can list many thousands of volumes.
 const MESSAGE_MAX: usize = 1 << 30;
 
-/// A server that answers calls.
+/// A gRPC connection to one server.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
     pub(crate) address: String,
     channel: Channel,
     pool: Pool,
-    /// Calls end at once while a volume server of this name is said to hang.
+    /// Calls fail immediately while the volume server with this name is marked as hung.
     name: Option<String>,
 }
 
@@ -36,7 +36,7 @@ impl Server {
         }
     }
 
-    /// One that is not waited for while it hangs. `name`: as the topology has it.
+    /// Makes calls fail while this server is marked as hung. `name` is its address in the topology.
     pub(crate) fn named(self, name: &str) -> Self {
         Self {
             name: Some(name.to_owned()),
@@ -44,7 +44,7 @@ impl Server {
         }
     }
 
-    /// Waits for the next answer of a call.
+    /// Waits for the next reply of a call, for at most `limit`.
     async fn within<T>(
         &self,
         call: &'static str,
@@ -77,7 +77,7 @@ impl Server {
         }
     }
 
-    /// The answer of a call that tells its error in a field: nothing if that is empty.
+    /// Checks a reply that reports its error in a field. An empty field means success.
     pub(crate) fn accepted(&self, call: &'static str, error: String) -> Result<(), Error> {
         if error.is_empty() {
             return Ok(());
@@ -95,7 +95,7 @@ impl Server {
         Ok(client)
     }
 
-    /// One question, one answer. `call`: `/package.Service/Method`.
+    /// A unary call. `call`: `/package.Service/Method`.
     pub(crate) async fn ask<Q, A>(&self, call: &'static str, question: Q, limit: Duration) -> Result<A, Error>
     where
         Q: Message + 'static,
@@ -108,7 +108,7 @@ impl Server {
         Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner())
     }
 
-    /// One question, many answers, none of which may take longer than `limit`.
+    /// A server-streaming call. `limit` applies to each reply.
     pub(crate) async fn follow<Q, A>(
         &self,
         call: &'static str,

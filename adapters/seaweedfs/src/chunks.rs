@@ -16,17 +16,17 @@ use crate::{Client, Error};
 
 /// Entries that are checked at a time without a rate limit.
 const AT_ONCE: usize = 8;
-/// The least that a read costs a disk, in bytes.
+/// The minimum cost of a disk read, in bytes.
 const SEEK: u64 = 64 << 10;
 /// Seconds to wait for volume servers to register with a new master.
 const WARM_UP_MAX: u32 = 20;
 
 impl Client {
-    /// Finds the objects with a missing chunk, and passes each path to `report`. None if the cluster has no filer.
-    /// One copy of each chunk is read, at up to `bytes_per_second`; 0: no limit.
+    /// Finds the objects with a missing chunk, and passes each path to `report`. None if the cluster has no filer. One
+    /// copy of each chunk is read, at up to `bytes_per_second`; 0: no limit.
     ///
     /// # Errors
-    /// A server whose answer is needed gives none.
+    /// A required server does not respond.
     pub async fn find_broken(
         &self,
         topology: &Topology,

@@ -1,4 +1,4 @@
-//! Looks at volumes and their copies.
+//! The client of a SeaweedFS cluster: reads the topology and checks copies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::{Error, Tls};
 /// Volumes whose copies are compared at the same time.
 const COMPARED_AT_ONCE: usize = 8;
 
-/// Speaks to the masters' leader, and to volume servers. Its clones share their connections.
+/// A client of the leading master and the volume servers. Its clones share their connections.
 #[derive(Debug, Clone)]
 pub struct Client {
     /// `host:port`, or `host:port.grpcport`.
@@ -34,7 +34,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// By way of any of these masters: `host:port`, or `host:port.grpcport` where that is not ten thousand above.
+    /// Creates a client for these masters: `host:port`, or `host:port.grpcport` if the gRPC port is not the HTTP port
+    /// plus 10,000.
     #[must_use]
     pub fn new(masters: Vec<String>, tls: Option<Tls>) -> Self {
         quorate_dns::prefetch(&masters);
@@ -47,7 +48,7 @@ impl Client {
         }
     }
 
-    /// How many masters it knows.
+    /// The number of configured masters.
     #[must_use]
     pub const fn masters(&self) -> usize {
         self.masters.len()
@@ -59,7 +60,7 @@ impl Client {
         self.pool.tls.is_some()
     }
 
-    /// What the masters' leader knows of all volumes.
+    /// Reads the topology from the leading master.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -86,15 +87,16 @@ impl Client {
         Ok(topology)
     }
 
-    /// Keeps SeaweedFS's own repairs away.
+    /// Takes the admin lock, which excludes SeaweedFS's own repairs.
     ///
     /// # Errors
-    /// Somebody holds the lock.
+    /// Another client holds the lock.
     pub async fn lock(&self, client: &str) -> Result<Lock, Error> {
         Lock::take(self.leader().await?, "shell", client).await
     }
 
-    /// Which of these steps would find something to do, and how many objects copies lack. Servers that do not tell are passed over.
+    /// The steps whose copies differ, each with the number of missing objects. A step is skipped if one of its servers
+    /// fails.
     pub async fn unlike(&self, seen: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
@@ -109,7 +111,8 @@ impl Client {
         comparing.filter_map(ready).collect().await
     }
 
-    /// Whether the masters list the volumes of these steps as their servers have them. Whoever does not tell is passed over.
+    /// Whether the masters' topology agrees with the servers about the volumes of these steps. Unresponsive servers are
+    /// skipped.
     pub async fn are_heard(&self, steps: &[Step]) -> bool {
         let Ok(seen) = self.look().await else { return true };
         for (step, at) in steps
@@ -128,7 +131,7 @@ impl Client {
         true
     }
 
-    /// Whether the copy `at` a server is torn, or has lost its files. Of one that is read-only it reads the index.
+    /// Checks whether the copy on server `at` is torn or has lost its files. For a read-only copy this reads the index.
     ///
     /// # Errors
     /// The server does not answer.
@@ -137,13 +140,14 @@ impl Client {
         let is_torn = match replicas.status_if_any(at).await? {
             Some(status) if status.read_only => replicas.copy_at(at, &[]).await?.access == Access::Torn,
             Some(_) => replicas.is_unlinked(at).await?,
-            // Put aside since the masters were asked.
+            // The copy was unmounted after the topology was read.
             None => false,
         };
         Ok(is_torn.then_some(Damage::Torn))
     }
 
-    /// Whether objects of that copy are corrupt. Its server reads all of them, so many bytes a second at most; 0: no limit.
+    /// Checks the copy on server `at` for corrupt objects. The server reads all of them, at up to `bytes_per_second`;
+    /// 0: no limit.
     ///
     /// # Errors
     /// The server does not answer, or has no such copy.

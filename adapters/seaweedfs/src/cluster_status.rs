@@ -1,4 +1,4 @@
-//! `GET /cluster/status` of a master. It needs no certificate, so the parent of a server can ask it too.
+//! `GET /cluster/status` of a master. It needs no certificate, so agents can call it too.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ pub(crate) struct ClusterStatus {
     pub(crate) highest: VolumeId,
 }
 
-/// Asks masters over HTTP, and keeps its connections.
+/// An HTTP client for the masters' status, with persistent connections.
 #[derive(Debug)]
 pub struct StatusClient {
     http: reqwest::Client,
@@ -29,10 +29,10 @@ pub struct StatusClient {
 }
 
 impl StatusClient {
-    /// `limit`: for each answer.
+    /// Creates a client. `limit` is the timeout of each request.
     ///
     /// # Errors
-    /// The HTTP client cannot be made.
+    /// The HTTP client cannot be built.
     pub fn new(limit: Duration) -> Result<Self, Error> {
         let http = reqwest::Client::builder().no_proxy().tls_certs_only([]);
         let http = http
@@ -48,7 +48,7 @@ impl StatusClient {
         self.http.get(url).send().await?.error_for_status()?.json().await
     }
 
-    /// Asks all at once. `masters`: `host:port`, or `host:port.grpcport`.
+    /// Queries all masters concurrently. `masters`: `host:port`, or `host:port.grpcport`.
     pub async fn roles(&self, masters: &[String]) -> BTreeMap<String, MasterRole> {
         let ask = async |master: &String| {
             let role = match self.status(master).await {
@@ -62,7 +62,7 @@ impl StatusClient {
         join_all(masters.iter().map(ask)).await.into_iter().collect()
     }
 
-    /// Where servers call this master over gRPC; nothing if its name cannot be looked up in time.
+    /// The gRPC socket addresses of a master; empty if its name does not resolve in time.
     pub async fn resolve(&self, master: &str) -> Vec<SocketAddr> {
         let found = async {
             let address = grpc_address(master).ok()?;
@@ -81,7 +81,7 @@ pub fn named_masters(command: &[String]) -> Vec<String> {
     named_values(command, &["master", "mserver"])
 }
 
-/// The same for the command line of a master.
+/// The peers that the command line of a master names.
 #[must_use]
 pub fn named_peers(command: &[String]) -> Vec<String> {
     named_values(command, &["peers", "master.peers"])
@@ -90,7 +90,7 @@ pub fn named_peers(command: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// The folders with data and indexes in the command line of a volume server.
+/// The data and index directories in the command line of a volume server.
 #[must_use]
 pub fn named_folders(command: &[String]) -> Vec<String> {
     [

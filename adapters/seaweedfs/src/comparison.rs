@@ -25,7 +25,7 @@ pub(crate) struct Comparison<'a> {
     /// The state of each copy, without objects.
     states: Copies,
     page: Copies,
-    /// The objects that the page can still take.
+    /// The number of objects that still fit on the page.
     room: usize,
 }
 
@@ -41,7 +41,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// There is always a first page, even if it has no objects.
+    /// The next page of objects that need work. There is always a first page, even if it has no objects.
     pub(crate) async fn next_page(
         &mut self,
         replicas: &Replicas<'_>,

@@ -1,29 +1,29 @@
-//! What can go wrong.
+//! The errors of the SeaweedFS client.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Why something was not found out or not done.
+/// A failed query or operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Not `host:port`.
+    /// An address is not `host:port`.
     #[error("`{0}` is not a host:port address")]
     Address(String),
-    /// Nobody is there.
+    /// A connection could not be established.
     #[error("{address} cannot be reached")]
     Unreachable {
-        /// Who was called.
+        /// The server's address.
         address: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: tonic::transport::Error,
     },
-    /// A file for TLS is missing.
+    /// A TLS file cannot be read.
     #[error("cannot read `{}`", path.display())]
     Certificate {
-        /// Which.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
@@ -33,24 +33,24 @@ pub enum Error {
     /// The highest volume id is too close to 2³².
     #[error("no volume id is left")]
     NoVolumeId,
-    /// A connection that stood has ended, or could not be made again.
+    /// An established connection ended, or could not be re-established.
     #[error("the connection to {address} broke during {call}: {reason}")]
     Broken {
-        /// Who was called.
+        /// The server's address.
         address: String,
-        /// What it was asked.
+        /// The gRPC method.
         call: &'static str,
-        /// What the transport says.
+        /// The transport's error message.
         reason: String,
     },
-    /// It answered with an error.
+    /// The server returned an error.
     #[error("{address} refused {call}: {reason}")]
     Refused {
-        /// Who was called.
+        /// The server's address.
         address: String,
-        /// What it was asked.
+        /// The gRPC method.
         call: &'static str,
-        /// In its own words.
+        /// The server's error message.
         reason: String,
     },
     /// Another client holds a lock. The master's message names it.
@@ -59,101 +59,102 @@ pub enum Error {
     /// A policy in the file has impossible numbers.
     #[error("the policy of `{0}` in storage-policy.json has an invalid number of copies")]
     InvalidPolicy(String),
-    /// No answer.
+    /// A call timed out.
     #[error("{address} has not answered {call} within {after:?}")]
     Silent {
-        /// Who was called.
+        /// The server's address.
         address: String,
-        /// What it was asked.
+        /// The gRPC method, or the connection attempt.
         call: &'static str,
-        /// How long it had.
+        /// The timeout.
         after: Duration,
     },
-    /// A call was broken off, since [`crate::Client::give_up_on`] names a server that it needs.
+    /// A call was aborted, because [`crate::Client::give_up_on`] names a server that it needs.
     #[error("given up: {0} hangs")]
     Hangs(String),
-    /// No master leads, or none of those that were named answers.
+    /// No master leads, or none of the configured ones answers.
     #[error("no master answers as their leader: {0}")]
     NoLeader(String),
     /// The masters know no filer that answers.
     #[error("no filer answers: {0}")]
     NoFiler(String),
-    /// A file with settings whose text is in a volume, where it cannot be changed.
+    /// A settings file whose content is stored in a volume, where it cannot be changed.
     #[error("`{path}` was uploaded as a file; write it with `fs.configure -apply` in `weed shell` once")]
     Uploaded {
-        /// Which.
+        /// The file's path.
         path: String,
     },
-    /// A file with settings that makes no sense.
+    /// A settings file cannot be parsed.
     #[error("`{path}` at the filers cannot be read")]
     Unreadable {
-        /// Where.
+        /// The file's path.
         path: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: serde_json::Error,
     },
-    /// A copy got something when it was to be put aside.
+    /// A copy received writes while it was being quarantined.
     #[error("the copy of volume {volume} at {at} stays in use: it got {objects} objects while others were completed")]
     WrittenTo {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// One of the copies.
+        /// The copy's server.
         at: String,
-        /// How many.
+        /// The number of objects that the other copies lack.
         objects: usize,
     },
-    /// A copy lacks objects, and cannot be given them.
+    /// A copy lacks objects, and is not writable.
     #[error(
         "the copy of volume {volume} at {at} lacks objects and is read-only: free space there, or `volume.mark -writable` in `weed shell`"
     )]
     ReadOnly {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// Where.
+        /// The copy's server.
         at: String,
     },
-    /// A copy without files cannot give objects to others, and they would end with it.
+    /// A copy whose files are deleted serves objects that no other copy has. They cannot be transferred, and unmounting
+    /// it would lose them.
     #[error(
         "the files of volume {volume} at {at} are deleted, and only that server still serves {objects} of its objects: do not restart it \
          before these were read and uploaded again"
     )]
     Unlinked {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// Where.
+        /// The copy's server.
         at: String,
-        /// How many.
+        /// The number of such objects.
         objects: usize,
     },
-    /// A copy would overwrite another one.
+    /// A new copy would overwrite an existing one.
     #[error("{at} has a copy of volume {volume} already, or is getting one")]
     Present {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// Where.
+        /// The target server.
         at: String,
     },
-    /// Objects of which no copy can be read.
+    /// Objects are unreadable in every copy.
     #[error("{objects} objects of volume {volume} are corrupt in every copy that can be read now")]
     Corrupt {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// How many.
+        /// The number of such objects.
         objects: usize,
     },
-    /// A volume index that makes no sense.
+    /// A volume's index is invalid.
     #[error("the index of volume {volume} at {at} cannot be read")]
     Index {
-        /// Which volume.
+        /// The volume.
         volume: u32,
-        /// Where.
+        /// The copy's server.
         at: String,
     },
 }
 
 impl Error {
-    /// With the last of its causes, which tells a closed port from a refused certificate.
+    /// The message with its root cause, which distinguishes a closed port from a rejected certificate.
     pub(crate) fn with_cause(&self) -> String {
         let causes = std::iter::successors(std::error::Error::source(self), |cause| cause.source());
         causes
@@ -161,7 +162,7 @@ impl Error {
             .map_or_else(|| self.to_string(), |cause| format!("{self} ({cause})"))
     }
 
-    /// Whether a file with settings is to blame, and no server.
+    /// Whether the cause is a settings file rather than a server.
     #[must_use]
     pub const fn is_about_a_file(&self) -> bool {
         matches!(

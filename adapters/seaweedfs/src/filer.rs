@@ -1,7 +1,9 @@
-//! What the filers keep beside names: rules for paths, and the policy file.
+//! Reads and writes the settings that the filers store, `filer.conf` and the policy file, and probes filers and
+//! gateways.
 //!
-//! `filer.conf` says what new data under a path gets. It is changed by an entry that carries its text in itself: a file that is uploaded would
-//! need a volume that takes writes, and could be carried out late. A filer reads it anew by itself; what counts is what it then assigns.
+//! `filer.conf` sets the replication of new data by path. It is written as an entry with inline content: an uploaded
+//! file would need a writable volume, and the upload could take effect late. Filers reload it asynchronously, so a
+//! change is verified by the replication that they then assign.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,26 +20,27 @@ use crate::messages::{Created, Nothing};
 use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
-/// A server that does not know this call lives, too.
+/// The liveness probe. A server that rejects it as unknown is alive too.
 pub(crate) const PING: &str = "/filer_pb.SeaweedFiler/Ping";
-/// For what takes milliseconds.
+/// The timeout of calls that normally take milliseconds.
 const LIMIT: Duration = Duration::from_secs(5);
-/// For a place for data. Where a new volume is needed it takes longer, and nothing hangs on the answer.
+/// The timeout of `AssignVolume`. It takes longer if a new volume is needed, but nothing depends on the reply.
 const ASSIGN_MAX: Duration = Duration::from_secs(1);
-/// A filer reads its rules anew within milliseconds; in its first seconds, after 1.7 s.
+/// The most polls for new rules to take effect. A filer reloads them within milliseconds, or after 1.7 s if it has just
+/// started.
 const LOOKS_MAX: u32 = 20;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Times that the rules are written before a filer is given up that does not follow them.
+/// How often the rules are written before a filer that does not apply them counts as an error.
 const WRITES_MAX: u32 = 2;
-/// What a filer says of a path whose rule forbids writes.
+/// A filer's error text for a path whose rule forbids writes.
 const READ_ONLY: &str = "read only";
-/// Where the filers read their rules.
+/// The directory and name of the filers' rules.
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
 /// The policy file.
 const POLICIES: (&str, &str) = ("/etc/quorate", "storage-policy.json");
 /// Holds one repair marker per bucket, which S3 routers poll.
 const REPAIRS: &str = "/etc/quorate/repairs";
-/// Of a file that everybody who may enter can read.
+/// The mode of the written files: world-readable.
 pub(crate) const MODE: u32 = 0o644;
 
 impl Client {
@@ -94,16 +97,16 @@ impl Client {
         write(&self.filer().await?, POLICIES, text, now_unix_s).await
     }
 
-    /// Sets what new data of these buckets gets; none: the masters' default. Rules of others stay as they are. What the filers then do counts,
-    /// not what the file says: one that reads it late would go by the old one.
+    /// Applies changes to `filer.conf`, leaving other rules as they are. A replication of none restores the default. It
+    /// waits until the filers apply the rules, since one that reloads late would still use the old ones.
     ///
     /// # Errors
-    /// No filer answers, or one refuses, or does not do as the rule says.
+    /// No filer answers, or one refuses or does not apply the rules.
     pub(crate) async fn set_rules(&self, changes: &RuleChanges, now_unix_s: i64) -> Result<(), Error> {
         let filers = self.filers().await?;
         let Some(filer) = filers.first() else { return Ok(()) };
         let buckets = buckets_folder(filer).await?;
-        // To ask for the effect on a bucket that does not exist would make volumes for it.
+        // Testing the rule of a bucket that does not exist would create volumes for it.
         let mut there = BTreeMap::new();
         for (bucket, placement) in changes.set.iter().filter(|(key, _)| *key != PolicyEdit::DEFAULT_KEY) {
             if let Some(placement) = placement
@@ -128,7 +131,7 @@ impl Client {
         let some_are_absent = there.len() < changes.set.values().flatten().count();
         let probe = some_are_absent.then(|| all.add_probe());
         for _ in 0..WRITES_MAX {
-            // Each of them: one that was just started hears late of what others write.
+            // Write through every filer: one that has just started learns late of the others' writes.
             for filer in &filers {
                 write(filer, RULES, all.text(), now_unix_s).await?;
             }
@@ -154,7 +157,7 @@ impl Client {
         let filer = self.filer().await?;
         let before = read(&filer, (REPAIRS, bucket)).await?.unwrap_or_default();
         let (count, _): (u64, VolumeId) = serde_json::from_slice(&before).unwrap_or_default();
-        // The volume tells apart concurrent repairs that have read the same count.
+        // The volume id distinguishes concurrent repairs that have read the same count.
         let marker = format!("[{},{volume}]", count.wrapping_add(1));
         write(&filer, (REPAIRS, bucket), marker.into_bytes(), 0).await
     }
@@ -193,7 +196,7 @@ impl Client {
     async fn filers(&self) -> Result<Vec<Server>, Error> {
         let (mut there, mut silent) = (Vec::new(), Vec::new());
         let mut known = self.known("filer", watch::PING_MAX).await?;
-        // One that hangs must not hold up the others. But all of them may only be busy.
+        // The short timeout keeps a hung filer from delaying the others. If none answers, all may only be busy.
         if known.iter().all(|(_, filer)| filer.is_none()) {
             known = self.known("filer", watch::LIMIT).await?;
         }
@@ -209,7 +212,7 @@ impl Client {
         Ok(there)
     }
 
-    /// Whether each filer that the masters know answers, by `host:port`. One that hangs stays known.
+    /// Whether each filer that the masters list responds, by `host:port`. A hung filer stays listed.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -217,7 +220,7 @@ impl Client {
         self.answer("filer").await
     }
 
-    /// The same for S3 gateways. Their port is that for gRPC.
+    /// The same for S3 gateways, whose listed port is their gRPC port.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -225,7 +228,7 @@ impl Client {
         self.answer("s3").await
     }
 
-    /// Whether a gateway answers at the address that the masters knew.
+    /// Whether a gateway responds at the address that the masters once listed.
     pub async fn gateway_answers(&self, address: &str) -> bool {
         self.answering(&with_own_port(address), PING, watch::LIMIT)
             .await
@@ -237,7 +240,7 @@ impl Client {
         Ok(known.map(|(address, server)| (address, server.is_some())).collect())
     }
 
-    /// Servers of a kind that have a connection to the masters, and those of them that answer.
+    /// The servers of a kind that are registered with the masters, each with a connection if it responds.
     async fn known(&self, kind: &str, limit: Duration) -> Result<Vec<(String, Option<Server>)>, Error> {
         let dial = async |address: String| {
             let shown = http_address(&address).to_owned();
@@ -252,13 +255,13 @@ impl Client {
     }
 }
 
-/// Gateways name their port for gRPC alone.
+/// Converts a gateway's listed address, which has only the gRPC port, to `host:port.grpcport`.
 fn with_own_port(address: &str) -> String {
     let port = address.rsplit(':').next().unwrap_or_default();
     format!("{address}.{port}")
 }
 
-/// Whether all filers do as the rules say.
+/// Whether no filer assigns a replication that differs from `rules`.
 async fn follow(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Placement>) -> bool {
     for filer in filers {
         for (bucket, placement) in rules {
@@ -271,15 +274,16 @@ async fn follow(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Place
     true
 }
 
-/// Whether all filers that answer go by the rules that have this [probe](Rules::add_probe).
+/// Whether all responsive filers have loaded the rules that contain this [probe](Rules::add_probe).
 async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
     let Some(probe) = probe else { return true };
-    // A filer with the old rules asks the master, which must not make a volume for that.
+    // A filer with the old rules forwards the request to the master. The invalid replication keeps that from creating a
+    // volume.
     let answers = join_all(filers.iter().map(|filer| assign(filer, probe, "invalid"))).await;
     answers.iter().flatten().all(|it| it.error.contains(READ_ONLY))
 }
 
-/// The rules are read anew: others may have changed them meanwhile.
+/// Removes the probe rules. It reads the file again, since other writers may have changed it.
 async fn remove_probes(filer: &Server, now_unix_s: i64) -> Result<(), Error> {
     let mut all = rules(filer).await?;
     if all.remove_probes() {
@@ -288,13 +292,13 @@ async fn remove_probes(filer: &Server, now_unix_s: i64) -> Result<(), Error> {
     Ok(())
 }
 
-/// What a filer gives to new data at a path now. It does not say so while no volume takes that.
+/// The replication that a filer currently assigns under `path`. None while no volume can take such data.
 async fn effect(filer: &Server, path: &str) -> Option<String> {
     let assigned = assign(filer, path, "").await?;
     assigned.error.is_empty().then_some(assigned.replication)
 }
 
-/// Asks for a place for data under a path; with an empty `replication`, by the rules.
+/// Requests a file id under `path`. With an empty `replication`, the filer applies its rules.
 async fn assign(filer: &Server, path: &str, replication: &str) -> Option<Assigned> {
     let asked = Assign {
         count: 1,
@@ -354,7 +358,7 @@ async fn exists(filer: &Server, folder: &str) -> Result<bool, Error> {
     Ok(read(filer, (parent, name)).await?.is_some())
 }
 
-/// None if there is no such file.
+/// The inline content of a file; none if it does not exist.
 async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec<u8>>, Error> {
     let asked = Lookup {
         folder: folder.to_owned(),
@@ -365,7 +369,7 @@ async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec
         Ok(found) => {
             let entry = found.entry.unwrap_or_default();
             if entry.content.is_empty() && entry.attributes.is_some_and(|attributes| attributes.size > 0) {
-                // Somebody uploaded it: it is in a volume, and would be lost if it were written anew.
+                // The file was uploaded, so its content is in a volume and rewriting the entry would lose it.
                 return Err(Error::Uploaded {
                     path: format!("{folder}/{name}"),
                 });

@@ -4,12 +4,12 @@ use quorate_model::seaweedfs::{ObjectId, Objects, Stored};
 
 const KEY_BYTES: usize = 8;
 const SIZE_BYTES: usize = 4;
-/// The size of a deletion.
+/// The size value that marks a deletion.
 const TOMBSTONE: i32 = -1;
-/// Offsets count in these.
+/// The unit of offsets, in bytes.
 const OFFSET_UNIT: u64 = 8;
 
-/// What an object has beside its data in a volume of version 3: header, checksum and time. Version 2 has no time.
+/// The overhead of an object in a version 3 volume: header, checksum and timestamp. Version 2 has no timestamp.
 const FRAME: u64 = 16 + 4 + 8;
 const TIME: u64 = 8;
 
@@ -81,7 +81,7 @@ impl Entry {
         };
     }
 
-    /// Where its record ends in a data file of this version.
+    /// The offset at which the object's record ends in a data file of this version.
     pub(crate) fn end(self, version: u32) -> u64 {
         let frame = if version == 2 { FRAME - TIME } else { FRAME };
         let size = frame + u64::try_from(self.size).unwrap_or_default();
@@ -126,7 +126,7 @@ impl Decoder {
     }
 }
 
-/// Which object a piece of a data file is. Its key follows four bytes of cookie.
+/// The id of the object in a data file record. It follows the four-byte cookie.
 pub(crate) fn object_of(stored: &[u8]) -> Option<ObjectId> {
     Some(u64::from_be_bytes(*stored.get(4..)?.first_chunk::<KEY_BYTES>()?))
 }

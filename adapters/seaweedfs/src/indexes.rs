@@ -86,7 +86,7 @@ impl Replicas<'_> {
         Decoder::new(status.info.unwrap_or_default().offset_bytes).ok_or_else(|| self.invalid_index(at))
     }
 
-    /// What the copies have of these objects.
+    /// The state of these objects in each copy.
     pub(crate) async fn look_up(&self, holders: &[String], objects: &BTreeSet<ObjectId>) -> Result<Copies, Error> {
         let wanted = |object| objects.contains(&object);
         let (indexes, _permit) = self.indexes(holders, 2 * (objects.len() + 1), &wanted).await?;
@@ -154,7 +154,8 @@ impl Replicas<'_> {
         let exists = self
             .read_index(at, WHOLE, |piece| decoder.feed(piece, &mut add))
             .await?;
-        // As SeaweedFS judges it when it loads a copy. After a power cut the file may have its length, and zeros at its end.
+        // The same test as SeaweedFS applies when it loads a copy. After a power failure the file may have its full
+        // length but end in zeros.
         let is_torn = match decoder.last.filter(|_| read_only) {
             Some(last) => last.end(info.version) != status.data_size || self.is_corrupt(at, last.object).await?,
             None => !exists,
@@ -181,7 +182,7 @@ impl Replicas<'_> {
         if self.unmounted != Some(at) {
             return self.ask(at, call).await;
         }
-        // Its server reports nothing on an unmounted copy. It has the format of the mounted ones.
+        // A server reports no status for an unmounted copy. Its format is that of the mounted ones.
         let header = self.file_start(at, ".dat", REVISION_END).await?;
         let (&[_, _, _, _, high, low, ..], Some(mounted)) = (header.as_slice(), self.seen.holders(self.volume).pop())
         else {

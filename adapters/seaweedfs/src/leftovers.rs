@@ -1,4 +1,4 @@
-//! Deletes what filers would keep for ever: their change log, and abandoned multipart uploads.
+//! Deletes data that filers would keep forever: their change log, and abandoned multipart uploads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,16 +13,16 @@ use crate::messages::filer::{ChunkedEntry, DeleteTree, FileId};
 use crate::walk::{Walk, path};
 use crate::{Client, Error};
 
-/// Has one folder for each day.
+/// The change log, with one directory per day.
 const CHANGE_LOG: &str = "/topics/.system/log";
-/// Has one folder for each of a bucket's multipart uploads.
+/// A bucket's directory of multipart uploads, with one subdirectory per upload.
 const UPLOADS: &str = ".uploads";
 /// One run takes uploads until it has this many, or this many chunks. The next run finds the rest.
 const UPLOADS_MAX: usize = 10_000;
 const CHUNKS_MAX: usize = 200_000;
-/// For a folder of up to 10,000 entries.
+/// The timeout for deleting a directory of up to 10,000 entries.
 const DELETE_MAX: Duration = Duration::from_secs(600);
-/// Leaves the metadata store to the applications.
+/// The pause between pages, which leaves the metadata store's capacity to applications.
 const PAGE_PAUSE: Duration = Duration::from_millis(10);
 
 struct Upload {

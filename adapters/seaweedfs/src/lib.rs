@@ -1,7 +1,9 @@
-//! SeaweedFS over gRPC: what the masters know ([`Client::look`]), and the steps that mend it ([`Client::carry_out_all`]).
+//! The SeaweedFS client over gRPC: reads the topology ([`Client::look`]) and executes repair steps
+//! ([`Client::carry_out_all`]).
 //!
-//! The messages are SeaweedFS's own, written by hand with the fields that are needed (`messages.rs`): from 3.55 on fields were only added.
-//! Nothing here decides anything; what it checks is that a copy has everything before it counts, and before another one is put aside.
+//! The messages are SeaweedFS's own, declared in `messages.rs` with only the needed fields; since 3.55, fields have
+//! only been added. This crate plans nothing. It verifies that a new copy is complete before it counts, and that the
+//! remaining copies are complete before one is quarantined.
 
 mod address;
 mod call;

@@ -9,7 +9,7 @@ use crate::messages::master::{LeaseToken, Leased};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Held until it is released, or ten seconds after the last renewal.
+/// A lock at the master, held until it is released or until ten seconds after the last renewal.
 #[derive(Debug)]
 pub struct Lock {
     master: Server,
@@ -42,10 +42,10 @@ impl Lock {
         }
     }
 
-    /// Keeps it for another ten seconds.
+    /// Extends the lock by ten seconds.
     ///
     /// # Errors
-    /// Somebody else has it.
+    /// Another client holds it.
     pub async fn renew(&mut self) -> Result<(), Error> {
         let call = "/master_pb.Seaweed/LeaseAdminToken";
         self.lease = match self.master.ask(call, self.token(), LIMIT).await {
@@ -57,7 +57,7 @@ impl Lock {
         Ok(())
     }
 
-    /// Gives it back. If that fails it ends by itself.
+    /// Releases the lock. If that fails, it expires.
     pub async fn release(self) {
         let call = "/master_pb.Seaweed/ReleaseAdminToken";
         let _it_ends_by_itself: Result<Nothing, Error> = self.master.ask(call, self.token(), LIMIT).await;

@@ -1,4 +1,4 @@
-//! The masters: who leads, their scripts, new volumes and the ids of those.
+//! Calls to the masters: finding the leader, reading its scripts, creating volumes and managing volume ids.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
 use crate::{Client, Error};
 
-/// For a master to say who leads.
+/// The timeout for a master to name the leader.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// For a server to tell the masters of a new volume.
+/// The time that a server needs to report a new volume to the masters.
 const HEARD_WITHIN: Duration = Duration::from_millis(200);
 /// The format of volumes since 2018.
 const VERSION: u32 = 3;
@@ -28,7 +28,8 @@ impl Client {
         Ok(self.leading().await?.0)
     }
 
-    /// All masters are asked at once, since any may hang. The first that names itself counts; else the one that another has named.
+    /// Finds the leading master. All are queried concurrently, since any may hang. The first that names itself wins;
+    /// otherwise the one that another master names.
     pub(crate) async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
         let mut asking: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
         let (mut named, mut why) = (None, Vec::new());
@@ -57,7 +58,7 @@ impl Client {
         Ok((master, said))
     }
 
-    /// The commands that the leading master runs every few minutes, one a line. SeaweedFS 3 does not tell.
+    /// The commands that the leading master runs every few minutes, one per line. SeaweedFS 3 does not report them.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -65,7 +66,8 @@ impl Client {
         Ok(self.leading().await?.1.scripts)
     }
 
-    /// Whether the leading master was elected less than 15 s ago. It then says so when it is asked for a volume that it does not know.
+    /// Whether the leading master was elected less than 15 s ago. It reveals that in its error for the lookup of an
+    /// unknown volume.
     pub async fn is_warming_up(&self) -> bool {
         let Ok(leader) = self.leader().await else { return false };
         let unknown = LookupVolume {
@@ -77,7 +79,7 @@ impl Client {
         matches!(answer, Err(Error::Refused { reason, .. }) if reason.contains("warming up"))
     }
 
-    /// Has the masters make an empty volume.
+    /// Requests an empty volume from the masters.
     ///
     /// # Errors
     /// No master leads or answers, or it refuses.
@@ -96,10 +98,10 @@ impl Client {
         self.leader().await?.ask(call, asked, LIMIT).await.map(|Nothing {}| ())
     }
 
-    /// Has the servers make an empty volume; they tell the masters. Nobody else may use this id.
+    /// Creates an empty volume directly on its servers, which report it to the masters. The id must be unused.
     ///
     /// # Errors
-    /// A server does not answer, or refuses. What the others have made is completed like any volume that lacks a copy.
+    /// A server does not answer, or refuses. Any copies created are then repaired like a volume that lacks a copy.
     pub async fn allocate(&self, allocation: &Allocation, volume: VolumeId, seen: &Topology) -> Result<(), Error> {
         let empty = AllocateVolume {
             volume,
@@ -114,7 +116,7 @@ impl Client {
         try_join_all(allocation.servers.iter().map(make)).await.map(drop)
     }
 
-    /// The highest volume id that the leading master knows to be used. Only HTTP tells.
+    /// The highest volume id that the leading master knows to be used. It is available only over HTTP.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -124,8 +126,8 @@ impl Client {
         Ok(status.map_err(Error::Status)?.highest)
     }
 
-    /// Makes the masters give out higher ids than this one only. They take the highest that any server reports, so a server has an empty
-    /// volume of that id for a moment (docs/decisions/seaweedfs-repair.md).
+    /// Makes the masters assign only ids above `volume`. They continue from the highest id that any server reports, so
+    /// an empty volume with that id is created briefly on server `at` (docs/decisions/seaweedfs-repair.md).
     ///
     /// # Errors
     /// The server refuses.
@@ -138,7 +140,7 @@ impl Client {
             version: VERSION,
         };
         let Nothing {} = server.ask(ALLOCATE, placeholder, LIMIT).await?;
-        // Sent at once, its deletion could overtake the news of it.
+        // Without the pause, the report of the deletion could overtake that of the creation.
         tokio::time::sleep(HEARD_WITHIN).await;
         let empty = DeleteVolume {
             volume,

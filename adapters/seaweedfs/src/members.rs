@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and whether its process runs.
+//! Lists the cluster's volume servers and filers, and probes them for a hung process.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,11 +14,11 @@ use crate::address::{grpc_address, http_address, port, with_grpc};
 use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::{Client, Error};
 
-/// For what takes milliseconds.
+/// The timeout of calls that normally take milliseconds.
 const LIMIT: Duration = Duration::from_secs(5);
 
 impl Client {
-    /// The volume servers and filers that the masters' leader lists.
+    /// The volume servers and filers that the leading master lists.
     ///
     /// # Errors
     /// No master leads or answers.
@@ -32,7 +32,7 @@ impl Client {
         Ok(all.map(|(kind, address)| Member { kind, address }).collect())
     }
 
-    /// The ports at which members report to the masters.
+    /// The masters' gRPC ports, to which members report.
     #[must_use]
     pub fn master_ports(&self) -> BTreeSet<u16> {
         self.masters
@@ -50,10 +50,12 @@ impl Client {
     }
 }
 
-/// A member's addresses for gRPC and HTTP, if its kernel takes a connection and its process does nothing with it within `limit`.
+/// Probes for a hung process. Returns the member's gRPC and HTTP addresses if its kernel accepts a connection and its
+/// process does not react within `limit`.
 ///
-/// The probe closes its half of the connection. A server of gRPC greets or closes then, with or without TLS, and logs nothing.
-/// One that has hung until now, at `hung_at`, need not take the connection: earlier probes fill its backlog. Nor need its name resolve.
+/// The probe closes its half of the connection. A running gRPC server then sends its preface or closes, with or without
+/// TLS, and logs nothing. A member that was already hung, at `hung_at`, need not accept the connection, since earlier
+/// probes fill its backlog. Nor does its name have to resolve.
 pub async fn probe_silence(member: &Member, limit: Duration, hung_at: Option<SocketAddr>) -> Option<[SocketAddr; 2]> {
     let address = grpc_address(&member.address).ok()?;
     let found = timeout(limit, quorate_dns::resolve(&address, Freshness::CURRENT)).await;

@@ -1,4 +1,5 @@
-//! The messages of each service, and those that they share. Fields that are not needed are left out; the numbers are SeaweedFS's.
+//! The protobuf messages of each service, and the shared ones. Unneeded fields are omitted; the field numbers are
+//! SeaweedFS's.
 
 pub(crate) mod filer;
 pub(crate) mod master;
@@ -9,14 +10,14 @@ use prost::Message;
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Nothing {}
 
-/// `VolumeConfigure` and `CreateEntry` answer with an error in words, or without one.
+/// The reply of `VolumeConfigure` and `CreateEntry`: an error message, which is empty on success.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Created {
     #[prost(string, tag = "1")]
     pub(crate) error: String,
 }
 
-/// Without a target whoever is asked answers for itself.
+/// A ping request. Without a target, the called server answers for itself.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Ping {
     #[prost(string, tag = "1")]

@@ -11,9 +11,9 @@ use crate::{Client, Error};
 
 /// The directory that routers poll.
 const NOTICES: &str = "/etc/quorate/draining";
-/// For each call. A busy store needs over a second, and a stop must not wait long for one that hangs.
+/// The timeout of each call. A busy store needs over a second, and a stop must not wait long for a hung one.
 const CALL_MAX: Duration = Duration::from_secs(3);
-/// The filers delete a notice that its agent could not withdraw. It outlasts any drain.
+/// The TTL after which the filers delete a notice that its agent could not withdraw. It is longer than any drain.
 const TTL_S: i32 = 15;
 const GATEWAY_PREFIX: &str = "gateway@";
 
@@ -80,7 +80,7 @@ impl Notices {
         self.0.accepted(call, error)
     }
 
-    /// Deletes a notice, which tells routers that the server stops now.
+    /// Deletes a notice, which signals to routers that the server is stopping now.
     ///
     /// # Errors
     /// The filer or its store fails.

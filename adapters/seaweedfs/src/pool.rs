@@ -1,4 +1,4 @@
-//! Connections, kept from one call to the next.
+//! A pool of gRPC connections, one per server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,14 +18,15 @@ use crate::address::{grpc_address, with_grpc};
 use crate::call::Server;
 use crate::{Error, Tls};
 
-/// For a connection, with its handshake.
+/// The timeout for connecting, including the handshake.
 const DIAL_MAX: Duration = Duration::from_secs(2);
-/// Connections that are kept. Servers that have left for good are never called again, so theirs stay until then.
+/// The most connections that are kept. Those to permanently removed servers stay until this limit clears the pool.
 const OPEN_MAX: usize = 4096;
-/// A connection is given up once calls have waited on it for so long in vain. A new handshake after each late ping would starve a busy machine.
+/// A connection is dropped once its calls have timed out for this long in total. Reconnecting after every late ping
+/// would starve a busy machine.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// A connection, and how long calls have waited on it since its last answer.
+/// The connections by address, each with the time that calls have waited on it since its last reply.
 type Open = BTreeMap<String, (Channel, Duration)>;
 
 /// One connection to each server, shared by all clones.
@@ -33,12 +34,12 @@ type Open = BTreeMap<String, (Channel, Duration)>;
 pub(crate) struct Pool {
     pub(crate) tls: Option<Arc<Tls>>,
     open: Arc<Mutex<Open>>,
-    /// Volume servers that repairs do not wait for, as the topology has them.
+    /// The hung volume servers, by their address in the topology. Repairs do not wait for them.
     pub(crate) hanging: watch::Sender<BTreeSet<String>>,
 }
 
 impl Pool {
-    /// `address`: `host:port` for gRPC.
+    /// Returns a connection to the gRPC `host:port`.
     pub(crate) async fn server(&self, address: String) -> Result<Server, Error> {
         let known = self.open().get(&address).cloned();
         let channel = match known {
@@ -48,12 +49,12 @@ impl Pool {
         Ok(Server::new(address, channel, self.clone()))
     }
 
-    /// `address`: `host:port` as the topology has it.
+    /// Returns a connection to a volume server, by its `host:port` in the topology.
     pub(crate) async fn volume_server(&self, seen: &Topology, address: &str) -> Result<Server, Error> {
         self.server(grpc_address(&with_grpc(seen, address))?).await
     }
 
-    /// Breaks `call` off as soon as the volume server `at` is said to hang.
+    /// Aborts `call` as soon as the volume server `at` is marked as hung.
     pub(crate) async fn unless_hangs<T>(
         &self,
         at: Option<&str>,
@@ -69,8 +70,8 @@ impl Pool {
         }
     }
 
-    /// Notes how long a call has waited in vain; none if it got an answer. The machine may come back under another IP address, and the
-    /// old connection would never tell.
+    /// Records how long a call waited without a reply; none if it got one. The machine may return with another IP
+    /// address, which the old connection would never reveal.
     pub(crate) fn note(&self, address: &str, silence: Option<Duration>) {
         let mut open = self.open();
         let Some((_, waited)) = open.get_mut(address) else {

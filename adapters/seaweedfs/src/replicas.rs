@@ -1,4 +1,4 @@
-//! The copies of one volume, object by object.
+//! Reads, writes and deletes individual objects in the copies of one volume.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ use crate::messages::volume::{
 use crate::scrub::Reading;
 use crate::{Client, Error};
 
-/// For one object to be read or written.
+/// The timeout for reading or writing one object.
 pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
-/// An object that is being written is in all copies after this, or never.
+/// A write in progress has reached all copies within this time, or never will.
 const UNDER_WAY: Duration = Duration::from_secs(1);
 const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
 
-/// One volume at its servers.
+/// A handle for the copies of one volume.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Replicas<'a> {
     pub(crate) client: &'a Client,
     pub(crate) seen: &'a Topology,
     pub(crate) volume: VolumeId,
-    /// Most that is read or copied; 0: no limit.
+    /// The rate limit of reads and copies; 0: no limit.
     pub(crate) bytes_per_second: u64,
     /// A server whose copy is not mounted, and can only be compared.
     pub(crate) unmounted: Option<&'a str>,
@@ -39,7 +39,7 @@ impl Replicas<'_> {
         Ok(self.client.pool.volume_server(self.seen, at).await?.named(at))
     }
 
-    /// A call that names the volume and nothing else.
+    /// A call whose request is only the volume id.
     pub(crate) async fn ask<A: prost::Message + Default + 'static>(
         &self,
         at: &str,
@@ -53,7 +53,7 @@ impl Replicas<'_> {
         self.ask(at, "/volume_server_pb.VolumeServer/VolumeStatus").await
     }
 
-    /// None if the server has no copy in use.
+    /// The status of a copy; none if the server has no mounted one.
     pub(crate) async fn status_if_any(&self, at: &str) -> Result<Option<VolumeStatus>, Error> {
         match self.status(at).await {
             Err(Error::Refused { reason, .. }) if reason.contains("not found") => Ok(None),
@@ -74,8 +74,9 @@ impl Replicas<'_> {
         Ok(content)
     }
 
-    /// Streams up to `stop` bytes of a copy's index, and returns whether the file exists. A server whose caller has left during a copy
-    /// mounts that copy, and then deletes its files (docs/decisions/seaweedfs-repair.md).
+    /// Streams up to `stop` bytes of a copy's index, and returns whether the file exists. It can be missing: if the
+    /// caller of `VolumeCopy` disconnects, the server mounts the copy and then deletes its files
+    /// (docs/decisions/seaweedfs-repair.md).
     pub(crate) async fn read_index(&self, at: &str, stop: u64, mut each: impl FnMut(&[u8])) -> Result<bool, Error> {
         let request = CopyFile {
             by_name: self.unmounted == Some(at),
@@ -117,7 +118,7 @@ impl Replicas<'_> {
             .await
     }
 
-    /// The number of objects that single copies lack.
+    /// The number of objects that individual copies lack.
     pub(crate) async fn count_missing(&self, holders: &[String]) -> Result<usize, Error> {
         let (mut comparison, mut count) = (Comparison::new(holders), 0);
         while let Some(page) = comparison
@@ -129,7 +130,8 @@ impl Replicas<'_> {
         Ok(count)
     }
 
-    /// Leaves out the objects that `wanted` would read from a copy that cannot read them. They then count as missing there.
+    /// Removes from `copies` the objects that `wanted` would read from a copy in which they are unreadable. They then
+    /// count as missing there.
     pub(crate) async fn without_corrupt<F>(&self, mut copies: Copies, wanted: F) -> Result<Copies, Error>
     where
         F: for<'c> Fn(&'c Copies) -> Vec<Missing<'c>>,
@@ -156,7 +158,8 @@ impl Replicas<'_> {
         Ok(copies)
     }
 
-    /// Gives copies what they lack. One that takes no writes gets nothing, and is told of after the others have theirs.
+    /// Writes the missing objects to their copies. An unwritable copy gets none, and is reported as an error after the
+    /// others are complete.
     pub(crate) async fn complete(&self, copies: &Copies, missing: &[Missing<'_>]) -> Result<(), Error> {
         let is_writable = |it: &&Missing<'_>| copies.get(it.at).is_some_and(|copy| copy.access == Access::Writable);
         let (writable, others): (Vec<_>, Vec<_>) = missing.iter().partition(is_writable);
@@ -173,7 +176,8 @@ impl Replicas<'_> {
         })
     }
 
-    /// A server that still knows an object which its index file has lost would take a write for a repetition. So it reads that file anew.
+    /// Reloads a copy whose server still has an object in memory that the index file has lost. The server would skip
+    /// the write as a duplicate.
     async fn forget_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
         if self.read(at, object).await? == Reading::Sound
             && !self.copy_at(at, &[object]).await?.live.contains_key(&object)
@@ -183,7 +187,7 @@ impl Replicas<'_> {
         Ok(())
     }
 
-    /// The server reads the copy's files anew, and forgets all else.
+    /// Remounts a copy, so that the server discards its in-memory state and reads the files again.
     pub(crate) async fn reload(&self, at: &str) -> Result<(), Error> {
         self.unmount(at).await?;
         self.mount(at).await
@@ -199,7 +203,7 @@ impl Replicas<'_> {
         self.ask(at, call).await.map(|Nothing {}| ())
     }
 
-    /// What stands at a place of a copy's data file, with its header.
+    /// The raw record at a location in a copy's data file, including its header.
     pub(crate) async fn record(&self, at: &str, stored: Stored) -> Result<Vec<u8>, Error> {
         let read = ReadObject {
             volume: self.volume,
@@ -211,7 +215,7 @@ impl Replicas<'_> {
         Ok(content)
     }
 
-    /// Its size in bytes.
+    /// Copies one object to the copy that lacks it, and returns its size in bytes.
     async fn bring(&self, missing: &Missing<'_>) -> Result<usize, Error> {
         let Missing {
             object,
@@ -221,7 +225,7 @@ impl Replicas<'_> {
         } = *missing;
         let (volume, size) = (self.volume, stored.size);
         let content = self.record(from, stored).await?;
-        // After a compaction another object stands at that place.
+        // After a compaction, a different object is at that offset.
         if index::object_of(&content) != Some(object) {
             return Err(self.invalid_index(from));
         }
@@ -240,7 +244,8 @@ impl Replicas<'_> {
         Ok(bytes)
     }
 
-    /// Repeats a deletion at a copy that has missed it. The server compares the cookie, so another object under the same number stays.
+    /// Repeats a deletion on a copy that has missed it. The server compares the cookie, so a different object with the
+    /// same id is kept.
     pub(crate) async fn delete(&self, missed: &Missing<'_>) -> Result<(), Error> {
         let Missing {
             object,
@@ -258,7 +263,7 @@ impl Replicas<'_> {
         let call = "/volume_server_pb.VolumeServer/ReadNeedleMeta";
         let cookie = match self.server(from).await?.ask(call, remains, LIMIT).await {
             Ok(ObjectMeta { cookie }) => cookie,
-            // Compacted meanwhile. What is left over only takes space.
+            // The source was compacted meanwhile. The leftover object only wastes space.
             Err(Error::Refused { .. }) => return Ok(()),
             Err(error) => return Err(error),
         };

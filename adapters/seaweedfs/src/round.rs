@@ -1,4 +1,4 @@
-//! One round of repairs: as many at a time as the servers can do, under SeaweedFS's lock.
+//! Runs one round of repairs under SeaweedFS's admin lock, with as many concurrent steps as the servers allow.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -11,21 +11,22 @@ use tokio::time::sleep;
 
 use crate::{Client, Error, Lock};
 
-/// After this no further step of a plan is begun: its look is old, and something more urgent may have happened.
+/// No step starts later than this into a round: the plan's topology is then old, and something more urgent may have
+/// happened.
 const BEGIN_WITHIN: Duration = Duration::from_secs(5);
 
-/// What became of a round with one plan.
+/// The outcome of running one plan.
 #[derive(Debug, Default)]
 pub struct Round {
-    /// The steps that have ended, each with whether there was anything to do. The others are left for the next round.
+    /// The finished steps, each with whether it changed anything. The others are left for the next round.
     pub ended: Vec<(Step, Result<bool, Error>)>,
-    /// Why the lock was lost. Whatever was under way then was broken off.
+    /// Why the lock was lost, if it was. The running steps were then aborted.
     pub broken: Option<Error>,
 }
 
 impl Client {
-    /// Says which volume servers hang now. The calls of repairs and scrubs to them fail at once, also those under way. A step then takes
-    /// back what it had begun at the other servers, as after any failure.
+    /// Sets the volume servers that are hung. Repair and scrub calls to them fail immediately, including running ones.
+    /// A step then undoes its work on the other servers, as after any failure.
     pub fn give_up_on(&self, hanging: BTreeSet<String>) {
         self.pool.hanging.send_replace(hanging);
     }
@@ -50,7 +51,8 @@ impl Client {
         while round.broken.is_none() {
             running.extend(busy.begin_all(&mut steps).into_iter().map(carry_out));
             tokio::select! {
-                // After this process stood still the lock may be somebody else's: that is found out before any further call.
+                // If this process was suspended, another client may hold the lock. Renewing first detects that before
+                // any further call.
                 biased;
                 () = &mut renewal => {
                     renewal.set(sleep(Lock::RENEW_EVERY));

@@ -1,4 +1,4 @@
-//! `filer.conf`: what data under a path gets. Whatever is not understood here stays as it is.
+//! Edits `filer.conf`, the per-path storage rules. Unknown fields and rules are preserved.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -11,11 +11,11 @@ const REPLICATION: &str = "replication";
 const COLLECTION: &str = "collection";
 
 const GROWTH: &str = "volumeGrowthCount";
-/// Volumes that are made at a time. Each change of copies needs new ones, which keep their slots for good, and SeaweedFS would make
-/// up to seven. The supervisors add those that a loss would need.
+/// The number of volumes that are created at a time. Each change of replication needs new ones, which keep their slots
+/// permanently, and SeaweedFS would create up to seven. The supervisors add those needed to survive a server loss.
 const GROWN: u32 = 1;
 
-/// Nothing is ever stored here.
+/// The prefix of probe rules. Nothing is ever stored under it.
 const PROBES: &str = "/etc/quorate/probe/";
 
 const ROOT: &str = "/";
@@ -111,7 +111,7 @@ impl Rules {
         (!text.is_empty()).then(|| text.to_owned())
     }
 
-    /// As [`Rules::set`], for a path whose data goes into a collection of its own for as long.
+    /// As [`Rules::set`], and also assigns the path its own collection for as long as it has a replication.
     pub(crate) fn set_with_collection(&mut self, prefix: &str, collection: &str, replication: Option<String>) {
         if replication.is_some() {
             self.set(prefix, replication.clone());
@@ -128,7 +128,8 @@ impl Rules {
         self.set(prefix, replication);
     }
 
-    /// Sets the copies of a path, in its rule if there is one; none takes them out of it, and the rule away if it says nothing else.
+    /// Sets the replication of a path, in its existing rule if there is one. None removes the replication, and the rule
+    /// too if it has no other setting.
     pub(crate) fn set(&mut self, prefix: &str, replication: Option<String>) {
         self.0.entry("version").or_insert(json!(1));
         let all = self.0.entry("locations").or_insert(json!([]));
@@ -162,7 +163,8 @@ impl Rules {
         }
     }
 
-    /// Forbids writes to a path that is named after these rules, and returns it. Whoever refuses it has read them.
+    /// Adds a read-only rule for a path that is named after a hash of these rules, and returns the path. A filer that
+    /// refuses writes there has loaded them.
     pub(crate) fn add_probe(&mut self) -> String {
         self.remove_probes();
         let mut hasher = DefaultHasher::new();
@@ -174,7 +176,7 @@ impl Rules {
         path
     }
 
-    /// Returns whether there were any.
+    /// Removes the probe rules, and returns whether there were any.
     pub(crate) fn remove_probes(&mut self) -> bool {
         let Some(all) = self.0.get_mut("locations").and_then(Value::as_array_mut) else {
             return false;
@@ -190,7 +192,7 @@ impl Rules {
     }
 }
 
-/// What SeaweedFS writes for fields that nobody set. It writes 64-bit numbers as strings.
+/// Whether a value is one that SeaweedFS writes for an unset field. It writes 64-bit numbers as strings.
 fn is_nothing(value: &Value) -> bool {
     matches!(value, Value::Null | Value::Bool(false)) || value == "" || value == 0 || value == "0"
 }

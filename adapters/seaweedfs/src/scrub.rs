@@ -1,4 +1,4 @@
-//! Whether the objects of a copy can be read as its index describes them.
+//! Verifies that the objects of a copy can be read as its index describes them.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_model::seaweedfs::ObjectId;
@@ -9,13 +9,13 @@ use crate::indexes::KEPT_ENTRIES;
 use crate::messages::volume::{ObjectStatus, OneObject};
 use crate::replicas::{OBJECT_MAX, Replicas};
 
-/// Objects that a server reads at a time, if there is no limit on the rate.
+/// The number of concurrent reads when there is no rate limit.
 const READ_AT_ONCE: usize = 8;
-/// What reading an object costs a disk at least, in bytes.
+/// The minimum cost of reading an object from disk, in bytes.
 const SEEK: u64 = 64 << 10;
-/// Corrupt objects at which a check ends. The next one finds more.
+/// A check stops at this many corrupt objects. The next one finds more.
 const CORRUPT_MAX: usize = 1000;
-/// How a server says that it cannot read an object as its index describes it.
+/// Parts of the server's error messages for an object that cannot be read as its index describes it.
 const CORRUPT: [&str; 6] = [
     "CRC",
     "EOF",
@@ -24,26 +24,26 @@ const CORRUPT: [&str; 6] = [
     "out of range",
     "input/output error",
 ];
-/// How it says that an object was deleted or has expired. 4.48 says `needle not found 7`.
+/// The server's error messages for a deleted or expired object. 4.48 appends the id: `needle not found 7`.
 const GONE: [&str; 3] = ["not found", "needle not found", "already deleted"];
 
-/// What a server finds when it reads an object.
+/// The result of reading an object on its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
     Sound,
-    /// Deleted, expired, or never there.
+    /// The object is deleted, has expired, or never existed.
     Gone,
     Corrupt,
-    /// Another object stands at its place: a bit has flipped in one of the two numbers.
+    /// The record has this other id: a bit has flipped in the index or in the data file.
     Other(ObjectId),
 }
 
-/// What is wrong in a copy.
+/// The damage that a scrub found in a copy.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// Objects that cannot be read, now or after the server's next start.
     pub(crate) corrupt: Vec<ObjectId>,
-    /// Numbers that the data file has and the index has not. Which of the two is right only another copy can tell.
+    /// Ids that are in the data file but not in the index. Only another copy can show which of the two is right.
     pub(crate) unindexed: Vec<ObjectId>,
 }
 
@@ -61,7 +61,7 @@ impl Replicas<'_> {
         ))
     }
 
-    /// The server reads the object and compares its checksum.
+    /// Makes the server read an object and verify its checksum.
     pub(crate) async fn read(&self, at: &str, object: ObjectId) -> Result<Reading, Error> {
         let asked = OneObject {
             volume: self.volume,
@@ -89,7 +89,8 @@ impl Replicas<'_> {
         Ok(corrupt)
     }
 
-    /// Has every object of a copy read. SeaweedFS's own `ScrubVolume` knows no limit, and holds up writes until it is through.
+    /// Reads every object of a copy. SeaweedFS's own `ScrubVolume` has no rate limit, and blocks writes until it
+    /// finishes.
     pub(crate) async fn scrub(&self, at: &str) -> Result<Findings, Error> {
         let (mut found, mut next) = (Findings::default(), Some(ObjectId::MAX));
         while let Some(highest) = next.take().filter(|_| found.count() < CORRUPT_MAX) {
@@ -130,7 +131,8 @@ impl Replicas<'_> {
                 Reading::Sound => {}
                 Reading::Corrupt => found.corrupt.push(entry.object),
                 Reading::Other(other) => suspects.unindexed.push(other),
-                // A server reads its index once. A number may have flipped there since, and then it still knows the right one.
+                // A server loads its index once. If an id has flipped in the file since, the server still knows the
+                // object by its correct id.
                 Reading::Gone => {
                     let record = self.record(at, entry.stored()).await.unwrap_or_default();
                     if let Some(other) = index::object_of(&record).filter(|other| *other != entry.object)
@@ -154,7 +156,8 @@ impl Replicas<'_> {
         Ok(())
     }
 
-    /// If another copy has the number that the data file names, the index is what is wrong, and the object cannot be read here.
+    /// Whether another copy has the id that this data file contains. If so, the index here is wrong and the object is
+    /// unreadable in this copy.
     async fn is_elsewhere(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
         for other in self.seen.holders(self.volume).iter().filter(|other| *other != at) {
             if self.read(other, object).await? == Reading::Sound {

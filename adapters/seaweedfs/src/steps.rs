@@ -1,4 +1,9 @@
-//! What mends a volume, at its servers.
+//! Executes repair steps on the volume servers.
+//!
+//! Inputs: a planned step and the topology on which it was planned. Rule: a new copy is compared with its source before
+//! the step succeeds. A surplus copy is unmounted only after it was marked read-only and the others were found to have
+//! all its needed objects. Quarantined files are remounted where possible, and overwritten only after the source has
+//! been scrubbed. Invariant: a failed step leaves no needed copy out of use.
 
 use std::time::Duration;
 
@@ -13,15 +18,16 @@ use crate::messages::{Created, Nothing};
 use crate::replicas::Replicas;
 use crate::scrub::Findings;
 
-/// A copy gives a sign of progress after so many bytes.
+/// `VolumeCopy` sends a progress message after this many bytes.
 const PROGRESS_EVERY: u64 = 128 << 20;
-/// For that sign, beside the time that a limit on the rate takes.
+/// The timeout for that message, in addition to the time that the rate limit takes.
 const PROGRESS_MAX: Duration = Duration::from_secs(300);
-/// Between looks whether a copy whose caller has died is over, and how many there are at least.
+/// The interval and minimum number of polls for the end of a `VolumeCopy` whose caller has died.
 const ORPHAN_LOOK: Duration = Duration::from_secs(1);
 const ORPHAN_LOOKS_MIN: u64 = 10;
 
-/// Of too many copies: who has one, who may do without, and whose objects count in any case.
+/// A volume with surplus copies: its holders, those whose copy may be removed, and those whose objects must be kept in
+/// any case.
 #[derive(Debug, Clone, Copy)]
 struct Surplus<'a> {
     holders: &'a [String],
@@ -30,17 +36,19 @@ struct Surplus<'a> {
 }
 
 impl Replicas<'_> {
-    /// Carries out one step, and says whether there was anything to do. Where it left a choice, it names the copy that was chosen afterwards.
+    /// Executes one step, and returns whether there was anything to do. A step that left a choice of copies names the
+    /// chosen one afterwards.
     ///
     /// # Errors
-    /// A server refuses, or a copy lacks something. Then nothing was taken out of use that is needed.
+    /// A server refuses, or a copy lacks objects. No needed copy has then been unmounted.
     pub(crate) async fn carry_out(&self, step: &mut Step) -> Result<bool, Error> {
         match step {
             Step::Copy { from, to, .. } => self.copy(from, to).await?,
             Step::Raise {
                 placement, holders, to, ..
             } => {
-                // First where it is: from here on it takes no writes until it has all copies, so that none can lack any.
+                // Configure the existing copies first. The volume then takes no writes until all copies exist, so none
+                // can miss a write.
                 for holder in &*holders {
                     self.configure(holder, *placement).await?;
                 }
@@ -105,8 +113,8 @@ impl Replicas<'_> {
         self.compare(from, to).await
     }
 
-    /// A server deletes its old files before it makes a copy, and the source may die meanwhile. So a copy that was put aside is used again,
-    /// unless it is torn or has missed a compaction. Says whether it was.
+    /// Remounts a quarantined copy unless it is unwritable or has missed a compaction, and returns whether it did. This
+    /// is safer than `VolumeCopy`, which deletes the old files first although the source may die during the transfer.
     async fn take_into_use(&self, from: &str, aside: &str) -> Result<bool, Error> {
         let revision = self.copy_at(from, &[]).await?.revision;
         match self.mount(aside).await {
@@ -123,7 +131,8 @@ impl Replicas<'_> {
         self.unmount(aside).await.and(found).map(|_| false)
     }
 
-    /// The files that were put `aside` may have the last sound form of an object. So the source is read and restored first.
+    /// Replaces the quarantined files on `aside`. They may hold the last intact version of an object, so the source is
+    /// scrubbed and restored first.
     async fn overwrite(&self, source: &str, aside: &str) -> Result<(), Error> {
         let Findings { corrupt, unindexed } = self.scrub(source).await?;
         let objects = [corrupt, unindexed].concat();
@@ -131,7 +140,8 @@ impl Replicas<'_> {
             let mut holders = self.seen.holders(self.volume);
             holders.retain(|holder| holder != aside);
             match Box::pin(self.restore(source, &objects, &holders)).await {
-                // No file has them, so none is worth keeping. A torn copy takes nothing, and was not tried.
+                // No copy has these objects intact, so the old files are not worth keeping. That is unknown if the
+                // source is torn, since it accepts no writes and no restore was tried.
                 Err(Error::Corrupt { .. }) if self.copy_at(source, &[]).await?.access != Access::Torn => {}
                 restored => restored?,
             }
@@ -149,34 +159,35 @@ impl Replicas<'_> {
             PROGRESS_MAX + Duration::from_secs(PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default());
         let call = "/volume_server_pb.VolumeServer/VolumeCopy";
         let server = self.server(to).await?;
-        // Half a copy is thrown away by whoever made it.
+        // The target server deletes an incomplete copy itself.
         let copying = server.follow(call, copy, limit, |_: Copied| {});
         self.client.pool.unless_hangs(Some(from), copying).await
     }
 
-    /// A copy counts once it has all that its source has. Places that were given out before may still have been written to.
+    /// Reconciles a new copy with its source, which may have received writes that were assigned before the transfer.
+    /// The copy counts only after that.
     async fn compare(&self, from: &str, to: &str) -> Result<(), Error> {
         match self.reconcile(&[from.to_owned(), to.to_owned()]).await {
             Ok(_) => Ok(()),
-            // Half a copy must not be read from. But if the source is what failed, this one may be the last.
+            // An incomplete copy must not serve reads. But if the source has failed, this copy may be the last one.
             Err(error) if self.status(from).await.is_ok() => self.unmount(to).await.and(Err(error)),
             Err(error) => Err(error),
         }
     }
 
-    /// Whether a server has the files of a copy with objects, in use or put aside.
+    /// Whether a server has a non-empty index file of the volume, mounted or quarantined.
     async fn has_files(&self, at: &str) -> Result<bool, Error> {
         Ok(!self.file_start(at, ".idx", 1).await?.is_empty())
     }
 
-    /// A server deletes the copy that it has before it makes another. And it goes on with one whose caller has died, so two would write
-    /// the same files.
+    /// Whether a server has a mounted copy or is receiving one. `VolumeCopy` would delete the former. And a transfer
+    /// continues after its caller has died, so a second one would write the same files.
     pub(crate) async fn is_present(&self, at: &str) -> Result<bool, Error> {
-        // Such a copy ends at its next sign of progress. A note that is there for longer was left over.
+        // An orphaned transfer ends at its next progress message. A `.note` file that lasts longer is stale.
         let looks = ORPHAN_LOOKS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
         for look in 0..looks {
             if self.file_start(at, ".note", 1).await?.is_empty() {
-                // The note goes a moment before the copy is taken into use.
+                // The `.note` file is removed just before the copy is mounted.
                 if look > 0 {
                     return Ok(true);
                 }
@@ -197,9 +208,9 @@ impl Replicas<'_> {
         server.accepted(call, error)
     }
 
-    /// Takes one of too many copies out of use, once the others have everything. Says which.
+    /// Unmounts one surplus copy once the others have all its needed objects, and returns its server.
     async fn put_aside(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
-        // The newest differences show which copy was away.
+        // The newest differences show which copy was offline.
         let mut comparison = Comparison::new(surplus.holders);
         let newest = comparison.next_page(self, &|_| true).await?.unwrap_or_default();
         let newest = self
@@ -220,7 +231,8 @@ impl Replicas<'_> {
             next = self.next_needed(&mut comparison, chosen).await?;
         }
         let was_read_only = self.status(at).await?.read_only;
-        // Servers that remember old places may still write to it. Nothing that they confirm may go out of use.
+        // Servers with cached locations may still write to this copy. Mark it read-only before the final comparison, so
+        // that no acknowledged write is unmounted.
         let Nothing {} = self
             .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
             .await?;
@@ -233,7 +245,7 @@ impl Replicas<'_> {
             },
             Err(error) => error,
         };
-        // An operator's own mark stays.
+        // Keep a read-only mark that was already set, such as an operator's.
         if !was_read_only {
             let Nothing {} = self
                 .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
@@ -242,7 +254,7 @@ impl Replicas<'_> {
         Err(error)
     }
 
-    /// How many objects the others would have to get before the copy `at` can go.
+    /// The number of objects that the other copies still need before the copy on `at` can be removed.
     async fn lacking_without(&self, at: &str, surplus: Surplus<'_>) -> Result<usize, Error> {
         if self.is_unlinked(at).await?
             && let objects @ 1.. = self.served_only_at(at, surplus.holders).await?
@@ -307,7 +319,8 @@ impl Replicas<'_> {
         let copies = self.settled(page).await?;
         let (lacking, undeleted) = (missing(&copies), undeleted(&copies));
         match self.complete(&copies, &lacking).await {
-            // The mark of a repair that died. Whoever else sets one that does not last holds the lock meanwhile.
+            // The read-only mark is left from an interrupted repair, since any other client that sets a temporary mark
+            // holds the lock meanwhile. Remounting clears it.
             Err(Error::ReadOnly { at, .. }) if copies.get(&at).is_some_and(|copy| copy.access == Access::ReadOnly) => {
                 self.reload(&at).await?;
                 let copies = self.settled(copies.clone()).await?;
@@ -321,7 +334,7 @@ impl Replicas<'_> {
         Ok(!lacking.is_empty() || !undeleted.is_empty())
     }
 
-    /// From the copies in use; what none of them has, from those that were put aside.
+    /// Restores corrupt objects from the mounted copies, and then from quarantined ones if any are still missing.
     async fn restore(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
         let mut outcome = self.restore_from(at, objects, holders).await;
         for other in self.seen.servers.keys().filter(|server| !holders.contains(server)) {
@@ -363,7 +376,7 @@ impl Replicas<'_> {
     }
 }
 
-/// Those of `objects` that other copies could give to the one `at`.
+/// Those of `objects` that the copy on `at` lacks and another copy can supply.
 fn among<'c>(copies: &'c Copies, at: &str, objects: &[ObjectId]) -> Vec<Missing<'c>> {
     let mut found = missing(copies);
     found.retain(|it| it.at == at && objects.contains(&it.object));

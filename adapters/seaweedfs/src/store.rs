@@ -1,17 +1,18 @@
-//! The database in which filers keep their names, in MariaDB or MySQL. With one store for all of them a lost filer takes no object with it.
+//! The filers' metadata store in MariaDB or MySQL. All filers share it, so losing a filer loses no object.
 
-/// Its name, and that of the account which has it.
+/// The name of the database and of its account.
 pub const SCHEMA: &str = "seaweedfs";
 /// The collation of object keys. `utf8mb4_bin` ignores trailing spaces, so `"a "` would overwrite `"a"`.
 pub const COLLATION: &str = "utf8mb4_nopad_bin";
 
-/// The database and account of a further SeaweedFS cluster in the same server. `cluster` consists of letters, digits and hyphens.
+/// The database and account of an additional SeaweedFS cluster on the same server. `cluster` consists of letters,
+/// digits and hyphens.
 #[must_use]
 pub fn schema_of(cluster: &str) -> String {
     format!("{SCHEMA}_{}", cluster.replace('-', "_"))
 }
 
-/// SQL that makes the database and its account, a statement a line. It can be repeated.
+/// Idempotent SQL that creates the database and its account, one statement per line.
 #[must_use]
 pub fn database(schema: &str, password: &str) -> String {
     format!(
@@ -21,9 +22,11 @@ pub fn database(schema: &str, password: &str) -> String {
     )
 }
 
-/// The content of `filer.toml`. One filer must see at once what another one has written, so the address is always that of the primary.
+/// The content of `filer.toml`. Each filer must see the others' writes immediately, so the address is always that of
+/// the primary.
 ///
-/// A filer closes each connection beyond `connection_max_idle` after one query, and the next costs a TLS handshake and a login.
+/// A filer closes each connection beyond `connection_max_idle` after one query, and the next costs a TLS handshake and
+/// a login.
 #[must_use]
 pub fn settings(schema: &str, host: &str, port: u16, password: &str) -> String {
     format!(
@@ -58,7 +61,7 @@ struct StoredAttributes {
     created: u64,
 }
 
-/// How the `meta` column of every directory begins.
+/// The first bytes of every directory's `meta` column.
 pub const DIRECTORY_PREFIX: [u8; 2] = [0x10, 1];
 
 /// The `meta` column of an implicit directory.

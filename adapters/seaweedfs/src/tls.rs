@@ -1,4 +1,5 @@
-//! Mutual TLS for gRPC, which carries every command and all names of objects, for the filers' HTTP, and on request for content (docs/decisions/mutual-tls.md).
+//! Mutual TLS for gRPC, which carries all commands and object names, for the filers' HTTP, and optionally for object
+//! content (docs/decisions/mutual-tls.md).
 
 use std::fmt::Write as _;
 use std::fs;
@@ -8,24 +9,25 @@ use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 use crate::Error;
 
-/// Sections of `security.toml` for those who listen.
+/// The server sections of `security.toml`.
 const SERVERS: [&str; 4] = ["master", "volume", "filer", "s3"];
 
-/// Whom servers are believed, and who we are for them. The files are read for each new connection.
+/// The CA that verifies servers, and the client's own certificate. The files are read for each new connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tls {
-    /// PEM of who signs the servers' certificates.
+    /// PEM of the CA that signs the servers' certificates.
     pub ca: PathBuf,
-    /// PEM of the certificate chain to show them.
+    /// PEM of the client certificate chain.
     pub cert: PathBuf,
     /// PEM of its key.
     pub key: PathBuf,
-    /// A name that every server's certificate has; none: it has the host at which the server is called.
+    /// A name that every server's certificate contains; none: each must contain the host at which the server is called.
     pub name: Option<String>,
 }
 
 impl Tls {
-    /// Flags of `quorate storage serve` for the files that a server reads only at its start, where content is encrypted.
+    /// Flags of `quorate storage serve` that restart a server when its certificates change. With content encryption, a
+    /// server reads these files only at startup.
     #[must_use]
     pub fn restart_flags(&self) -> [String; 2] {
         [&self.ca, &self.cert].map(|file| format!("--restart-for={}", file.display()))
@@ -42,7 +44,7 @@ impl Tls {
             .collect()
     }
 
-    /// Flags with which an S3 gateway wants mutual TLS. `prefix` is `-` for `weed s3`, and `-s3.` for `weed filer`.
+    /// Flags that make an S3 gateway require mutual TLS. `prefix` is `-` for `weed s3`, and `-s3.` for `weed filer`.
     #[must_use]
     pub fn gateway_flags(&self, prefix: &str) -> Vec<String> {
         let files = [("cacert", &self.ca), ("cert", &self.cert), ("key", &self.key)];
@@ -70,12 +72,13 @@ impl Tls {
     }
 }
 
-/// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may call it over gRPC: the
-/// same authority signs those of application pods. A filer's HTTP takes every certificate of the authority, since routers ask there.
-/// With `encrypt_content` so does a volume server's, whose certificate must name the host of its `-ip`.
+/// The content of `security.toml` for a server with these files. Only certificates with a common name in `callers` may
+/// call it over gRPC, because the same CA signs those of application pods. A filer's HTTP port accepts every
+/// certificate of the CA, since routers use it. With `encrypt_content` so does a volume server's, whose certificate
+/// must name the host of its `-ip`.
 #[must_use]
 pub fn security(files: &Tls, callers: &[String], encrypt_content: bool) -> String {
-    // A string of JSON is one of TOML.
+    // A JSON string is also a valid TOML string.
     let quoted = |path: &Path| serde_json::Value::from(path.to_string_lossy());
     let pair = format!("cert = {}\nkey = {}\n", quoted(&files.cert), quoted(&files.key));
     let callers = serde_json::Value::from(callers.join(","));

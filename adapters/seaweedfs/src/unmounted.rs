@@ -7,7 +7,7 @@ use crate::replicas::Replicas;
 use crate::{Client, Error};
 
 impl Client {
-    /// Whether the servers confirm that the volume has all its copies, and none `at` this one.
+    /// Whether the servers confirm that the volume has all its copies, and that none is mounted on server `at`.
     ///
     /// # Errors
     /// A server does not answer, or no longer has its copy.
@@ -35,7 +35,7 @@ impl Client {
         }
         holders.push(at.to_owned());
         let is_needed = |copies: &Copies| {
-            // Objects that the unmounted copy lacks may be on their way to the mounted ones.
+            // Objects that the unmounted copy lacks are ignored: they may be writes in progress to the mounted ones.
             copies.get(at).is_some_and(|copy| !copy.live.is_empty())
                 && spare(copies, wanted, &own, &[]).is_none_or(|it| !it.first.is_empty())
         };

@@ -9,7 +9,7 @@ use crate::messages::filer::{ChunkedEntry, ListEntries, Listed};
 /// Entries per listing.
 const PAGE: u32 = 256;
 const LIST_MAX: Duration = Duration::from_secs(30);
-/// Holds the filers' own change log.
+/// The directory with the filers' own change log.
 const SYSTEM_FOLDER: &str = "/topics";
 
 pub(crate) struct Walk {
@@ -19,7 +19,7 @@ pub(crate) struct Walk {
 }
 
 impl Walk {
-    /// Everything but the system folder.
+    /// Walks all directories except the system folder.
     pub(crate) fn tree() -> Self {
         Self {
             is_recursive: true,
@@ -34,7 +34,7 @@ impl Walk {
         }
     }
 
-    /// A folder, and a page of its entries.
+    /// The next page of entries, with its directory.
     pub(crate) async fn next(&mut self, filer: &Server) -> Result<Option<(String, Vec<ChunkedEntry>)>, Error> {
         let Some((folder, after)) = self.pending.pop() else {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Who is silent, and what the masters then do without.
+//! Pings masters and volume servers, and fences volumes at the leading master.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,12 +14,13 @@ use crate::messages::volume::VolumeServerStatus;
 use crate::messages::{Nothing, Ping};
 use crate::{Client, Error};
 
-/// For the answer to a ping. A server that is merely slow is asked again.
+/// The timeout of a ping. A server that is merely slow is pinged again.
 pub(crate) const PING_MAX: Duration = Duration::from_millis(250);
-/// For what takes milliseconds. Also for a ping whose miss is only told to people: they want to be sure, not quick.
+/// The timeout of calls that normally take milliseconds. Also that of pings whose failure is only reported to
+/// operators, where certainty matters more than speed.
 pub(crate) const LIMIT: Duration = Duration::from_secs(2);
 
-/// Calls to the leading master at a time.
+/// The most concurrent calls to the leading master.
 const MARKED_AT_ONCE: usize = 64;
 const MASTER_PING: &str = "/master_pb.Seaweed/Ping";
 
@@ -38,7 +39,7 @@ impl Client {
             .collect()
     }
 
-    /// The room on the fullest disk of each volume server that answers: free bytes, and all.
+    /// The free and total bytes of the fullest disk of each responsive volume server.
     pub async fn disks(&self, seen: &Topology) -> BTreeMap<String, (u64, u64)> {
         let call = "/volume_server_pb.VolumeServer/VolumeServerStatus";
         let ask = async |address: &String| {
@@ -76,10 +77,10 @@ impl Client {
             .collect()
     }
 
-    /// Whether most of the masters do not reach a volume server either.
+    /// Whether a majority of the masters cannot reach a volume server either.
     pub async fn masters_miss(&self, server: &str, seen: &Topology) -> bool {
         let ask = async |master: &String| {
-            // A master that is away itself is no witness.
+            // A master that is itself unreachable casts no vote.
             let master = self.answering(master, MASTER_PING, PING_MAX).await?;
             let ping = Ping {
                 target: with_grpc(seen, server),
@@ -92,7 +93,8 @@ impl Client {
             .into_iter()
             .flatten()
             .collect();
-        // Newer masters try only the servers that report to them. Then one miss counts, unless another master reaches the server.
+        // Newer masters ping only the servers that are registered with them, and abstain otherwise. One miss is then
+        // enough, unless another master reaches the server.
         let abstains =
             |error: &&Error| matches!(error, Error::Refused { reason, .. } if reason.contains("unknown ping target"));
         let (abstained, missed): (Vec<_>, Vec<_>) =
@@ -101,7 +103,8 @@ impl Client {
         is_unopposed || missed.len() * 2 > self.masters.len()
     }
 
-    /// A server if it answers a ping, whatever the answer: one that refuses lives. `address`: `host:port` or `host:port.grpcport`.
+    /// Pings a server, and returns the connection if it replies. An error reply also proves that it is alive.
+    /// `address`: `host:port` or `host:port.grpcport`.
     pub(crate) async fn answering(&self, address: &str, call: &'static str, limit: Duration) -> Option<Server> {
         let dialling = self.pool.server(grpc_address(address).ok()?);
         let server = tokio::time::timeout(limit, dialling).await.ok()?.ok()?;
@@ -109,9 +112,11 @@ impl Client {
         matches!(answer, Ok(_) | Err(Error::Refused { .. })).then_some(server)
     }
 
-    /// Lets the masters give out no places in the `withheld` volumes, each named with a server that has it, and again in the `released` ones.
+    /// Stops the masters from assigning writes to the `withheld` volumes, each given with a server that has it, and
+    /// resumes them for the `released` ones.
     ///
-    /// Some versions lift a mark when a server speaks, and a new leader knows none: so it is repeated. 4.18 never lifts one (docs/decisions/seaweedfs-hangs.md).
+    /// The call must be repeated: some versions lift a mark on a server's heartbeat, and a new leader knows no marks.
+    /// 4.18 never lifts one (docs/decisions/seaweedfs-hangs.md).
     ///
     /// # Errors
     /// No master leads or answers.
@@ -150,7 +155,7 @@ impl Client {
             }
         }
         let call = "/master_pb.Seaweed/VolumeMarkReadonly";
-        // Writes wait for the first kind.
+        // Set marks before lifting any, because writes stall until they are set.
         marks.sort_by_key(|mark| !mark.read_only);
         let marked = stream::iter(marks)
             .map(|mark| leader.ask(call, mark, LIMIT))

@@ -6,7 +6,7 @@ use crate::index::Entry;
 
 #[derive(Debug)]
 pub(crate) struct Window {
-    /// After [`Window::finish`], one for each object, in order of id.
+    /// After [`Window::finish`], one entry per object, in order of id.
     pub(crate) entries: Vec<Entry>,
     /// Objects with a lower id were dropped. It is 0 if all fitted.
     pub(crate) lowest: ObjectId,

@@ -34,7 +34,7 @@ pub(crate) struct Entry {
     pub(crate) name: String,
     #[prost(message, optional, tag = "4")]
     pub(crate) attributes: Option<Attributes>,
-    /// Of small files; others are in volumes.
+    /// The inline content of a small file. Larger files are stored in volumes.
     #[prost(bytes = "vec", tag = "9")]
     pub(crate) content: Vec<u8>,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Attributes {
     pub(crate) mode: u32,
     #[prost(int64, tag = "6")]
     pub(crate) created: i64,
-    /// From `created`; zero: no expiry.
+    /// Seconds from `created`; zero: no expiry.
     #[prost(int32, tag = "10")]
     pub(crate) ttl_s: i32,
 }

@@ -45,7 +45,7 @@ pub(crate) struct VolumeInfo {
     pub(crate) version: u32,
     #[prost(uint32, tag = "4")]
     pub(crate) offset_bytes: u32,
-    /// Marked so for good.
+    /// Whether the copy is permanently marked read-only.
     #[prost(bool, tag = "7")]
     pub(crate) read_only: bool,
 }
@@ -63,7 +63,7 @@ pub(crate) struct CopyFile {
     pub(crate) stop: u64,
     #[prost(string, tag = "5")]
     pub(crate) collection: String,
-    /// Meant for shards: the file is found by its name, without a volume that is in use.
+    /// Intended for shards: the file is found by name, so the volume need not be mounted.
     #[prost(bool, tag = "6")]
     pub(crate) by_name: bool,
     #[prost(bool, tag = "7")]
@@ -76,7 +76,7 @@ pub(crate) struct FilePiece {
     pub(crate) content: Vec<u8>,
 }
 
-/// `ReadNeedleMeta`; `VolumeNeedleStatus` needs no place.
+/// The request of `ReadNeedleMeta` and `VolumeNeedleStatus`. The latter needs no offset or size.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct OneObject {
     #[prost(uint32, tag = "1")]
@@ -91,7 +91,7 @@ pub(crate) struct OneObject {
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct ObjectStatus {
-    /// As the data file has it, whatever the index says.
+    /// The id in the data file, which may differ from that in the index.
     #[prost(uint64, tag = "1")]
     pub(crate) object: u64,
 }
@@ -194,7 +194,7 @@ pub(crate) struct Volumes {
     pub(crate) volumes: Vec<u32>,
 }
 
-/// One answer of `ReadAllNeedles`, without its content.
+/// One reply of `ReadAllNeedles`, without its content.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Served {
     #[prost(uint64, tag = "2")]
