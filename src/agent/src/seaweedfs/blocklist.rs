@@ -1,4 +1,5 @@
-//! Peers that are unresponsive while their kernel answers. No timeout ends a connection to them, so the agent does.
+//! Peers whose process is unresponsive while their kernel still answers. No TCP timeout closes a connection to them, so
+//! the agent does.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -8,7 +9,7 @@ use tokio::sync::watch;
 /// The addresses of all such peers.
 pub(super) type Blocklist = watch::Receiver<BTreeSet<SocketAddr>>;
 
-/// The entries of a [`Blocklist`] that one monitor keeps.
+/// The entries of a [`Blocklist`] that one monitor owns.
 #[derive(Debug)]
 pub(super) struct Blocker {
     list: watch::Sender<BTreeSet<SocketAddr>>,
@@ -23,7 +24,7 @@ impl Blocker {
         }
     }
 
-    /// Replaces them.
+    /// Replaces this monitor's entries.
     pub(super) fn set(&mut self, peers: BTreeSet<SocketAddr>) {
         if peers != self.own {
             self.list.send_modify(|list| *list = &(&*list - &self.own) | &peers);

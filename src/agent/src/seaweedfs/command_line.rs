@@ -1,4 +1,4 @@
-//! What the agent reads from the command line of `weed`. The server itself rejects invalid values.
+//! Parses the parts of `weed`'s command line that the agent needs. The server itself rejects invalid values.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,9 @@
-//! When a SeaweedFS agent restarts its server. Which peers it disconnects is decided by the planner's `abandoned` and `FailureDetector`.
+//! Decides when a SeaweedFS agent may restart its server. The planner's `abandoned` and `FailureDetector` decide which
+//! peers it disconnects.
+//!
+//! Inputs: the trigger, and the hold from the supervisors' order. Rule: a hold defers the restart, except after a
+//! suspension, and for a changed file under `repair: manual`. Invariant: no hold prevents the restart that fences a
+//! resumed filer or gateway.
 
 use quorate_model::agent::Hold;
 

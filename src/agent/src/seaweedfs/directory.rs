@@ -8,7 +8,7 @@ use quorate_seaweedfs::store::{DIRECTORY_PREFIX, directory_meta};
 /// A path below the root of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Directory {
-    /// Quoted.
+    /// The table's name, quoted for SQL.
     table: String,
     /// `/a/b` for the prefix `a/b/`.
     path: String,
@@ -79,13 +79,14 @@ impl Directory {
         format!("SELECT 1 {}", self.directory_row())
     }
 
-    /// Deletes it only if it is empty. Under `REPEATABLE READ`, the gap lock orders this against the insert of a child.
+    /// Deletes the directory's row only if it has no children. Under `REPEATABLE READ`, the gap lock orders this
+    /// against the insert of a child.
     pub(super) fn delete_if_empty(&self) -> String {
         let (row, child) = (self.directory_row(), self.first_child());
         format!("DELETE {row} AND NOT EXISTS (SELECT 1 FROM (SELECT dirhash {child} LOCK IN SHARE MODE) child)")
     }
 
-    /// Creates it if it is missing and has children.
+    /// Inserts the directory's row if it is missing and has children.
     pub(super) fn restore(&self, now: UnixMillis) -> String {
         let (parent, name) = self.split();
         let values = [

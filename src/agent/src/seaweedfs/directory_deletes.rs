@@ -24,10 +24,10 @@ const CLEANER_LIMIT: &str = "1002";
 const STEP_MAX: Duration = Duration::from_mins(10);
 /// A client's listing can have the cleaner's limit too, and passes when it is retried. The cleaner runs only every 10 s.
 const RETRY_WITHIN: Duration = Duration::from_secs(5);
-/// Far more than a filer has connections.
+/// The most entries per queue: far more than a filer has connections.
 const PENDING_MAX: usize = 4096;
 
-/// What to do with a statement from the filer.
+/// The handling of a statement from the filer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Guard {
     /// Forward it, and call [`DirectoryDeletes::listed_empty`] if it returns no row.

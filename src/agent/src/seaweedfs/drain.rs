@@ -1,6 +1,7 @@
-//! Has the S3 routers drain a gateway or filer before a planned stop (docs/decisions/seaweedfs-restarts.md).
+//! Makes the S3 routers drain a gateway or filer before a planned stop (docs/decisions/seaweedfs-restarts.md).
 //!
-//! Both exit at once on SIGTERM. A write that is cut off leaves its object locked for 15 s, and its retry waits for that lock.
+//! Both exit immediately on SIGTERM. An interrupted write leaves its object locked for 15 s, and its retry waits for
+//! that lock.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -18,13 +19,15 @@ use super::command_line::CommandLine;
 use super::gateway::own_filer;
 use super::{sockets, timeouts};
 
-/// For routers to finish their requests. Earlier releases and direct clients keep their connections, and use it up.
+/// The time for routers to finish their requests. Routers of earlier releases and direct clients keep their
+/// connections, and so use all of it.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// Routers poll the notices every second. They need no connection to a filer, so this time replaces their acknowledgement.
 const FILER_NOTICE_MIN: Duration = Duration::from_millis(1500);
-/// From the withdrawal of a filer's notice to its stop: routers begin to hold writes within 100 ms, and those in flight finish.
+/// The delay between withdrawing a filer's notice and stopping it. Routers begin to hold writes within 100 ms, and
+/// those in flight finish.
 const FILER_SETTLE: Duration = Duration::from_millis(500);
-/// Between checks of the drain's progress.
+/// The interval between checks of the drain's progress.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The HTTP ports of a process that routers can drain.

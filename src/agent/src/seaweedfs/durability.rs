@@ -15,9 +15,9 @@ use quorate_model::seaweedfs::AgentReport;
 use super::{fsync, synchronous, torn};
 use crate::host::node::Node;
 
-/// Between syncs, where files cannot be synchronous.
+/// The sync interval where files cannot be made synchronous.
 const FALLBACK_INTERVAL: Duration = Duration::from_secs(1);
-/// Exists while a directory may have writes that are not on disk.
+/// A marker file that exists while a directory may have writes that are not on disk.
 const UNSYNCED: &str = "quorate-unsynced";
 
 pub(super) struct Durability {
@@ -32,9 +32,9 @@ enum Mode {
 }
 
 impl Durability {
-    /// Call it before the server starts.
+    /// Repairs torn files and sets the sync mode of each directory. Call it before the server starts.
     pub(super) fn prepare(directories: &[PathBuf], interval: Option<Duration>, node: &Node<AgentReport>) -> Self {
-        // First, because it depends on how the files were written.
+        // This must come first: it relies on the sync attribute with which the files were written.
         torn::repair(directories);
         let prepare = |directory: &PathBuf| {
             if fs::remove_file(directory.join(UNSYNCED)).is_ok() {
@@ -54,7 +54,7 @@ impl Durability {
         }
     }
 
-    /// A disk that hangs holds up only its own directory.
+    /// Maintains all directories concurrently, so that a hung disk delays only its own.
     pub(super) async fn run(self, node: &Node<AgentReport>) -> Infallible {
         join_all(
             self.directories
@@ -66,7 +66,7 @@ impl Durability {
     }
 }
 
-/// After a planned stop, in which the server has synced its files.
+/// Removes the unsynced markers after a planned stop, in which the server has synced its files.
 pub(super) fn stopped(directories: &[PathBuf]) {
     for directory in directories {
         let _usually_absent = fs::remove_file(directory.join(UNSYNCED));

@@ -48,7 +48,7 @@ pub enum InvalidSetting {
     Port(String),
 }
 
-/// Leaves out the password.
+/// Omits the password.
 impl fmt::Debug for StoreConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StoreConfig")
@@ -137,7 +137,7 @@ pub fn locate(command: &[String]) -> Option<PathBuf> {
     locate_named(command, FILE_NAME)
 }
 
-/// The same for any of its configuration files.
+/// The path of the configuration file `name` that `weed` loads when it is started with `command`.
 pub(super) fn locate_named(command: &[String], name: &str) -> Option<PathBuf> {
     let home = env::home_dir();
     let chosen = config_dir(command).map(|dir| match (Path::new(dir).strip_prefix("~"), &home) {

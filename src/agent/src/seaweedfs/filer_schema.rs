@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::filer_config::StoreConfig;
 
-/// For logging in and listing the tables.
+/// The timeout for logging in and listing the tables.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Requests for a bucket queue behind an `ALTER TABLE` that waits for its lock.
 const LOCK_WAIT_SECONDS: u32 = 5;

@@ -10,10 +10,10 @@ use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-/// Data, index and settings of a volume. By name the data come before the index, which points into them.
+/// A volume's data, index and settings files. In name order, the data is synced before the index that points into it.
 const EXTENSIONS: [&str; 3] = ["dat", "idx", "vif"];
 
-/// Each file as it was just before its last sync.
+/// The version of each file just before its last sync.
 type Synced = BTreeMap<PathBuf, Version>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ struct Version {
     modified: SystemTime,
 }
 
-/// Syncs what has changed, with a pause of `interval`.
+/// Syncs the changed files in a loop, pausing for `interval` between rounds.
 pub(super) async fn keep_synced(folder: &Path, interval: Duration) {
     let (mut synced, mut has_failed) = (Synced::new(), false);
     loop {
@@ -42,7 +42,7 @@ pub(super) async fn keep_synced(folder: &Path, interval: Duration) {
     }
 }
 
-/// A file that fails does not keep the others from the disk, and is tried again in the next round.
+/// Syncs the changed files once. A file that fails does not stop the others, and is retried in the next round.
 fn sync_changed(folder: &Path, synced: &mut Synced) -> io::Result<()> {
     let (present, mut result) = (list(folder)?, Ok(()));
     synced.retain(|file, old| present.get(file).is_some_and(|new| new.inode == old.inode));
@@ -69,7 +69,7 @@ fn list(folder: &Path) -> io::Result<Synced> {
         let is_volume = file
             .extension()
             .is_some_and(|it| EXTENSIONS.iter().any(|known| it == *known));
-        // It may have been deleted just now.
+        // The file may have just been deleted.
         if is_volume && let Ok(metadata) = fs::metadata(&file) {
             let version = Version {
                 inode: metadata.ino(),

@@ -19,13 +19,14 @@ use super::command_line::CommandLine;
 use super::sockets::listening_ip;
 use super::status::{address, answers};
 
-/// Between probes.
+/// The interval between probes.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// For one probe, in which the gateway may wait twice for each lost host.
+/// The timeout of one probe, in which the gateway may wait twice for each lost host.
 const PROBE_MAX: Duration = Duration::from_secs(30);
-/// Probes in a row that must agree. A healthy gateway fails one before it skips the lost filer, and a stuck one passes one in 30 s.
+/// The number of consecutive probes that must agree. A healthy gateway fails one before it skips the lost filer, and a
+/// stuck one passes one in 30 s.
 const PROBES: usize = 3;
-/// Of a probe's response, in bytes.
+/// The most bytes read of a probe's response.
 const RESPONSE_MAX: u64 = 4096;
 /// Probes look up buckets with this prefix, and create none.
 const BUCKET: &str = "quorate-probe";
@@ -75,7 +76,8 @@ impl Monitor<'_> {
         filers.map(|member| member.address.clone()).collect()
     }
 
-    /// `None` if the probes disagree, or if its own filer fails too, so that a restart would not help.
+    /// Whether the gateway can look up buckets. `None` if the probes disagree, or if its own filer fails too, so that a
+    /// restart would not help.
     async fn works(&self, gateway: &Gateway) -> Option<bool> {
         let own = own_filer(self.command)?;
         let mut first = None;

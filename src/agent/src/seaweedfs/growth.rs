@@ -1,7 +1,7 @@
-//! How many volumes a master creates when a bucket has no writable one.
+//! Limits how many volumes a master creates when a bucket has no writable one.
 //!
-//! SeaweedFS creates up to seven. That can happen after each failure, because repaired volumes are fenced, and a volume keeps its slots
-//! for good. One is enough: the supervisors add those that the loss of a server would need.
+//! SeaweedFS creates up to seven. That can happen after each failure, because repaired volumes are fenced, and a volume
+//! keeps its slots permanently. One is enough: the supervisors add those needed to survive the loss of a server.
 
 use std::fs;
 

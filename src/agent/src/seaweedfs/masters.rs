@@ -1,7 +1,7 @@
-//! Ends a server's connections to a master that hangs.
+//! Closes a server's connections to a hung master.
 //!
-//! If a master's container is frozen, its kernel still answers, so no TCP time-out fires. Volume servers and filers stay with it for 80
-//! seconds while another master leads, and no upload succeeds (docs/decisions/seaweedfs-hangs.md).
+//! If a master's container is frozen, its kernel still answers, so no TCP timeout fires. Volume servers and filers stay
+//! with it for 80 seconds while another master leads, and no upload succeeds (docs/decisions/seaweedfs-hangs.md).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,10 +12,11 @@ use tokio::time::sleep;
 
 use super::blocklist::Blocker;
 
-/// Between questions to the masters.
+/// The interval between polls of the masters.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Keeps the blocklist of the server that `command` starts. Returns at once if that has no choice of masters, or `limit` is zero.
+/// Maintains the blocklist of masters for the server that `command` starts. Returns at once if it has fewer than two
+/// masters, or `limit` is zero.
 pub(super) async fn monitor(
     command: &[String],
     limit: Duration,

@@ -1,4 +1,5 @@
-//! Makes a volume server or filer that hangs look dead to a server: connections to it are ended, and a master drops it (docs/decisions/seaweedfs-hangs.md).
+//! Makes a hung volume server or filer look dead to this agent's server: connections to it are closed, and a master
+//! drops it (docs/decisions/seaweedfs-hangs.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -17,25 +18,27 @@ use tokio::time::sleep;
 use super::blocklist::Blocker;
 use super::sockets::idle_peers;
 
-/// Between questions for the list of members. Each agent asks, and the answer names all volumes: so the more members, the rarer.
+/// The interval between requests for the member list. It grows with the number of members, because every agent polls
+/// and the reply lists all volumes.
 const LIST_EVERY: Duration = Duration::from_secs(5);
 const LIST_EVERY_PER_MEMBER: Duration = Duration::from_millis(500);
-/// Questions in a row without an answer, after which that is said. An election costs fewer.
+/// The number of consecutive failed requests after which a warning is logged. An election causes fewer.
 const FAILURES_TOLD: u32 = 12;
-/// A volume server that runs sends a heartbeat every five seconds, so its connection is never idle for so long.
+/// A running volume server sends a heartbeat every five seconds, so its connection is never idle for this long.
 const IDLE_MIN: Duration = Duration::from_secs(7);
 
 /// Watches the members for one server.
 #[derive(Debug)]
 pub(super) struct Monitor {
     pub(super) client: Client,
-    /// For each probe, and from one to the next.
+    /// The timeout of each probe, and the interval between probes.
     pub(super) limit: Duration,
     pub(super) is_master: bool,
 }
 
 impl Monitor {
-    /// Keeps its part of the blocklist, and `listed`. Does nothing without masters, or if the limit is zero.
+    /// Maintains `listed` and this monitor's part of the blocklist. Does nothing without masters, or if the limit is
+    /// zero.
     pub(super) async fn run(self, listed: &watch::Sender<BTreeSet<Member>>, blocker: Blocker) -> Infallible {
         if self.client.masters() == 0 || self.limit.is_zero() {
             return pending().await;
@@ -101,8 +104,8 @@ impl Monitor {
         }
     }
 
-    /// The connections that keep hung members of these hosts in a master's list. Nothing tells them from other idle ones of the same
-    /// host, whose owners connect again.
+    /// The connections that keep hung members on these hosts registered with a master. They cannot be distinguished
+    /// from other idle connections of the same host, whose owners reconnect.
     fn sessions(&self, hosts: &BTreeSet<IpAddr>) -> Vec<SocketAddr> {
         if !self.is_master || hosts.is_empty() {
             return Vec::new();

@@ -17,7 +17,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 const PAGE: usize = 200;
 const PAGE_PAUSE: Duration = Duration::from_millis(50);
 const PAGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Those that have a table.
+/// Selects the buckets that have a table.
 const BUCKETS: &str = "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() \
     AND CAST(table_name AS BINARY) IN (SELECT CAST(name AS BINARY) FROM filemeta WHERE directory = '/buckets')";
 

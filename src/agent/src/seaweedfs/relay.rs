@@ -1,7 +1,9 @@
-//! Time-outs for a server whose sockets cannot be borrowed: the usual seccomp profile of containers forbids `pidfd_getfd`.
+//! TCP timeouts for a server whose sockets cannot be borrowed, because the usual container seccomp profile forbids
+//! `pidfd_getfd`.
 //!
-//! gRPC obeys `HTTPS_PROXY`. So the agent is its child's proxy (`CONNECT`, RFC 9110, 9.3.6), and the connections to other machines are its own.
-//! Those that come in become its own if the server listens on loopback only, and the agent in [`front`] of it.
+//! gRPC obeys `HTTPS_PROXY`, so the agent acts as the server's proxy (`CONNECT`, RFC 9110, 9.3.6) and owns its outgoing
+//! connections. It owns the incoming ones too if the server listens only on loopback, with the agent in [`front`] of
+//! it.
 
 use std::convert::Infallible;
 use std::io;
@@ -20,13 +22,13 @@ use tokio::time::{sleep, timeout};
 use super::blocklist::Blocklist;
 use super::timeouts::set_timeout;
 
-/// gRPC keeps about one for each other server.
+/// The most concurrent connections. gRPC keeps about one for each other server.
 const CONNECTIONS_MAX: usize = 4096;
-/// Of a request, in bytes.
+/// The maximum size of a `CONNECT` request, in bytes.
 const HEAD_MAX: u64 = 4096;
-/// For each direction, in bytes: whole volumes are copied through it.
+/// The buffer size per direction, in bytes. Whole volumes are copied through it.
 const BUFFER: usize = 64 * 1024;
-/// After no connection could be taken or made.
+/// The delay after a failed accept or connect.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A proxy on loopback.
@@ -34,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Relay(TcpListener);
 
 impl Relay {
-    /// The variable that tells a server of it.
+    /// The environment variable that points a server to the proxy.
     pub(super) const VARIABLE: &str = "HTTPS_PROXY";
 
     pub(super) async fn bind() -> io::Result<Self> {
@@ -45,20 +47,21 @@ impl Relay {
         Ok(format!("http://{}", self.0.local_addr()?))
     }
 
-    /// A connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to connect. So is every
-    /// connection to a peer on the blocklist.
+    /// Proxies connections. It closes those whose peer acknowledges nothing for `limit` or is on the blocklist. `limit`
+    /// also bounds connecting.
     pub(super) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
         accept(&self.0, |near| carry(near, limit, blocklist.clone())).await
     }
 }
 
-/// Takes connections at `address` for a server that has the same port on loopback, with the same time-out and blocklist.
+/// Accepts connections at `address` for a server that has the same port on loopback, with the same timeout and
+/// blocklist.
 ///
 /// # Errors
-/// The address is taken, or not this machine's.
+/// The address is in use, or does not belong to this machine.
 pub(super) async fn front(address: SocketAddr, limit: Duration, blocklist: &Blocklist) -> io::Result<Infallible> {
     let server = (Ipv4Addr::LOCALHOST, address.port());
-    // An open port says that the server is ready.
+    // An open port signals readiness, so bind only once the server listens.
     while TcpStream::connect(server).await.is_err() {
         sleep(PAUSE).await;
     }
@@ -81,7 +84,7 @@ where
                 Ok((stream, _)) => drop(carried.spawn(carry(stream))),
                 Err(_) => sleep(PAUSE).await,
             },
-            // The server sees how it ended, and logs that.
+            // The server sees how the connection ended, and logs that.
             Some(_) = carried.join_next() => {}
         }
     }
@@ -102,7 +105,7 @@ async fn carry(near: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Re
     join(near, far, limit, blocklist).await
 }
 
-/// `near` is the server, `far` another machine.
+/// Copies bytes between `near`, the local server, and `far`, a remote peer.
 async fn join(
     mut near: BufReader<TcpStream>,
     mut far: TcpStream,

@@ -16,11 +16,11 @@ use crate::host::error::ServeError;
 use crate::host::node::Node;
 use crate::host::process::FreezeDetector;
 
-/// Between checks of the server's process.
+/// The interval between checks of the server's process.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 /// After a suspension this long, other servers may have taken over this one's requests.
 const SUSPENDED_MIN: Duration = Duration::from_secs(5);
-/// Between reads of the files of `--restart-for`.
+/// The interval between reads of the files of `--restart-for`.
 const FILE_EVERY: Duration = Duration::from_secs(2);
 
 /// The files of `--restart-for`, as the server found them at its start.
@@ -60,7 +60,7 @@ impl<'a> WatchedFiles<'a> {
         }
     }
 
-    /// The server could not start with a missing or empty file.
+    /// Whether a file differs. A missing or empty file does not count, since the server could not start with it.
     async fn has_changed(&self) -> bool {
         let now = Self::read(self.paths).await;
         now.is_ok_and(|now| !now.contents.iter().any(Vec::is_empty) && now.contents != self.contents)

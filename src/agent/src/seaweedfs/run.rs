@@ -1,4 +1,4 @@
-//! The life of a SeaweedFS agent: its monitors and proxies, and one server process after another.
+//! The main loop of a SeaweedFS agent: runs its monitors and proxies, and starts and restarts the server.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -35,7 +35,8 @@ pub struct Options {
     pub command: Vec<String>,
     /// Connections to a peer that acknowledges nothing for this long are closed; zero closes none.
     pub peer_timeout: Duration,
-    /// Between syncs of a volume server's changed files; zero syncs none. Without it, every write is synchronous.
+    /// The interval between syncs of a volume server's changed files; zero disables them. If unset, every write is
+    /// synchronous.
     pub fsync_interval: Option<Duration>,
     /// Addresses at which the agent accepts connections for a server that has the same ports on loopback.
     pub fronts: Vec<SocketAddr>,
@@ -169,7 +170,7 @@ async fn supervise(
                 drain_and_stop(&mut server).await?;
             }
             () = restarts::resumed(node), if command.runs(&["filer", "s3"]) => {
-                // Before the log line: this is a race with the server.
+                // Kill before logging: the resumed server may already be applying old requests.
                 server.kill().await?;
                 warn!("the agent was suspended: the server is restarted, so that it applies no old request over a newer one");
             }

@@ -1,4 +1,4 @@
-//! Idle connections and listeners of this host, as the kernel knows them (`sock_diag(7)`). It needs no privilege.
+//! Lists this host's idle connections and listeners with `sock_diag(7)`, which needs no privilege.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,11 +13,12 @@ use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, InetResponse, 
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
-/// The kernel answers at once or never.
+/// The receive timeout. The kernel replies immediately or never.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// It sends no larger datagram.
+/// The largest datagram that the kernel sends.
 const DATAGRAM_BYTES: usize = 32 * 1024;
-/// Where `tcpi_last_data_recv` is in `struct tcp_info`. The library's parser wants the fields of recent kernels too.
+/// The offset of `tcpi_last_data_recv` in `struct tcp_info`. The library's parser is not used, because it requires the
+/// fields of recent kernels.
 const LAST_DATA_RECV: usize = 52;
 
 /// The other ends of the connections at these local `ports` that have received no data for `idle`.

@@ -1,4 +1,4 @@
-//! What a SeaweedFS agent reports to supervisors, probes and Prometheus.
+//! The status that a SeaweedFS agent reports to supervisors, health probes and Prometheus.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -25,9 +25,9 @@ use crate::host::node::{Node, Report};
 use crate::host::orders::Order;
 use crate::host::process::FreezeDetector;
 
-/// Between probes of the server, and between measurements of its disks.
+/// The interval between probes of the server, and between measurements of its disks.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// For one probe.
+/// The timeout of one probe.
 const PROBE_MAX: Duration = Duration::from_secs(2);
 
 /// Tracks the address and state of one server process.
@@ -67,7 +67,8 @@ pub(super) fn address(host: &str, port: u16) -> String {
     }
 }
 
-/// A gRPC server greets or closes a half-closed connection, with or without TLS, and logs nothing. Its kernel alone does neither.
+/// Whether the process at a gRPC address responds. On a half-closed connection a gRPC server sends its preface or
+/// closes, with or without TLS, and logs nothing. The kernel alone does neither.
 pub(super) async fn answers(address: String) -> bool {
     let probe = async {
         let mut stream = quorate_dns::connect(&address, Freshness::CURRENT).await.ok()?;

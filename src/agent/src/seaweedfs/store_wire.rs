@@ -1,4 +1,4 @@
-//! As much of the MySQL protocol as the store proxy needs.
+//! The subset of the MySQL protocol that the store proxy needs.
 
 use std::io;
 
@@ -24,7 +24,7 @@ pub(super) type Stream = BufReader<TcpStream>;
 
 /// The start of a packet.
 pub(super) struct Packet {
-    /// With the header.
+    /// The bytes read so far, including the header.
     start: Vec<u8>,
     unread: u32,
 }
@@ -77,7 +77,7 @@ impl Packet {
                 .is_some_and(|status| status & STATUS_IN_TRANSACTION == 0)
     }
 
-    /// Sends it, with its unread rest.
+    /// Sends the packet, streaming its unread remainder.
     pub(super) async fn forward(&self, from: &mut Stream, to: &mut Stream) -> io::Result<()> {
         to.write_all(&self.start).await?;
         copy_buf(&mut from.take(self.unread.into()), to).await.map(drop)

@@ -12,7 +12,7 @@ use rustix::fs::{IFlags, StatVfsMountFlags, fstatfs, fstatvfs, inotify, ioctl_ge
 use tokio::io::unix::AsyncFd;
 use tokio::task::spawn_blocking;
 
-/// Data, index and settings of a volume, and the data and index that a vacuum renames.
+/// A volume's data, index and settings files, and the new data and index that a vacuum renames.
 const EXTENSIONS: [&str; 5] = ["dat", "idx", "vif", "cpd", "cpx"];
 const TMPFS_MAGIC: u64 = 0x0102_1994;
 
@@ -72,7 +72,7 @@ pub(super) fn enable(directory: &Path) -> io::Result<Option<OwnedFd>> {
     }
 }
 
-/// Removes the attribute where that is possible. One that stays costs only speed.
+/// Removes the attribute where possible. A remaining one only costs speed.
 pub(super) fn disable(directory: &Path) {
     let _ = File::open(directory).and_then(|handle| set(&handle, false));
     let _ = set_files(directory, false);

@@ -12,7 +12,7 @@ use quorate_model::Moment;
 /// The two statements of a real deletion are consecutive, but a database failover may come between them.
 const DEFERRED_FOR: Duration = Duration::from_mins(10);
 
-/// What to do with a statement from the filer.
+/// The handling of a statement from the filer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Action<'a> {
     Forward,

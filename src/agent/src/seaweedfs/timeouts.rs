@@ -1,8 +1,9 @@
-//! Makes a server notice a lost machine within seconds, whatever its own settings are.
+//! Makes a server notice a lost machine within seconds, regardless of its own settings.
 //!
-//! A machine without power closes no connection. Whoever waits for it goes on waiting: SeaweedFS's own time-outs take 80 to 120
-//! seconds. The kernel can end such a connection much sooner (`TCP_USER_TIMEOUT`), if its socket is told to. A server's parent may
-//! borrow the sockets of its child (`pidfd_getfd`) and tell them. A process that is only busy is not concerned: its kernel answers.
+//! A machine that loses power closes no connections, and SeaweedFS's own timeouts take 80 to 120 seconds. With
+//! `TCP_USER_TIMEOUT` the kernel closes such a connection much sooner. The agent borrows its child's sockets
+//! (`pidfd_getfd`) and sets that option. A peer that is merely busy is unaffected, because its kernel still
+//! acknowledges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,15 +24,15 @@ use tokio::time::sleep;
 
 use super::blocklist::Blocklist;
 
-/// Between looks for new sockets.
+/// The interval between scans for new sockets.
 const POLL_EVERY: Duration = Duration::from_millis(100);
-/// Looks take at most this part of a core.
+/// Scans use at most about one in this many parts of a core.
 const LOOK_SHARE: u32 = 50;
-/// Silence after which the kernel asks whether the other machine is there, and how often it asks.
+/// The idle time before and between TCP keepalive probes, and their number.
 const IDLE: Duration = Duration::from_secs(1);
 const QUESTIONS: u32 = 2;
 
-/// A socket's number, which no other one has while it is open.
+/// A socket's inode number, which is unique while it is open.
 type Inode = String;
 
 /// Whether the kernel, and the container if there is one, let a process borrow sockets at all.
@@ -41,8 +42,8 @@ pub(super) fn can_borrow() -> bool {
         .is_ok()
 }
 
-/// Sees to it until the server ends: a connection whose other end acknowledges nothing for `limit` is ended, and so is an attempt to
-/// connect. So is every connection to a peer on the blocklist.
+/// Maintains the timeouts of the server's sockets until it exits. Connections and connection attempts whose peer
+/// acknowledges nothing for `limit` are closed, and so are all connections to a peer on the blocklist.
 pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
     let Some(server) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return;
@@ -68,12 +69,12 @@ pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
             let connecting = look_after(&socket, now.since(since) > limit, limit, &blocked).unwrap_or(false);
             known.insert(inode, connecting.then_some(since));
         }
-        // With many thousand connections a look takes long enough to matter.
+        // With many thousands of connections, a scan takes long enough to matter.
         sleep(POLL_EVERY.max(Clock.now().since(now) * LOOK_SHARE)).await;
     }
 }
 
-/// The server's sockets, with their file numbers.
+/// The server's sockets, with their file descriptors.
 pub(super) fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
     let socket = |file: fs::DirEntry| {
@@ -84,7 +85,8 @@ pub(super) fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
     files.filter_map(socket).collect()
 }
 
-/// Sets the time-out of a connection. Returns whether it is still being made; then it has to be looked at again.
+/// Sets the timeout of a socket, or shuts it down if it is blocked or overdue. Returns whether it is still connecting,
+/// and so must be checked again.
 fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeSet<SocketAddr>) -> io::Result<bool> {
     let socket = socket.as_fd();
     let internet = matches!(socket_domain(socket)?, AddressFamily::INET | AddressFamily::INET6);
@@ -94,7 +96,7 @@ fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeS
     let peer = getpeername(socket).ok().flatten();
     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
     if peer.map_or(overdue, |peer| blocked.contains(&peer)) {
-        // Whoever tries hears of it, and goes elsewhere.
+        // The server gets an error on this socket, and tries another peer.
         shutdown(socket, Shutdown::Both)?;
         return Ok(false);
     }
@@ -102,7 +104,7 @@ fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeS
     Ok(peer.is_none())
 }
 
-/// Lets the kernel end a connection whose other end acknowledges nothing for `limit`.
+/// Makes the kernel close a connection whose peer acknowledges nothing for `limit`.
 pub(super) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result<()> {
     let millis = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     set_tcp_user_timeout(socket, millis)?;

@@ -120,7 +120,7 @@ fn furthest(index: &File) -> io::Result<Option<Entry>> {
     Ok(furthest)
 }
 
-/// Where a needle is. A deletion is a needle of size 0.
+/// The location of a needle. A deletion is a needle of size 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     offset: u64,

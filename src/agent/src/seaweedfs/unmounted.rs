@@ -18,9 +18,10 @@ use tracing::{info, warn};
 use crate::host::node::Node;
 
 const POLL_EVERY: Duration = Duration::from_secs(30);
-/// Until then, a repair can reuse the files. A copy that had to stay is checked again after the same time.
+/// How long the files are kept for a repair to reuse. A copy that could not be deleted is checked again after the same
+/// time.
 const KEEP: Duration = Duration::from_hours(24);
-/// The extension of a file whose time says since when a copy has been unmounted.
+/// The extension of a marker file whose modification time records since when a copy has been unmounted.
 const MARKER: &str = "quorate-unmounted";
 /// A server finds a volume by the first two, so an interrupted deletion leaves nothing that it would load.
 const EXTENSIONS: [&str; 5] = ["vif", "idx", "sdx", "dat", MARKER];
