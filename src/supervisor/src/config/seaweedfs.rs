@@ -1,4 +1,4 @@
-//! SeaweedFS in the configuration.
+//! The configuration of a supervised SeaweedFS cluster.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use super::RepairConfig;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SeaweedfsConfig {
-    /// `host:port` of its masters; `host:port.grpcport` where the port for gRPC is not ten thousand above.
+    /// `host:port` of its masters; `host:port.grpcport` if the gRPC port is not the HTTP port plus 10,000.
     pub masters: Vec<String>,
     /// Whether repairs run automatically, or only on `quorate storage repair`.
     #[serde(default)]
@@ -50,7 +50,8 @@ pub struct SeaweedfsTls {
     pub cert: PathBuf,
     /// PEM of its key.
     pub key: PathBuf,
-    /// A name that the certificate of every server has. Unless set, each must have the host at which it is called.
+    /// A name that every server's certificate contains. If unset, each certificate must contain the host at which its
+    /// server is called.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -62,7 +63,7 @@ impl From<SeaweedfsTls> for Tls {
 }
 
 impl SeaweedfsConfig {
-    /// With these masters, and all else as usual.
+    /// A configuration with these masters and default settings.
     #[must_use]
     pub fn usual(masters: Vec<String>) -> Self {
         Self {
@@ -105,7 +106,7 @@ const fn usual_scrub_mib() -> u32 {
     8
 }
 
-/// Older versions do not know the setting.
+/// The default is not serialised, because older versions do not know the setting.
 const fn is_usual_scrub(rate: &u32) -> bool {
     *rate == usual_scrub_mib()
 }

@@ -1,4 +1,4 @@
-//! Operations on SeaweedFS.
+//! The REST endpoints for SeaweedFS operations.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
-//! The sans-IO controller: routes each input to the part that it concerns.
+//! The sans-IO controller of one SeaweedFS cluster: routes each input to the component that it concerns.
+//!
+//! Inputs: observations, action outcomes, votes, agent reports and changes of the Raft record. Rule: every supervisor
+//! plans on each survey, unless running servers are missing from the masters' list. Invariant: only the leader changes
+//! the cluster, it merges the record before it plans, and it starts repairs only from a current view.
 
 use quorate_api::rest::SeaweedfsStatus;
 use quorate_model::seaweedfs::{AgentOrder, AgentReport, Change, Fence, Seaweedfs};
@@ -19,7 +23,7 @@ use super::survey::{ClusterView, audited_plan};
 use super::{Action, Context, LocalState, Observation, Outcome, Poll, Request, Survey, requests, server_list};
 use crate::runner::{ActionId, Controller, Denied, Effect, Input, Prepared};
 
-/// The decisions about one SeaweedFS cluster.
+/// The state and decisions for one SeaweedFS cluster.
 #[derive(Debug, Default)]
 pub struct SeaweedfsController {
     effects: Effects,
@@ -27,7 +31,7 @@ pub struct SeaweedfsController {
     wants_survey: bool,
     /// Whether the record has been merged into this supervisor's knowledge since the leadership last changed.
     has_merged: bool,
-    /// What the agents are told.
+    /// The current order for the agents.
     order: Option<AgentOrder>,
     view: Option<ClusterView>,
     history: History,
@@ -44,7 +48,7 @@ pub struct SeaweedfsController {
 }
 
 impl SeaweedfsController {
-    /// A controller that knows what this supervisor has last [saved](Action::Save).
+    /// Creates a controller from the state that this supervisor last [saved](Action::Save).
     #[must_use]
     pub fn new(local: LocalState) -> Self {
         let mut controller = Self::default();
@@ -193,7 +197,7 @@ impl SeaweedfsController {
         self.view = Some(view);
     }
 
-    /// Stores what the masters may forget.
+    /// Stores the facts that the masters may forget.
     fn remember(&mut self, cx: &Context<'_>, view: &ClusterView) {
         let (memory, roster) = (&self.history.inventory, &self.members.roster);
         self.inventory.observe(cx, view, memory, roster, &mut self.effects);
@@ -274,7 +278,7 @@ impl SeaweedfsController {
         }
     }
 
-    /// Starts whatever has become possible.
+    /// Starts all actions that have become possible.
     fn act(&mut self, cx: &Context<'_>) {
         for server in self.fencing.silence.agree(cx.votes, cx.others_needed) {
             self.fencing.expedite();

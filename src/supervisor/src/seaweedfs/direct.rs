@@ -22,23 +22,23 @@ use super::versions;
 
 /// Pings that a server must miss to count as hung: two seconds.
 const PINGS: u32 = 8;
-/// Bounds a repair against something that undoes it.
+/// Bounds the rounds, in case something keeps undoing the repairs.
 const ROUNDS_MAX: usize = 100_000;
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// Attempts to take a lock: half a minute.
 const LOCK_ATTEMPTS: u32 = 300;
 /// Attempts at a policy edit while other clients change the file.
 const EDIT_ATTEMPTS: u32 = 4;
-/// For the masters to list a result. Servers report all their volumes every five seconds.
+/// The time for the masters to list a step's result. Servers report all their volumes every five seconds.
 const LISTED_WITHIN: Duration = Duration::from_secs(8);
 
 /// Why an operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DirectError {
-    /// No topology.
+    /// The topology could not be read.
     #[error("cannot get the list of volumes from the SeaweedFS masters")]
     Masters(#[source] Error),
-    /// No filer settings.
+    /// The filers' settings could not be read or written.
     #[error("cannot read or write the policies in the SeaweedFS filers")]
     Filers(#[source] Error),
     /// A lock was refused or lost.
@@ -52,7 +52,7 @@ pub enum DirectError {
     Rejected(Rejection),
 }
 
-/// What to examine, and how.
+/// The options of a direct check or repair.
 #[derive(Debug, Clone, Default)]
 pub struct DirectOptions {
     /// Verify the checksums of all objects.
@@ -90,7 +90,7 @@ pub struct Direct<F> {
 }
 
 impl<F: Fn(String)> Direct<F> {
-    /// Sends nothing yet.
+    /// Creates the handle without contacting the cluster.
     pub fn new(client: Client, options: DirectOptions, progress: F) -> Self {
         Self {
             client,
@@ -222,7 +222,7 @@ impl<F: Fn(String)> Direct<F> {
         (due, estimate(&steps, rate))
     }
 
-    /// The masters list a hung server for more than a minute.
+    /// Finds hung servers by repeated pings, since the masters list one for more than a minute.
     async fn hung(&self, topology: &Topology) -> BTreeSet<String> {
         let mut silent = self.client.silent(topology).await;
         for _ in 1..PINGS {

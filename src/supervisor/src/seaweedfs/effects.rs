@@ -8,7 +8,7 @@ use quorate_model::seaweedfs::{Change, VolumeId};
 use super::{Action, Context, SeaweedfsController};
 use crate::runner::{ActionId, Effect};
 
-/// Why an action runs. There is at most one action for each purpose.
+/// The purpose of an action. At most one action runs for each purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Purpose {
     Repair(VolumeId),
@@ -79,14 +79,14 @@ impl Effects {
     }
 }
 
-/// Whether such a change has been proposed and is not committed yet.
+/// Whether a change that matches `is_it` has been proposed and is not committed yet.
 pub(super) fn is_pending(cx: &Context<'_>, is_it: impl Fn(&Change) -> bool) -> bool {
     cx.pending
         .iter()
         .any(|pending| matches!(pending, RecordChange::Engine { change, .. } if is_it(change)))
 }
 
-/// Whether the cluster is changed without an operator's request.
+/// Whether the cluster may be changed without an operator's request.
 pub(super) const fn is_automatic(cx: &Context<'_>) -> bool {
     !cx.record.spec.manual && cx.record.paused.is_none()
 }

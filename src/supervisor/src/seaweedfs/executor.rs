@@ -1,4 +1,5 @@
-//! Runs the controller's actions. Each change of a server follows a confirmation of the leadership, and ends with it.
+//! Runs the controller's actions. Each change to a server starts only after the leadership is confirmed, and is
+//! cancelled when the leadership ends.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ use crate::{Config, metric};
 
 type Execution = crate::runner::Execution<SeaweedfsController>;
 
-/// The IO of one cluster.
+/// The driver that performs all IO for one cluster.
 #[derive(Debug)]
 pub(crate) struct SeaweedfsDriver {
     name: String,
@@ -35,11 +36,11 @@ pub(crate) struct SeaweedfsDriver {
     client: Client,
     files: LocalFiles,
     lock: SharedLock,
-    /// The last id that this supervisor gave to a volume.
+    /// The last volume id that this supervisor allocated.
     allocated: Cell<VolumeId>,
 }
 
-/// Reads the local files, and opens no connection.
+/// Builds a cluster's spec, controller and driver. It reads the local files and opens no connection.
 pub(crate) fn build(
     name: &str,
     cluster: &SeaweedfsConfig,
@@ -57,7 +58,7 @@ pub(crate) fn build(
     (cluster.spec(), SeaweedfsController::new(driver.files.load()), driver)
 }
 
-/// None if this supervisor does not lead, or stops leading.
+/// Confirms the leadership and runs `work`. None if this supervisor does not lead, or stops leading.
 async fn as_leader<T>(execution: &Execution, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         biased;
@@ -183,7 +184,7 @@ impl SeaweedfsDriver {
         Some(Outcome::Configured(result, config.ok().map(Box::new)))
     }
 
-    /// Stops at the first failure.
+    /// Creates the volumes in order, and stops at the first failure.
     async fn allocate(&self, allocations: &[Allocation], highest: VolumeId, topology: &Topology) -> Vec<Report> {
         let mut reports = Vec::new();
         for allocation in allocations {

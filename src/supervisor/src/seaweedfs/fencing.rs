@@ -1,4 +1,9 @@
-//! Keeps writes away from hung or full volume servers, and from volumes whose copies have moved (docs/decisions/seaweedfs-hangs.md).
+//! Keeps writes away from hung or full volume servers, and from volumes whose copies have moved
+//! (docs/decisions/seaweedfs-hangs.md).
+//!
+//! Inputs: pings, votes, topologies, disk space and the committed fences. Rule: every second the leader sets the
+//! masters' read-only marks that the failure detector requires, and lifts the others. Invariant: a new leader lifts no
+//! mark before it has restored the committed fences and completed two rounds of pings.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +17,7 @@ use super::effects::{Effects, Purpose, is_automatic};
 use super::{Action, Context, RepairError};
 use crate::runner::Effect;
 
-/// Marks are repeated: a new leading master has none, and newer versions clear them.
+/// The interval at which marks are repeated: a new leading master has none, and newer versions clear them.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
 /// Volumes are allocated only on a topology this recent.
 const FRESH_FOR: Duration = Duration::from_secs(1);
@@ -26,7 +31,7 @@ pub(super) struct Fencing {
     observed: Moment,
     pings: u8,
     due: Moment,
-    /// Whether the committed fences were taken over in this term.
+    /// Whether the committed fences were restored in this term.
     is_restored: bool,
     /// The volumes that may have a mark at the master.
     marked: Option<BTreeSet<VolumeId>>,
@@ -153,7 +158,7 @@ impl Fencing {
         }
     }
 
-    /// The master has accepted the last marks.
+    /// Records that the master has accepted the last marks.
     pub(super) fn confirm(&mut self) {
         if let Some(marked) = &mut self.marked {
             marked.retain(|id| !self.releasing.contains(id));

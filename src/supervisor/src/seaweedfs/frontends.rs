@@ -1,4 +1,5 @@
-//! The health of masters, filers and S3 gateways. One answer may be late, so only two failed polls in a row count.
+//! The health of masters, filers and S3 gateways. One reply may be late, so a server counts as failed only after two
+//! consecutive failed polls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use super::Frontends;
 use super::members::{KNOWN_FOR, age, rounded};
 use super::survey::ClusterView;
 
-/// For how long dead servers are missed while only one is left.
+/// How long dead servers are reported as missing while only one is left.
 const LAST_ONE_FOR: Duration = Duration::from_hours(24);
 /// The same while none is left.
 const NONE_LEFT_FOR: Duration = Duration::from_hours(7 * 24);
@@ -22,7 +23,7 @@ type Answers = BTreeMap<String, bool>;
 #[derive(Debug, Default)]
 pub(super) struct Group {
     last: Option<Answers>,
-    /// The last two polls together; none if they are not available.
+    /// Whether each server responded in either of the last two polls; none if these are not available.
     pub(super) answers: Option<Answers>,
 }
 
@@ -45,7 +46,8 @@ impl Group {
             .map(|(server, _)| server)
     }
 
-    /// Keeps the largest set that answered together, and of those the latest, because addresses change.
+    /// Updates `known` to the largest set of servers that responded at the same time. It prefers the latest addresses,
+    /// because they change.
     fn update(&self, known: &mut BTreeMap<String, UnixMillis>, now: UnixMillis) {
         let answering: BTreeMap<String, UnixMillis> =
             self.answering().map(|server| (server.clone(), rounded(now))).collect();
@@ -68,7 +70,7 @@ pub(super) struct FrontendHealth {
     pub(super) masters: Group,
     pub(super) filers: Group,
     pub(super) gateways: Group,
-    /// Gateways that have answered here. Others may have registered an address that only they can reach.
+    /// Gateways that this supervisor has reached. Others may have registered an address that only they can reach.
     reached: BTreeSet<String>,
     scripts: Option<String>,
     pub(super) gateway_version: Option<(u32, u32)>,

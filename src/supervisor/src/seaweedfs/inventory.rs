@@ -11,10 +11,10 @@ use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::survey::ClusterView;
 use super::{Action, Context, LocalState};
 
-/// Between deltas. Only one is in flight, so another cluster's failover waits for one small entry at most.
+/// The interval between deltas. Only one is in flight, so another cluster's failover waits for at most one small entry.
 const DELTA_EVERY: Duration = Duration::from_millis(50);
 const GROW_EVERY: Duration = Duration::from_secs(2);
-/// After the masters have refused a volume.
+/// The delay after the masters have refused to create a volume.
 const GROW_RETRY_AFTER: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Default)]
@@ -104,7 +104,8 @@ impl Inventory {
         }
     }
 
-    /// `is_calm`: no repair runs, and the servers are stable.
+    /// Makes the masters skip used ids, and creates spare volumes. `is_calm`: no repair runs, and the servers are
+    /// stable.
     pub(super) fn provision(&self, cx: &Context<'_>, view: &ClusterView, is_calm: bool, effects: &mut Effects) {
         if !is_automatic(cx) {
             return;

@@ -1,4 +1,8 @@
-//! Repair, scrub and drain jobs. A job changes what is planned and permitted, so any leader can continue it from the record.
+//! Repair, scrub and drain jobs.
+//!
+//! Inputs: the jobs in the Raft record, the current view and the running repairs. Rule: a job only changes which steps
+//! are planned and permitted, so any leader can continue it from the record. It fails after two minutes without
+//! progress. Invariant: a scrub's checkpoint advances only once the corruption found so far is committed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -61,7 +65,7 @@ pub(super) fn rate_mib(cx: &Context<'_>) -> u32 {
         .unwrap_or(cx.record.spec.rate_mib)
 }
 
-/// Tells whether a step of the view's plan may start.
+/// Returns a predicate for whether a step of the view's plan may start.
 pub(super) fn permission(cx: &Context<'_>, view: &ClusterView) -> impl Fn(&Step) -> bool + use<> {
     let all = if view.is_forced {
         running(cx).any(|job| job.task.goal == Goal::Repair)
@@ -93,7 +97,7 @@ struct Run {
 }
 
 enum Progress {
-    /// The remaining units of work, and what they wait for.
+    /// The remaining units of work, and a description of the current activity.
     Left(usize, String),
     Ended(JobState, String),
 }
@@ -106,7 +110,7 @@ impl Jobs {
         })
     }
 
-    /// Takes on new jobs. Returns whether there were any.
+    /// Adopts new jobs, and returns whether there were any.
     pub(super) fn adopt(&mut self, cx: &Context<'_>, view: &ClusterView) -> bool {
         let mut any = false;
         for job in running(cx).filter(|_| cx.leads && !view.all.servers.is_empty()) {
@@ -217,7 +221,8 @@ impl Jobs {
                 Progress::Left(left, detail) => {
                     let total = job.total.max(job.done + left as u64);
                     let done = total - left as u64;
-                    // The checkpoint must not pass corruption that the next leader would not hear of.
+                    // The checkpoint must not pass corruption that is not committed yet, or the next leader would miss
+                    // it.
                     let may_advance = run.adopted.is_some() && scrubber.corrupt().is_subset(&cx.record.state.corrupt);
                     let task = Task {
                         scrub_from: run.unscrubbed.front().copied(),

@@ -11,9 +11,9 @@ use super::effects::{Effects, is_automatic, is_pending};
 use super::{Context, Report};
 use crate::runner::Effect;
 
-/// Steps that one event names.
+/// The most steps that one event names.
 pub(super) const STEPS_MAX: usize = 20;
-/// Entries of each list in the status.
+/// The most entries of each list in the status.
 const RECENT_MAX: usize = 50;
 /// A failure that equals one of this many latest entries gets no new event.
 const REPEATS_WITHIN: usize = 4;
@@ -58,7 +58,7 @@ impl Journal {
         }
     }
 
-    /// Only a complete survey ends incidents.
+    /// Records the beginning and end of incidents. Only a complete survey ends one.
     pub(super) fn track(
         &mut self,
         cx: &Context<'_>,
@@ -137,7 +137,7 @@ fn append(cx: &Context<'_>, list: &mut VecDeque<RepairView>, kind: &str, report:
     });
 }
 
-/// The first steps in words, and how many follow.
+/// Describes the first `most` steps, and counts the rest.
 pub(super) fn first(steps: &[impl ToString], most: usize) -> Vec<String> {
     let mut lines: Vec<String> = steps.iter().take(most).map(ToString::to_string).collect();
     if let Some(more @ 1..) = steps.len().checked_sub(most) {

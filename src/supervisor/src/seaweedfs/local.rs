@@ -1,4 +1,4 @@
-//! The supervisor's own files about a cluster, in the format of earlier releases.
+//! The supervisor's local state files for a cluster, in the format of earlier releases.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -34,7 +34,7 @@ impl LocalFiles {
         }
     }
 
-    /// Blocks. Failures are logged.
+    /// Writes the files with blocking IO. Failures are logged.
     pub(super) fn save(&self, state: &LocalState) {
         write(&self.highest_id, &state.highest_id);
         write(&self.servers, &state.servers);

@@ -1,6 +1,9 @@
-//! The known volume servers, and those that the leading master does not list.
+//! Tracks the known volume servers, and finds those that the leading master does not list.
 //!
-//! After an election, servers can take a minute to register. Trusting the master's list meanwhile would lower replication needlessly.
+//! After an election, servers can take a minute to register, and trusting the master's list meanwhile would lower
+//! replication needlessly. Inputs: surveys, agent reports and the committed roster. Rule: an unlisted server that still
+//! responds is awaited until the list has been stable for a minute. One that does not respond, or is shutting down, is
+//! gone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,9 +13,9 @@ use quorate_model::{Moment, UnixMillis};
 
 use super::{Context, Survey};
 
-/// A missing server is forgotten after this.
+/// A missing server is forgotten after this time.
 pub(super) const KNOWN_FOR: Duration = Duration::from_hours(1);
-/// An agent's name and settings are kept for longer, because its server may still be missed.
+/// An agent's name and settings are kept longer, because its server may still be reported as missing.
 const AGENT_KNOWN_FOR: Duration = Duration::from_hours(7 * 24);
 const AGENTS_MAX: usize = 1024;
 /// A running server that stays unlisted for this long, while the list does not change, has left.
@@ -36,7 +39,8 @@ pub(super) struct Members {
     listed: BTreeSet<String>,
     list_changed: Moment,
     master: String,
-    /// The last server that left on its own. One that is told to stop unregisters at once, and runs for up to 40 s more.
+    /// The last server that left the list alone. A server that is being stopped unregisters at once, and runs for up to
+    /// 40 s more.
     stopping: Option<String>,
 }
 
@@ -44,7 +48,7 @@ pub(super) struct Members {
 #[derive(Debug, Default)]
 pub(super) struct Missing {
     pub(super) running: BTreeSet<String>,
-    /// Without those that operators have taken out of service.
+    /// The servers that are down, except those that operators have taken out of service.
     pub(super) gone: BTreeSet<String>,
 }
 
@@ -66,7 +70,8 @@ impl Members {
         }
     }
 
-    /// None if the survey is older than the roster, and has not probed every known server.
+    /// Records a survey, and returns the missing servers. None if the survey is older than the roster, and has not
+    /// probed every known server.
     pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<Missing> {
         let (listed, heard) = (&survey.topology.servers, rounded(cx.unix));
         self.observe_agents(cx);
@@ -100,7 +105,7 @@ impl Members {
         Some(missing)
     }
 
-    /// If several servers leave at once, the master is the likelier cause.
+    /// Detects a single server that is stopping. If several leave at once, the master is the likelier cause.
     fn observe_departure(&mut self, survey: &Survey) {
         let topology = &survey.topology;
         let is_new_master = std::mem::replace(&mut self.master, topology.leader.clone()) != topology.leader;

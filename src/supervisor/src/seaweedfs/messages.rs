@@ -1,4 +1,4 @@
-//! What the controller exchanges with its driver and the API.
+//! The messages between the controller, its driver and the API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use quorate_model::seaweedfs::{
 };
 use quorate_planner::seaweedfs::{Check, Unread};
 
-/// What the driver has seen.
+/// A result of the driver's polling.
 #[derive(Debug, Clone)]
 pub enum Observation {
     /// A round of pings, about every 150 ms.
@@ -22,7 +22,7 @@ pub enum Observation {
     },
     /// The topology and when it was requested. Sent while a server misses pings, because a survey can wait for that server.
     Topology(Moment, Arc<Topology>),
-    /// The input of a planning round, about every second; or why no master answered.
+    /// The input of a planning round, about every second; or the error if no master answered.
     Survey(Result<Survey, String>),
     /// Masters, filers and gateways, about every second.
     Frontends(Frontends),
@@ -30,12 +30,12 @@ pub enum Observation {
     Filer(Moment, Result<FilerConfig, Unread>),
 }
 
-/// The volume servers.
+/// One poll of the volume servers.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
     /// When the topology was requested.
     pub started: Moment,
-    /// What the leading master lists.
+    /// The leading master's topology.
     pub topology: Arc<Topology>,
     /// Free and total bytes of each server's fullest disk.
     pub disks: BTreeMap<String, (u64, u64)>,
@@ -60,7 +60,7 @@ pub struct Frontends {
     pub gateway_version: Option<(u32, u32)>,
 }
 
-/// Directions for the observer.
+/// The controller's instructions for the observer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Poll {
     /// The known volume servers, with their gRPC ports.
@@ -76,11 +76,11 @@ pub struct Poll {
 /// Work for the driver. Each topology is the one on which the action was planned.
 #[derive(Debug, Clone)]
 pub enum Action {
-    /// Runs a step under the admin lock, at up to so many bytes a second. Returns [`Outcome::Repaired`].
+    /// Runs a step under the admin lock, with a rate limit in bytes per second. Returns [`Outcome::Repaired`].
     Repair(Step, u64, Arc<Topology>),
-    /// Checks copies, at up to so many bytes a second per server. Returns [`Outcome::Checked`].
+    /// Checks copies, with a rate limit in bytes per second and server. Returns [`Outcome::Checked`].
     Check(Vec<Check>, u64, Arc<Topology>),
-    /// Searches for objects with missing chunks, at up to so many bytes a second. Returns [`Outcome::Broken`].
+    /// Searches for objects with missing chunks, with a rate limit in bytes per second. Returns [`Outcome::Broken`].
     FindBroken(u64, Arc<Topology>),
     /// Updates the filers under the policy lock. Returns [`Outcome::Configured`].
     Configure(Box<FilerUpdate>),
@@ -93,9 +93,9 @@ pub enum Action {
     },
     /// Creates volumes without the masters, with ids well above this one and the masters' highest.
     Allocate(Vec<Allocation>, VolumeId, Arc<Topology>),
-    /// Has the masters create a volume.
+    /// Makes the masters create a volume.
     Grow(Growth, Arc<Topology>),
-    /// If the masters' highest id is below this one, makes them skip past it by way of this server.
+    /// If the masters' highest id is below this one, makes them skip past it with a placeholder volume on this server.
     SkipIds(VolumeId, String, Arc<Topology>),
     /// Looks up the buckets or directories of collections. Returns [`Outcome::Deleted`].
     FindDeleted(BTreeSet<String>),
@@ -138,13 +138,14 @@ pub enum RepairError {
 pub struct Report {
     /// Its reason.
     pub problem: String,
-    /// What was done or attempted.
+    /// The steps that were done or attempted.
     pub steps: Vec<String>,
     /// The error, if it failed.
     pub failed: Option<String>,
 }
 
-/// What a supervisor also keeps on its own disk, for the time before the record is replicated and for a rollback.
+/// The state that a supervisor also keeps on its own disk, for the time before the record is replicated and for a
+/// rollback.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalState {
     /// The highest volume id.

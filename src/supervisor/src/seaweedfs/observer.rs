@@ -21,7 +21,7 @@ use super::{Frontends, Observation, Poll, Survey};
 
 const PING_EVERY: Duration = Duration::from_millis(150);
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// While a server misses pings.
+/// The interval of extra topology polls while a server misses pings.
 const TOPOLOGY_EVERY: Duration = Duration::from_millis(500);
 const FILER_EVERY: Duration = Duration::from_secs(2);
 const FILER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -194,7 +194,8 @@ impl<'a> Observer<'a> {
         }
     }
 
-    /// A gateway stays connected to a hung master and keeps serving, unknown to the next one.
+    /// Probes the listed and the known gateways. A gateway stays connected to a hung master and keeps serving, so the
+    /// next master does not list it.
     async fn gateways(&self) -> Result<BTreeMap<String, bool>, Error> {
         let mut answers = self.client.gateways_answer().await?;
         let known = self.poll.borrow().gateways.clone();

@@ -1,6 +1,9 @@
-//! Projects the committed policies into the filers, imports edits made there, and lets the rules follow the servers.
+//! Projects the committed policies into the filers, imports edits made there, and adjusts the rules to the available
+//! servers.
 //!
-//! A committed edit wins until it has reached the file. Any other difference between file and record is someone else's edit.
+//! Inputs: the Raft record, the filers' settings and the current view. Rule: a committed edit wins until it has reached
+//! the policy file. Any other difference between file and record is an external edit, and is imported. Invariant: every
+//! rule change passes the audit, and an edit stays pending until the filers have it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,11 +18,11 @@ use super::journal::{STEPS_MAX, first};
 use super::survey::ClusterView;
 use super::{Action, Context, Outcome, Report};
 
-/// Reads that must fail in a row before it is a finding.
+/// The number of consecutive failed reads that makes a finding.
 const FAILURES_MIN: usize = 3;
 /// Replication is raised once the same servers have been listed for this long.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
-/// All volume servers have registered with a new master by then. It assigns no writes before.
+/// All volume servers have registered with a new master within this time. It assigns no writes before then.
 const WARM_UP: Duration = Duration::from_secs(15);
 /// Imported edits per commit.
 const IMPORTS_MAX: usize = 128;
@@ -39,7 +42,7 @@ pub(super) struct PolicySync {
     in_flight: Option<InFlight>,
 }
 
-/// What follows if the running update is applied.
+/// The commit and event that follow if the running update is applied.
 #[derive(Debug)]
 struct InFlight {
     commit: Option<(Change, Option<Note>)>,
@@ -82,7 +85,7 @@ impl PolicySync {
     }
 
     pub(super) fn track_servers(&mut self, living: &Topology, now: Moment, effects: &mut Effects) {
-        // An update that counts on a lost server would delay the lowering.
+        // A running update that relies on a lost server would delay lowering the replication.
         if self.servers.iter().any(|server| !living.servers.contains_key(server)) {
             effects.cancel(Purpose::Configure);
         }

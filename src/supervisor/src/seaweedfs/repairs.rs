@@ -1,4 +1,9 @@
-//! Starts the planned steps as their servers become free. A step that takes a copy out of use is committed first.
+//! Starts the planned steps as their servers become free.
+//!
+//! Inputs: the audited plan, the running jobs and the committed approvals. Rule: due steps start in order, as far as
+//! automation or a job permits them, and pause regularly so that other clients can take the admin lock. Invariant: a
+//! step that takes a copy out of use is committed to Raft before it starts, and a volume gets no new step until a
+//! survey shows the result of its last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +21,7 @@ use super::status::millis;
 use super::survey::ClusterView;
 use super::{Action, Context, Outcome, RepairError, Report, jobs};
 
-/// The time that the masters need to hear of a repair.
+/// The time until the masters' topology shows the result of a repair.
 pub(super) const SETTLING: Duration = Duration::from_millis(300);
 /// Results are collected into one event for this long.
 const REPORT_EVERY: Duration = Duration::from_secs(5);
@@ -97,7 +102,7 @@ impl Repairs {
             .collect()
     }
 
-    /// The steps whose result a survey of this time may not show.
+    /// The steps whose result a survey that started at `surveyed` may not show. It releases the other volumes.
     pub(super) fn unobserved(&mut self, surveyed: Moment) -> BTreeMap<VolumeId, Step> {
         for (volume, _) in self
             .started

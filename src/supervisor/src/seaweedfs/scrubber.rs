@@ -16,7 +16,7 @@ use super::{Action, Context};
 const TAILS_PER_ACTION: usize = 64;
 /// Checks of each depth between two surveys.
 const QUEUE_MAX: usize = 1024;
-/// Between two searches for objects with missing chunks.
+/// The interval between searches for objects with missing chunks.
 const SEARCH_EVERY: Duration = Duration::from_hours(7 * 24);
 /// A search waits this long after a change of leader or a failed search.
 const SEARCH_DELAY: Duration = Duration::from_hours(1);
@@ -49,7 +49,7 @@ impl Scrubber {
         !self.tails.is_empty() || self.objects.iter().any(|check| check.is_urgent)
     }
 
-    /// Whether a long check runs that repairs wait for.
+    /// Whether a long check that repairs wait for is running.
     pub(super) fn is_verifying(&self, effects: &Effects) -> bool {
         let is_urgent = self.has_backlog() && effects.is_running(Purpose::CheckObjects);
         is_urgent
@@ -69,7 +69,8 @@ impl Scrubber {
             if due.iter().any(|check| check.is_urgent) {
                 due.retain(|check| check.is_urgent);
             }
-            // Progress is lost at a change of leader. If each began with the same copy, the last ones would never be read.
+            // Progress is lost when the leader changes. If every leader began with the same copy, the last ones would
+            // never be read.
             let start = usize::try_from(cx.unix.0).unwrap_or_default() % due.len().max(1);
             due.rotate_left(start);
             due.truncate(QUEUE_MAX);
@@ -122,7 +123,8 @@ impl Scrubber {
         }
     }
 
-    /// Reading all objects of a copy can take an hour, so tail checks run beside that.
+    /// Starts the queued checks. Reading all objects of a copy can take an hour, so tail checks run in parallel with
+    /// that.
     pub(super) fn act(&mut self, cx: &Context<'_>, view: &ClusterView, effects: &mut Effects) {
         for (purpose, queue, count) in [
             (Purpose::CheckTails, &mut self.tails, TAILS_PER_ACTION),

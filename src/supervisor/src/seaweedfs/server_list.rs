@@ -10,7 +10,7 @@ use quorate_seaweedfs::{grpc_address, http_address};
 use super::frontends::{FrontendHealth, Group};
 use super::survey::ClusterView;
 
-/// `view` is none while no master answers.
+/// Lists all known servers. `view` is none while no master answers.
 pub(super) fn list(
     view: Option<&ClusterView>,
     roster: &Roster,

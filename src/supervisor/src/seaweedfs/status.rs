@@ -159,7 +159,7 @@ impl StatusCache {
     }
 }
 
-/// The steps that are due and do not run.
+/// Describes the steps that are due but not running.
 fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Iterator<Item = HeldBackView> {
     let is_permitted = jobs::permission(cx, view);
     let (permitted, forbidden): (Vec<&Step>, Vec<&Step>) = view
@@ -226,7 +226,7 @@ fn servers(seen: &ClusterView) -> Vec<VolumeServerView> {
     views.collect()
 }
 
-/// One line for each reason.
+/// Describes the waiting steps, one line per reason.
 fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
     let mut reasons: BTreeMap<&Wait, (Vec<&Step>, Option<Duration>)> = BTreeMap::new();
     for (step, wait, left) in waiting {
@@ -249,7 +249,7 @@ fn held(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<
     })
 }
 
-/// One failure is usual while servers come and go.
+/// The finding for repairs that fail repeatedly. A single failure is normal while servers join or leave.
 fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
     let mut repeated = waiting.iter().filter_map(|(step, wait, _)| match wait {
         Wait::Failed { why, is_repeated: true } => Some((step, why)),

@@ -1,4 +1,7 @@
-//! The cluster as one survey shows it, with the audited plan.
+//! The view of the cluster from one survey, with its audited plan.
+//!
+//! Inputs: the survey, the hung servers, disk space and scrub results. Invariant: no action starts from a view that is
+//! partial, expired or five seconds old, and steps that fail the audit are dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +22,7 @@ pub(super) struct ClusterView {
     /// When the topology was requested.
     pub(super) started: Moment,
     pub(super) all: Arc<Topology>,
-    /// Without hung servers, and with damage and full disks marked.
+    /// The topology without hung servers, and with damage and full disks marked.
     pub(super) living: Arc<Topology>,
     pub(super) policies: Policies,
     committed_policies: Shared<PolicyFile>,
@@ -58,17 +61,18 @@ impl ClusterView {
         }
     }
 
-    /// Whether operators' intent has changed since it was planned.
+    /// Whether the restrictions or committed policies have changed since this view was planned.
     pub(super) fn is_superseded(&self, cx: &Context<'_>) -> bool {
         self.restrictions != jobs::restrictions(cx) || self.committed_policies != cx.record.state.policies
     }
 
-    /// Whether actions may be started on it.
+    /// Whether actions may be started from this view.
     pub(super) fn is_current(&self, now: Moment) -> bool {
         !self.is_partial && !self.is_expired && now.since(self.started) < VALID_FOR
     }
 
-    /// Nothing is concluded from a partial list. The last critical findings stay, so that an election does not end their alerts.
+    /// Marks the view as partial, so that nothing is concluded from an incomplete server list. The last critical
+    /// findings stay, so that an election does not end their alerts.
     pub(super) fn carry_over(&mut self, previous: Option<&Self>, unregistered: &BTreeSet<String>) {
         self.is_partial = true;
         self.findings = vec![unheard(unregistered)];

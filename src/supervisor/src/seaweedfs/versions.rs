@@ -16,7 +16,7 @@ const BUGS: [((u32, u32), &str); 2] = [
     ),
 ];
 
-/// What is weaker before each release.
+/// The limitations of the versions before each release.
 const LIMITS: [((u32, u32), &str); 4] = [
     (
         (3, 58),
