@@ -1,4 +1,4 @@
-//! `cluster`: which clusters the supervisors look after.
+//! `cluster`: lists and removes supervised clusters.
 
 use quorate_api::rest::ReasonRequest;
 use quorate_output::api::problem;

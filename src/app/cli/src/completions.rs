@@ -15,7 +15,7 @@ pub(super) struct CompletionsOptions {
 pub(super) fn run(options: &CompletionsOptions, command: &mut clap::Command) -> anyhow::Result<Exit> {
     let mut script = Vec::new();
     clap_complete::generate(options.shell, command, "quorate", &mut script);
-    // A reader that went away is no error.
+    // A closed pipe is not an error.
     let _ = io::stdout().lock().write_all(&script);
     Ok(Exit::Ok)
 }

@@ -1,4 +1,4 @@
-//! From global options to a client of the supervisors.
+//! Builds the supervisors' REST client from the global options.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use quorate_output::api::problem;
 
 use super::global::Global;
 
-/// A client for the supervisors that the options, or the lab that they name, point to.
+/// Creates the client. `--api`, `--token-file` and `--ca` take precedence over the settings of `--lab`.
 pub(super) fn client(global: &Global) -> anyhow::Result<Client> {
     let lab = match &global.lab {
         Some(dir) => Some(Inventory::require(&LabDir::at(dir)?)?),

@@ -1,4 +1,4 @@
-//! `doctor`: which guarantee is weaker than declared, and what to do.
+//! `doctor`: prints the findings, each with its impact and remedy.
 
 use std::cmp::Reverse;
 
@@ -32,7 +32,7 @@ pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::
 }
 
 fn print(console: Console, view: &DoctorView) {
-    // What is the same on several nodes needs doing once.
+    // A finding that several nodes share is printed once.
     let mut found: Vec<(String, &FindingView)> = Vec::new();
     for node in &view.nodes {
         for finding in &node.findings {

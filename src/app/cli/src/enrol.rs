@@ -1,4 +1,4 @@
-//! The certificate of a router in a pod, which the supervisors sign.
+//! Obtains and renews the certificate of a router in a pod. The supervisors sign it.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -8,13 +8,14 @@ use quorate_api::enrolment::{Enrolment, EnrolmentError};
 use quorate_api::pki::is_due;
 use quorate_router::Config;
 
-/// First pause after a failed attempt; it doubles up to [`RETRY_MAX`]. The pod's startup probe bounds the whole.
+/// The first delay after a failed attempt; it doubles up to [`RETRY_MAX`]. The pod's startup probe limits the total
+/// time.
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(5);
-/// How often the certificate's age is looked at.
+/// How often the certificate's age is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
-/// Fills in the router's id, with a certificate if it has none yet. Waits until the supervisors have signed it.
+/// Obtains a certificate if the router has none, and sets the router's id in `config`. Retries until it succeeds.
 pub(super) async fn enrolled(mut config: Config) -> Config {
     let Some(enrolment) = config.enrolment.clone() else {
         return config;
@@ -34,7 +35,7 @@ pub(super) async fn enrolled(mut config: Config) -> Config {
     }
 }
 
-/// Renews the certificate when it is due. The router takes up the new files by itself.
+/// Renews the certificate when it is due. The router reloads the new files automatically.
 pub(super) async fn keep_enrolled(config: Config) -> Infallible {
     let Some(enrolment): Option<Enrolment> = config.enrolment else {
         return std::future::pending().await;

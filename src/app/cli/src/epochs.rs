@@ -1,4 +1,4 @@
-//! `epochs`: the primary terms with the evidence that each rests on.
+//! `epochs`: lists MariaDB's epochs and the evidence for each.
 
 use quorate_api::rest::EpochView;
 use quorate_output::api::problem;

@@ -17,11 +17,12 @@ use serde::Serialize;
 use super::connect::client;
 use super::global::Global;
 
-/// Each supervisor sees a takeover at a look of its own.
+/// Each supervisor timestamps a takeover at its own poll, so matching reports this close together are the same
+/// incident.
 const SAME_WITHIN_MS: u64 = 1000;
-/// How often `--follow` asks for more.
+/// How often `--follow` polls for new events.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
-/// Repairs that are remembered as told; far more than supervisors keep.
+/// How many repairs are remembered for deduplication; far more than the supervisors keep.
 const TOLD_MAX: usize = 4096;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -37,7 +38,7 @@ pub(super) struct EventsOptions {
     limit: u16,
 }
 
-/// What happened to a cluster of another engine than MariaDB.
+/// A repair or incident in a Redis or SeaweedFS cluster.
 #[derive(Debug, Clone, Serialize)]
 struct Repair {
     engine: &'static str,
@@ -46,7 +47,7 @@ struct Repair {
     view: RepairView,
 }
 
-/// What is printed at a time, each part oldest first.
+/// One batch of output. Both lists are ordered oldest first.
 #[derive(Debug, Serialize)]
 struct Page {
     #[serde(flatten)]
@@ -54,7 +55,8 @@ struct Page {
     repairs: Vec<Repair>,
 }
 
-/// The repairs that were seen. Their times cannot tell what is new: one may be committed late, or get its offset gap afterwards.
+/// The repairs that were already seen. Timestamps cannot identify new ones: a repair may be committed late, or get its
+/// offset gap afterwards.
 #[derive(Debug, Default)]
 struct Told(VecDeque<Repair>);
 
@@ -62,7 +64,7 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
     let client = client(global)?;
     let mut told = Told::default();
     let decisions = client.events(options.after, Some(options.limit)).await;
-    // Whoever leads now mends; what was mended before, its predecessors remember.
+    // Query every supervisor: a former leader still holds the repairs that it made.
     let statuses = client.status_of_each().await;
     let mut page = Page {
         decisions: decisions.map_err(problem)?,
@@ -98,7 +100,7 @@ fn repairs(status: &StatusView) -> impl Iterator<Item = Repair> {
 }
 
 impl Repair {
-    /// Whether `other` is the same incident, and says no more of it.
+    /// Whether `other` is the same incident and adds no information.
     fn covers(&self, other: &Self) -> bool {
         let (own, others) = (&self.view, &other.view);
         let is_alike = own.problem == others.problem
@@ -118,7 +120,7 @@ impl Repair {
 }
 
 impl Told {
-    /// Returns those that are new, oldest first.
+    /// Records `repairs` and returns those not seen before, oldest first.
     fn add(&mut self, mut repairs: Vec<Repair>) -> Vec<Repair> {
         repairs.sort_by_key(|repair| (Reverse(repair.view.steps.len()), repair.view.at_unix_ms));
         repairs.retain(|repair| {
@@ -141,7 +143,8 @@ impl Page {
         self
     }
 
-    /// An index is one of the log, where not all repairs are: the first decision's time stands for it.
+    /// Drops repairs that are not newer than the first event. Not every repair has a log index, so that event's time
+    /// stands in for `--after`.
     fn begin_at_first_decision(&mut self) {
         let first = self.decisions.events.first().map_or(u64::MAX, |it| it.at_unix_ms);
         self.repairs.retain(|repair| repair.view.at_unix_ms > first);

@@ -1,4 +1,4 @@
-//! `explain`: what is done now, what is not, and why.
+//! `explain`: prints the current plan, the actions that are held back, and the reasons.
 
 use quorate_api::rest::{ExplainView, HeldBackView, RedisStatus, SeaweedfsStatus, TroubleView};
 use quorate_output::api::problem;
@@ -49,7 +49,7 @@ fn print(console: Console, view: &ExplainView) {
         console.line(format_args!("because {}: {}", reason.about, reason.because));
     }
     view.held_back.iter().for_each(|held| print_held(console, held));
-    // What would happen if somebody could act is no comfort.
+    // The forecast would be misleading while the leader cannot act.
     if view.may_act {
         print_forecast(console, &view.forecast);
     }

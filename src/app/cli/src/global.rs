@@ -1,11 +1,11 @@
-//! Options that several verbs have.
+//! Options shared by several commands.
 
 use std::path::PathBuf;
 
 use clap::Args;
 use quorate_output::ColorChoice;
 
-/// Options of every verb.
+/// Options of every command.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
@@ -40,12 +40,12 @@ pub(crate) struct Global {
     /// When to use colours
     #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
     pub(crate) color: ColorChoice,
-    /// The cluster that is meant: see [`Within`].
+    /// The selected cluster; see [`Within`].
     #[arg(skip)]
     pub(crate) cluster: Option<String>,
 }
 
-/// The options of a verb that is about one cluster.
+/// The options of a command that applies to one cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Within<T: Args> {
     /// The cluster; required if the command applies to one and there are several
@@ -55,7 +55,7 @@ pub(crate) struct Within<T: Args> {
     pub(crate) options: T,
 }
 
-/// A verb without options of its own.
+/// The options of a command that has none of its own.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Plain {}
 

@@ -1,4 +1,4 @@
-//! `lab`: its sub-verbs.
+//! The subcommands of `lab`.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use quorate_output::{Console, Exit};
 use super::global::Global;
 use crate::telemetry::{self, LogOptions};
 
-/// Where a lab is, unless said otherwise.
+/// The default lab directory.
 const DEFAULT_DIR: &str = "quorate-lab";
 
 #[derive(Debug, Clone, clap::Args)]
@@ -40,7 +40,7 @@ enum LabVerb {
     Down(DownOptions),
     /// Kill a process with SIGKILL: m1's server, s1, r1, registry, t1, sync1
     Kill {
-        /// Which
+        /// The process's name, as shown by `quorate lab status`
         id: String,
         /// Kill the server's agent instead of the server
         #[arg(long, conflicts_with = "all")]
@@ -49,27 +49,27 @@ enum LabVerb {
         #[arg(long)]
         all: bool,
     },
-    /// Stop a process with SIGSTOP; of a MariaDB node, agent and server together
+    /// Suspend a process with SIGSTOP; for a MariaDB node, both the agent and the server
     Freeze {
-        /// Which
+        /// The process's name, as shown by `quorate lab status`
         id: String,
     },
-    /// Let a frozen process go on
+    /// Resume a frozen process with SIGCONT
     Thaw {
-        /// Which
+        /// The process's name, as shown by `quorate lab status`
         id: String,
     },
-    /// Stop a process in good order and start it at once
+    /// Stop a process gracefully and start it again immediately
     Restart {
-        /// Which
+        /// The process's name, as shown by `quorate lab status`
         id: String,
     },
-    /// Kill a primary before your eyes and count what was lost
+    /// Kill a primary under load and count the lost writes
     Demo(DemoOptions),
-    /// Be the lab's runner
+    /// Run the lab's process manager
     #[command(hide = true)]
     Run {
-        /// End when stdin closes
+        /// Exit when stdin closes
         #[arg(long)]
         attached: bool,
         #[command(flatten)]

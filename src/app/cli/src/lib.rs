@@ -144,9 +144,9 @@ enum Verb {
     Gen(generate::GenOptions),
 }
 
-/// Parses, dispatches and turns the outcome into an exit code.
+/// Parses the command line, runs the command and returns its exit code.
 pub fn main(build: BuildInfo) -> ExitCode {
-    // Before anything that could ask for it; fails only if done before, which is as good.
+    // Must precede any use of TLS. It fails only if a provider is already installed, which is harmless.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let cli = match parse(&build) {
         Ok(cli) => cli,
@@ -218,8 +218,8 @@ fn dispatch(console: Console, cli: Cli, build: BuildInfo) -> anyhow::Result<Exit
     }
 }
 
-/// One thread is enough for everything but the roles; the lab's runner relies on it (parent death signals follow the
-/// thread that started a child).
+/// Runs a command on a single-threaded runtime; the roles build their own. The lab's runner relies on this, because a
+/// parent death signal is tied to the thread that spawned the child.
 fn block_on(work: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -85,7 +85,7 @@ async fn wait_for_handover(client: Client, reply: &OperationReply, node: &str) -
     })
 }
 
-/// `status` has only the node's cluster.
+/// Whether the node has given up its role as primary or master. `status` must contain only the node's cluster.
 fn has_handed_over(status: &StatusView, node: &str) -> bool {
     let mariadb = (status.clusters.iter()).all(|it| it.phase == PhaseView::Open && it.primary.as_deref() != Some(node));
     let redis = status.redis.iter().all(|cluster| {

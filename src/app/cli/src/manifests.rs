@@ -141,7 +141,7 @@ pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Resul
     Ok(Exit::Ok)
 }
 
-/// Copies this program, for init containers: an image of MariaDB does not have it.
+/// Copies this program into a directory. Init containers use it because MariaDB's image does not contain Quorate.
 pub(super) fn copy_to(options: &CopyOptions) -> anyhow::Result<Exit> {
     let program = std::env::current_exe().context("finding this program")?;
     let target = options.dir.join("quorate");

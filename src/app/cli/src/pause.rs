@@ -12,7 +12,7 @@ use quorate_output::{Console, Exit};
 use super::connect::client;
 use super::global::Global;
 
-/// Why something is done.
+/// The audit reason and the dry-run flag.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct ReasonOptions {
     /// The reason, for the audit event [default: the user and host that ran the command]
@@ -23,7 +23,7 @@ pub(super) struct ReasonOptions {
     dry_run: bool,
 }
 
-/// Why nothing shall be done automatically, and for how long.
+/// The reason for a pause, and its duration.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct PauseOptions {
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `pki`: certificates for a site, made, renewed and revoked offline.
+//! `pki`: issues, renews and revokes certificates offline.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -124,7 +124,8 @@ struct Revoked {
 }
 
 impl Certificates {
-    /// Who gets one, and for which hosts. Files are called after the name alone, so two roles under one name would overwrite each other's.
+    /// The role, name and hosts of each requested certificate. Names must be unique across roles, because the files are
+    /// named after them.
     fn named(&self) -> Result<Vec<(Role, &str, &str)>, Problem> {
         let mut names = BTreeSet::new();
         let mut named = Vec::new();

@@ -1,4 +1,4 @@
-//! `rebuild`: replace the data directory of a node by a copy of another one's.
+//! `rebuild`: replaces a node's data directory with a copy from another node.
 
 use std::time::Duration;
 
@@ -17,15 +17,15 @@ use tokio::time::Instant;
 use super::connect::client;
 use super::global::Global;
 
-/// How often it looks.
+/// How often the status is polled.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How long the supervisors may not answer before this verb gives up watching; the rebuild goes on.
+/// How long the supervisors may be unreachable before the command stops waiting. The rebuild continues.
 const UNANSWERED_MAX: Duration = Duration::from_secs(60);
-/// Whoever can lead does so within this time.
+/// How long to wait for a new primary after `--accept-loss`.
 const LED_WITHIN: Duration = Duration::from_secs(20);
-/// An election that needs no other lost node is over by then.
+/// An election that does not depend on another lost node finishes within this time.
 const OTHERS_AFTER: Duration = Duration::from_secs(3);
-/// Events that are looked through for the end of it: as many as are kept.
+/// How many events are searched for the rebuild's outcome: as many as the supervisors keep.
 const EVENTS_MAX: u16 = 1000;
 
 #[derive(Debug, Clone, clap::Args)]
@@ -60,7 +60,7 @@ pub(super) struct RebuildOptions {
 #[derive(Debug, Serialize)]
 struct Outcome {
     reply: ActionReply,
-    /// The node in the end; none if it was not waited for.
+    /// The node's final status; `None` if the command did not wait for it.
     node: Option<NodeStatus>,
 }
 
@@ -127,12 +127,13 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
     Ok(Exit::Ok)
 }
 
-/// Whether no replica had to have the last writes.
+/// Whether the ack set is empty, so that commits need no replica's acknowledgement.
 async fn was_unprotected(client: &Client) -> anyhow::Result<bool> {
     let clusters = client.status().await.map_err(problem)?.clusters;
     Ok(clusters.first().is_some_and(|cluster| cluster.ack_set.is_empty()))
 }
 
+/// Describes the plan of a dry run.
 fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
     let RebuildPlan { node, from, .. } = plan;
     if let Some(lost) = plan.lost {
@@ -161,7 +162,8 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
     format!("would replace the data directory of {node} by a copy of {from}'s: {much}")
 }
 
-/// Waits until somebody leads without the node that was given up, and says who; or what is still missing.
+/// Waits for a primary after a node was declared lost. Returns a message that names the primary, or another missing
+/// node that the election waits for.
 async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
     let mut progress = Progress::new(console);
     let begun = Instant::now();
@@ -177,7 +179,7 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
         let is_missing = |node: &&NodeStatus| {
             matches!(node.state, NodeStateView::Silent | NodeStateView::Unknown) && node.rebuild.is_none()
         };
-        // No failure: the advice is one command for each lost node, and the next one shall follow.
+        // Not an error: the runbook has one command per lost node, and the next command must still run.
         if let Some(NodeStatus { id, .. }) = cluster
             .nodes
             .iter()
@@ -200,7 +202,8 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
     }
 }
 
-/// Waits until the new directory is registered and the node is healthy. There is no limit: a copy takes as long as it takes.
+/// Waits until the new data directory is registered and the node is healthy. There is no timeout, because the copy can
+/// take arbitrarily long.
 async fn watch(console: Console, client: &Client, name: &str, reply: &ActionReply) -> anyhow::Result<NodeStatus> {
     let mut progress = Progress::new(console);
     let mut answered = Instant::now();
@@ -228,7 +231,8 @@ async fn watch(console: Console, client: &Client, name: &str, reply: &ActionRepl
     }
 }
 
-/// The node, and whether it has its new directory; an error if the rebuild was called off.
+/// Returns the node's status and whether its new data directory is registered. The inner error means that the rebuild
+/// was cancelled.
 async fn look(
     client: &Client,
     name: &str,
@@ -253,7 +257,8 @@ async fn look(
     Ok((nodes.find(|node| node.id == name), made))
 }
 
-/// With figures where they are drawn in place; else one line for each step, lest they fill a log.
+/// The progress message. It has figures only on a terminal, where it is redrawn in place; in a log they would add a
+/// line per poll.
 fn words(console: Console, node: &NodeStatus) -> String {
     match &node.rebuild {
         Some(_) if node.state == NodeStateView::Silent => format!(

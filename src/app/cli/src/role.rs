@@ -1,4 +1,5 @@
-//! `supervise`, `agent`, `route`, `backup serve`, `model serve`, `model sync`: a configuration, a runtime, the role's `run`.
+//! Runs the long-lived roles: `supervise`, `agent`, `route`, `backup serve`, `model serve` and `model sync`. Each reads
+//! its configuration, builds a runtime and calls the role's `run`.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -15,10 +16,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::telemetry::{self, LogOptions};
 
-/// Threads of an agent, which carries one machine's share of bytes.
+/// Worker threads of an agent, which proxies one machine's traffic. The backup worker, registry and syncer use the same
+/// number.
 const WORKERS: usize = 2;
-/// A supervisor needs one beside those of Raft and of the routers' links, a router one beside those that carry its clients: it decides and does little else,
-/// and threads that wake each other would cost more than the work.
+/// Threads of a supervisor's or router's main runtime, which only makes decisions: cross-thread wakeups would cost more
+/// than that work. Raft, the routers' links and a router's clients have their own threads.
 const DECIDER: usize = 1;
 
 #[derive(Debug, Clone, clap::Args)]
@@ -144,7 +146,7 @@ fn stopped<E: std::error::Error + Send + Sync + 'static>(role: impl Display, err
     Problem::new(format!("the {role} stopped"), "").because(error)
 }
 
-/// Cancels `shutdown` on SIGTERM or SIGINT; the role then ends in good order.
+/// Cancels `shutdown` on SIGTERM or SIGINT, so that the role stops gracefully.
 fn watch_signals(shutdown: CancellationToken) -> anyhow::Result<impl Future<Output = std::convert::Infallible>> {
     let mut terminate = signal(SignalKind::terminate()).context("listening for SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listening for SIGINT")?;

@@ -1,4 +1,4 @@
-//! `route`: a router, which takes up a changed configuration while it serves, and may take over from a running one.
+//! `route`: runs a router, reloads its configuration, and optionally takes over from a running router.
 
 use std::convert::Infallible;
 use std::fs;
@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::enrol::{enrolled, keep_enrolled};
 use super::role::{RoleOptions, route_with};
 
-/// How often the file is looked at.
+/// How often the configuration file is checked for changes.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, clap::Args)]
@@ -31,13 +31,13 @@ pub(super) struct RouteOptions {
     take_over: bool,
 }
 
-/// What tells one content of a file from another without reading it.
+/// Inode, size and modification time, which detect a change without reading the file.
 type Stamp = (u64, u64, i64, i64);
 
-/// The configuration file, watched.
+/// Watches the configuration file.
 struct Watched {
     path: PathBuf,
-    /// The id that the supervisors chose, where the file has none.
+    /// The id that the supervisors assigned at enrolment, which is not in the file.
     router: RouterId,
     stamp: Option<Stamp>,
     hangup: Signal,
@@ -100,7 +100,7 @@ async fn run(
 impl Watched {
     fn new(path: PathBuf, router: RouterId) -> anyhow::Result<Self> {
         Ok(Self {
-            // Looked at once soon after the start: it may have been replaced while it was read.
+            // Forces one reload soon after the start: the file may have been replaced while it was first read.
             stamp: None,
             path,
             router,
@@ -108,7 +108,8 @@ impl Watched {
         })
     }
 
-    /// Tells every usable change, at SIGHUP or a moment after the file was replaced. What cannot be used is logged.
+    /// Reloads the file on SIGHUP or when it changes, and sends each valid configuration to `changed`. An invalid one
+    /// is logged.
     async fn tell(&mut self, changed: &watch::Sender<Config>) -> Infallible {
         loop {
             let asked = tokio::select! {
@@ -136,7 +137,7 @@ impl Watched {
     }
 }
 
-/// Of the file itself, behind all links: mounted configuration is replaced by moving a link.
+/// Follows symlinks, because a mounted configuration is updated by replacing a symlink.
 fn stamp(path: &Path) -> Option<Stamp> {
     let found = fs::metadata(path).ok()?;
     Some((found.ino(), found.len(), found.mtime(), found.mtime_nsec()))

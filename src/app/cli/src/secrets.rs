@@ -17,7 +17,8 @@ pub(super) struct SecretsOptions {
 
 #[derive(Debug, Clone, clap::Subcommand)]
 enum Verb {
-    /// Make what is missing and renew what is due, as the tier's own Job does; the first time DIR/secrets is taken over
+    /// Create missing Secrets and renew those that are due, as the tier's own Job does; the first run imports
+    /// DIR/secrets
     Make {
         /// The folder that `quorate manifests` has written
         dir: PathBuf,

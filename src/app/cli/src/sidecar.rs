@@ -20,9 +20,9 @@ use super::redis_modules::Modules;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// As long as the container's startup probe waits.
 const START_MAX: Duration = Duration::from_secs(300);
-/// An application without any socket for so long has ended.
+/// An application that has had no socket for this long is considered stopped.
 const QUIET: Duration = Duration::from_secs(3);
-/// Within this time every node's kube-proxy knows that a pod leaves its Services.
+/// The time for every node's kube-proxy to remove a pod from its Services.
 const ENDPOINTS_LAG: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -61,7 +61,8 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
         Hook::Application => {
             let (mut seen, mut before) = (Instant::now(), BTreeSet::new());
             while seen.elapsed() < QUIET {
-                // Twice, since one that the router closes between the two readings seems to be another's.
+                // A socket must appear in two consecutive polls: one that the router closes between these two reads
+                // looks like the application's.
                 let foreign = &sockets_of_pod() - &sockets_of_router();
                 if !foreign.is_disjoint(&before) {
                     seen = Instant::now();

@@ -1,4 +1,4 @@
-//! `status`: who leads, who replicates, who supervises.
+//! `status`: prints the state of the clusters and supervisors.
 
 use quorate_api::rest::{ClusterStatus, Health, PhaseView, StatusView};
 use quorate_output::api::problem;
@@ -35,7 +35,7 @@ pub(super) async fn run(console: Console, global: &Global, options: StatusOption
     }
 }
 
-/// Healthy, degraded, blocked, or without the supervisors that could do anything about it.
+/// The exit code for a status, in order of precedence: no quorum, blocked, then healthy or degraded.
 fn health(view: &StatusView) -> Exit {
     let blocked = |cluster: &ClusterStatus| matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown);
     if !view.has_quorum() {

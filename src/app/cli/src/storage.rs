@@ -1,4 +1,4 @@
-//! `storage`: SeaweedFS.
+//! `storage`: runs, checks and repairs SeaweedFS.
 
 mod migrate;
 mod policy;
@@ -41,7 +41,7 @@ enum StorageVerb {
     Serve(Box<serve::ServeOptions>),
 }
 
-/// Runs the verb.
+/// Runs the subcommand.
 pub(crate) async fn run(
     console: Console,
     global: &Global,

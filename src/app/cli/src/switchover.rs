@@ -1,4 +1,4 @@
-//! `switchover`: hand the primary role over.
+//! `switchover`: moves the primary role to a replica.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use tokio::time::Instant;
 use super::connect::client;
 use super::global::Global;
 
-/// How long the new epoch may take to open before this verb gives up watching; the switchover itself aborts earlier.
+/// How long the command waits for the new epoch to open. The switchover itself aborts earlier.
 const WATCH_MAX: Duration = Duration::from_secs(15);
-/// How often it looks.
+/// How often the status is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, clap::Args)]
@@ -98,7 +98,8 @@ fn print_plan(console: Console, reply: &ActionReply) -> anyhow::Result<()> {
 
 /// Waits until `epoch`, or a later one that replaced it, is open.
 ///
-/// It is decided by now, so no error may look like a refusal: a supervisor that was just cut off does not know the epoch.
+/// The switchover is already committed, so errors are retried instead of being reported as its rejection: a supervisor
+/// that was just cut off does not know the epoch.
 async fn watch(client: &Client, epoch: u64) -> anyhow::Result<EpochView> {
     let deadline = Instant::now() + WATCH_MAX;
     loop {
@@ -124,7 +125,7 @@ async fn opened(client: &Client, epoch: u64) -> Result<Option<EpochView>, Client
         return Ok(None);
     };
     let view = client.epoch(cluster.epoch).await?;
-    // It may come from a supervisor that lags.
+    // The reply may come from a lagging supervisor.
     Ok(Some(view).filter(|view| view.opened_after_ms.is_some()))
 }
 

@@ -1,4 +1,4 @@
-//! Logs: for people on a terminal, as JSON for machines. Optionally also traces.
+//! Sets up logging, as text or JSON, and the optional export of traces.
 
 mod otlp;
 mod targets;
@@ -13,7 +13,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer as _};
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum LogFormat {
     /// One readable line per event.
@@ -23,7 +23,7 @@ pub(crate) enum LogFormat {
     Json,
 }
 
-/// What to log and how.
+/// The logging and tracing options.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct LogOptions {
     /// Log filter: a level, or targets with levels (`info,quorate_agent=debug`)

@@ -1,4 +1,4 @@
-//! `token new`: a bearer token and the record that lets it in.
+//! `token new`: generates a bearer token and its record for the supervisors' tokens file.
 
 use quorate_api::rest::{AccessRole, TokenRecord, token_hash};
 use quorate_output::{Console, Exit, Problem};
@@ -14,10 +14,10 @@ pub(super) struct TokenOptions {
 enum TokenVerb {
     /// Make a token: keep the token secret, put the record into the supervisors' tokens file
     New {
-        /// Whose token; stands in the audit trail
+        /// The token's owner, as shown in the audit trail
         #[arg(long)]
         name: String,
-        /// What it allows
+        /// The token's permissions
         #[arg(long, value_enum)]
         role: RoleChoice,
         /// Restrict the token to this cluster of any engine; repeatable [default: all clusters]

@@ -1,4 +1,5 @@
-//! `adopt --from`, `--cutover` and the way back. They run in this process, so the source's password never reaches the supervisors.
+//! `adopt --from`, `--cutover`, `--follow-back` and `--revert`. They run in this process, so the source's password
+//! never reaches the supervisors.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -88,7 +89,7 @@ impl LiveOptions {
         self.back.follow_back || self.back.revert
     }
 
-    /// A name for what was requested.
+    /// The name of the requested action.
     pub(super) const fn action(&self) -> &'static str {
         match (self.cutover, self.back.revert, self.back.follow_back) {
             (true, ..) => "cutover",
@@ -155,7 +156,7 @@ impl LiveOptions {
         })
     }
 
-    /// The source, and warnings.
+    /// Returns the source's endpoint, and any warnings from finding it.
     async fn source(
         &self,
         tier: &Endpoint,

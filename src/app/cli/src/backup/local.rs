@@ -24,7 +24,7 @@ impl RepositoryOptions {
         self.repository.is_some() || self.config.is_some()
     }
 
-    /// None if no repository was given.
+    /// Opens the repository. Returns `None` if none was given.
     pub(crate) async fn open(&self) -> anyhow::Result<Option<Repository>> {
         let mut config = match (&self.repository, &self.config) {
             (Some(location), _) => RepositoryConfig {

@@ -1,4 +1,4 @@
-//! What was found, as a table or JSON, and as an exit code.
+//! Prints a health report as tables or JSON, and derives the exit code from it.
 
 use quorate_model::Severity;
 use quorate_model::redis::{Examination, Repair, SLOTS, Step, Trouble};
@@ -13,7 +13,8 @@ pub(super) fn exit(found: &Examination) -> Exit {
     }
 }
 
-/// After what was asked for is done: what was so before, or follows from it, is no failure.
+/// The exit code after a completed operation. Only critical findings count, because warnings may predate the operation
+/// or result from it.
 pub(super) fn done(found: &Examination) -> Exit {
     let critical = |trouble: &Trouble| trouble.severity == Severity::Critical;
     if found.troubles.iter().any(critical) {
@@ -100,7 +101,7 @@ fn row(trouble: &Trouble) -> Vec<(String, Tone)> {
     ]
 }
 
-/// Most steps that are shown of one repair.
+/// The maximum number of steps shown per repair.
 const STEPS_SHOWN: usize = 4;
 
 fn shortened(steps: &[Step]) -> String {

@@ -1,4 +1,4 @@
-//! Which cluster is meant, and how one logs in there.
+//! The options that select a Redis Cluster and authenticate to it.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use quorate_redis::{Account, Client, Tls};
 
 use crate::global::Global;
 
-/// Which cluster.
+/// The cluster's addresses and credentials.
 #[derive(Debug, Args)]
 pub(super) struct Target {
     /// `host:port` of any node; give several if all may have new addresses. Optional with --lab, and for jobs of the supervisors
@@ -20,7 +20,7 @@ pub(super) struct Target {
     pub(super) login: Login,
 }
 
-/// Who looks at the nodes.
+/// Credentials and TLS settings for the Redis nodes.
 #[derive(Debug, Args)]
 pub(super) struct Login {
     /// User to log in as
@@ -34,13 +34,13 @@ pub(super) struct Login {
         hide_env_values = true
     )]
     password_file: Option<PathBuf>,
-    /// Encrypted connections: file with the certificate of who signs the nodes'
+    /// Use TLS: the CA certificate of the nodes
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
-    /// File with the certificate to show them, unless their `tls-auth-clients` is off
+    /// The client certificate; required unless the nodes' `tls-auth-clients` is off
     #[arg(long, value_name = "FILE", requires_all = ["cacert", "key"])]
     cert: Option<PathBuf>,
-    /// File with its key
+    /// The key of --cert
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// Name that the certificate of every node has [default: its address]
@@ -49,7 +49,7 @@ pub(super) struct Login {
 }
 
 impl Target {
-    /// Without an address it is the lab's.
+    /// Uses the lab's addresses and TLS settings if no address was given.
     pub(super) fn complete(&mut self, global: &Global, cluster: Option<&str>) -> anyhow::Result<()> {
         if self.nodes.is_empty() {
             self.nodes = redis_servers(global.lab.as_deref(), cluster)?;

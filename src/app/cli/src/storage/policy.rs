@@ -15,7 +15,7 @@ use super::target::{Target, failure, status};
 use crate::global::Global;
 use crate::operation::{self, ApiOptions, Supervised};
 
-/// For a committed policy to reach the filers.
+/// How long a committed policy may take to reach the filers.
 const APPLIED_WITHIN: Duration = Duration::from_secs(90);
 const POLL_EVERY: Duration = Duration::from_millis(200);
 

@@ -1,4 +1,5 @@
-//! `storage security`: what makes SeaweedFS's servers accept each other and the supervisors, and nobody else.
+//! `storage security`: generates a `security.toml` with which a SeaweedFS server accepts only the other servers and the
+//! supervisors.
 
 use std::path::{PathBuf, absolute};
 
@@ -8,7 +9,7 @@ use quorate_api::tls::Role;
 use quorate_output::{Console, Exit, Problem};
 use quorate_seaweedfs::{Tls, security};
 
-/// For which server.
+/// The server's certificate and its allowed callers.
 #[derive(Debug, Args)]
 pub(super) struct SecurityOptions {
     /// The directory with ca.crt and this server's certificate, as the server will see it
@@ -28,7 +29,7 @@ pub(super) struct SecurityOptions {
     encrypt_content: bool,
 }
 
-/// Prints it.
+/// Prints the `security.toml`.
 pub(super) fn print(console: Console, options: SecurityOptions) -> anyhow::Result<Exit> {
     let dir = absolute(&options.dir)?;
     let file = |end: &str| dir.join(format!("{}.{end}", options.id));

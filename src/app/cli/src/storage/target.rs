@@ -1,4 +1,4 @@
-//! Which SeaweedFS a command is about.
+//! The options that select a SeaweedFS cluster and authenticate to it.
 
 use std::path::PathBuf;
 
@@ -13,11 +13,11 @@ use quorate_supervisor::seaweedfs::{Direct, DirectError, DirectOptions};
 use crate::global::Global;
 use crate::operation::{ApiOptions, Supervised};
 
-/// Which cluster.
+/// The cluster's masters and TLS settings.
 #[derive(Debug, Clone, Args)]
 pub(super) struct Target {
-    /// `host:port` of a master; give several, any that answers will do (`host:port.grpcport` if that is not ten thousand above).
-    /// With --lab the lab's own are the default
+    /// `host:port` of a master, or `host:port.grpcport` if its gRPC port is not 10000 higher; with several, any that
+    /// responds is used. With --lab, the default is the lab's masters
     #[arg(
         long = "master",
         env = "QUORATE_SEAWEEDFS_MASTER",
@@ -40,7 +40,7 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Without a master it is the lab's.
+    /// Uses the lab's masters and TLS settings if no master was given.
     pub(super) fn complete(&mut self, global: &Global, cluster: Option<&str>) -> anyhow::Result<()> {
         if self.masters.is_empty()
             && let Some(config) = seaweedfs_access(global.lab.as_deref(), cluster)?
@@ -57,14 +57,14 @@ impl Target {
         Ok(())
     }
 
-    /// Without a master it is these.
+    /// Uses `masters` if no master was given.
     pub(super) fn default_to(&mut self, masters: Vec<String>) {
         if self.masters.is_empty() {
             self.masters = masters;
         }
     }
 
-    /// The supervisors of this cluster; none to act directly.
+    /// Connects to this cluster's supervisors. `None` means that the command acts directly.
     pub(super) async fn connect(
         &self,
         console: Console,
@@ -78,7 +78,7 @@ impl Target {
         Direct::new(self.client(), options, move |message: String| console.remark(message))
     }
 
-    /// Speaks to it.
+    /// A client for the cluster.
     pub(super) fn client(&self) -> Client {
         let files = self.cacert.clone().zip(self.cert.clone()).zip(self.key.clone());
         let tls = files.map(|((ca, cert), key)| Tls {
