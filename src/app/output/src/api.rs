@@ -5,7 +5,7 @@ use quorate_api::rest::ErrorCode;
 
 use crate::{Exit, Problem};
 
-/// A failed call, with what to do next and the right exit code.
+/// Converts a failed call into a problem with a remedy and an exit code.
 #[expect(clippy::needless_pass_by_value, reason = "made for map_err")]
 pub fn problem(error: ClientError) -> anyhow::Error {
     let problem = match &error {
@@ -18,7 +18,7 @@ pub fn problem(error: ClientError) -> anyhow::Error {
             "check that the supervisors run and that --api names them; writes go on without them meanwhile",
         )
         .exiting(Exit::Unreachable),
-        // The client followed them for as long as an election may take.
+        // The client has already retried for as long as an election may take.
         ClientError::Refused(body) if body.code == ErrorCode::NotLeader => Problem::new(
             "no supervisor leader has responded for several seconds; nothing was changed",
             "retry; `quorate status` shows which supervisors are down",

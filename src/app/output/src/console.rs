@@ -1,4 +1,4 @@
-//! Where output goes: results to stdout, remarks to stderr; colours only on a terminal.
+//! Console output: results go to stdout and remarks to stderr. By default, colours are used only on a terminal.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{escape, escape_json, problem};
 
-/// What [`Console::line`] prints.
+/// A value that [`Console::line`] can print.
 pub trait Printable {
     /// The text, whose only control characters are those of its own layout.
     fn printable(&self) -> String;
@@ -43,7 +43,7 @@ pub struct Console {
 }
 
 impl Console {
-    /// By the user's wishes and what stdout is.
+    /// Creates a console from the user's options, and detects whether stdout and stderr are terminals.
     pub fn new(choice: ColorChoice, json: bool) -> Self {
         let color = match choice {
             ColorChoice::Always => true,
@@ -65,7 +65,7 @@ impl Console {
         self.verbatim(&(line.printable() + "\n"));
     }
 
-    /// A result in a format with its own escaping, such as YAML. A reader that went away (`| head`) is no error.
+    /// Prints a result in a format with its own escaping, such as YAML. A closed pipe (`| head`) is not an error.
     pub fn verbatim(self, text: &str) {
         let _ = io::stdout().lock().write_all(text.as_bytes());
     }
@@ -82,13 +82,13 @@ impl Console {
         Ok(())
     }
 
-    /// A remark that is no part of the result, escaped like a line.
+    /// Prints a message to stderr, escaped like a line.
     pub fn remark(self, remark: impl Display) {
         // In one write: a server that is this process's child writes to the same file.
         let _ = io::stderr().write_all((remark.printable() + "\n").as_bytes());
     }
 
-    /// An error with its causes and what to do next.
+    /// Prints an error with its causes and remedies.
     pub fn error(self, error: &anyhow::Error) {
         if self.json {
             let causes: Vec<String> = error.chain().skip(1).map(ToString::to_string).collect();
@@ -107,7 +107,8 @@ impl Console {
         }
     }
 
-    /// An error may quote a server's log. Its further lines are marked, so that none passes for a message of its own.
+    /// An error may quote a server's log. Continuation lines are marked, so that none can be mistaken for a separate
+    /// message.
     fn paragraph(self, text: &str) {
         for (index, line) in text.lines().enumerate() {
             let margin = if index == 0 { "" } else { "     | " };

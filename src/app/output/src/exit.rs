@@ -1,8 +1,8 @@
-//! Exit codes, the same for every verb.
+//! The exit codes of all commands.
 
 use std::process::ExitCode;
 
-/// How a verb ended. Documented in `quorate --help`.
+/// The outcome of a command. Documented in `quorate --help`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// Done, or healthy.
@@ -15,9 +15,9 @@ pub enum Exit {
     Unreachable,
     /// The cluster refused, or is blocked.
     Refused,
-    /// Answered, but not healthy (`status`, `doctor`).
+    /// The supervisors responded, but the tier is not healthy (`status`, `doctor`).
     Degraded,
-    /// Too few supervisors are there to decide anything.
+    /// The supervisors have no quorum.
     NoQuorum,
 }
 

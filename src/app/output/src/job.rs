@@ -76,7 +76,7 @@ pub fn next_step(id: u64) -> String {
     format!("the job is not cancelled; use `quorate job wait {id}` or `quorate job cancel {id}`")
 }
 
-/// Fails if the job does. The worker's message has the next step.
+/// Submits a job and, with `wait`, follows it. Fails if the job fails; the worker's message then contains the remedy.
 pub async fn submit(
     console: Console,
     client: &Client,

@@ -1,4 +1,4 @@
-//! What people and programs see: console, tables, progress, exit codes, problems with a remedy.
+//! The command line's output: console, tables, progress, exit codes, and errors with a remedy.
 
 pub mod api;
 mod console;

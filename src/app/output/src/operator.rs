@@ -2,7 +2,8 @@
 
 use anyhow::Context as _;
 
-/// Stands in the audit trail where nobody said why: in an outage, who it was is worth more than a word typed to please a program.
+/// The audit reason when `--why` is omitted. It names the user and host, which in an outage is more useful than a
+/// mandatory reason.
 pub fn unexplained() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"]
         .into_iter()

@@ -1,14 +1,14 @@
-//! An error that says what to do next.
+//! An error with a remedy and an exit code.
 
 use crate::Exit;
 
-/// A failure with its remedy and its exit code; travels inside `anyhow::Error`.
+/// A failure with its remedy and exit code. It is passed inside `anyhow::Error`.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct Problem {
-    /// What failed, naming the thing.
+    /// The description of the failure, which names the affected component or file.
     pub what: String,
-    /// What to do next.
+    /// The next step for the user.
     pub remedy: String,
     /// The exit code.
     pub exit: Exit,
@@ -32,13 +32,13 @@ impl Problem {
         Self::new(what, remedy).exiting(Exit::Usage)
     }
 
-    /// With another exit code.
+    /// Sets the exit code.
     pub const fn exiting(mut self, exit: Exit) -> Self {
         self.exit = exit;
         self
     }
 
-    /// With its cause.
+    /// Sets the cause.
     pub fn because(mut self, source: impl Into<anyhow::Error>) -> Self {
         self.source = Some(source.into());
         self

@@ -1,4 +1,4 @@
-//! Progress while something takes long: a spinner on a terminal, one line per stage elsewhere, nothing with `--json`.
+//! Progress of long operations: a spinner on a terminal, one line per stage elsewhere, nothing with `--json`.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{Console, escape};
 
-/// Shows what is going on now.
+/// Displays the current stage of an operation.
 #[derive(Debug)]
 pub struct Progress {
     console: Console,
@@ -16,7 +16,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts showing.
+    /// Starts the display.
     pub fn new(console: Console) -> Self {
         let spinner = console.live.then(|| {
             let spinner = ProgressBar::new_spinner();
@@ -33,7 +33,7 @@ impl Progress {
         }
     }
 
-    /// Says what is going on; repeating it is free.
+    /// Sets the current stage. Repeating the same stage prints nothing.
     pub fn stage(&mut self, stage: impl Display) {
         let stage = stage.to_string();
         if stage == self.stage {
@@ -47,7 +47,7 @@ impl Progress {
         self.stage = stage;
     }
 
-    /// A line that stays.
+    /// Prints a permanent line above the spinner.
     pub fn milestone(&self, text: impl Display) {
         if self.console.json {
             return;
@@ -58,7 +58,7 @@ impl Progress {
         }
     }
 
-    /// Stops showing.
+    /// Removes the spinner.
     pub fn done(self) {
         if let Some(spinner) = self.spinner {
             spinner.finish_and_clear();

@@ -13,9 +13,9 @@ mod backup;
 mod engines;
 mod inference;
 
-/// What was seen longer ago than this may have changed since.
+/// An observation older than this is highlighted as stale.
 const OLD_MS: u64 = 2_000;
-/// The same for routers: one of very many speaks every three seconds.
+/// The same for routers, which report only every three seconds when there are very many.
 const ROUTER_OLD_MS: u64 = 5_000;
 
 /// The colour of a health state.
@@ -79,7 +79,7 @@ fn print_holds(console: Console, cluster: &ClusterSummary) {
 }
 
 fn print_headline(console: Console, cluster: &ClusterStatus) {
-    // How long nothing has been written stands among the remarks; the epoch may have been open for days.
+    // No duration here: the epoch may have been open for days, and the remarks show how long writes have been blocked.
     let since = if matches!(cluster.phase, PhaseView::Blocked | PhaseView::Unknown) {
         String::new()
     } else {
@@ -100,7 +100,7 @@ fn print_headline(console: Console, cluster: &ClusterStatus) {
 }
 
 fn print_cluster(console: Console, cluster: &ClusterStatus) {
-    // What cannot be done comes first; everything below looks as usual while writes go on.
+    // Without a quorum the alarms come first, because the tables below look normal while writes continue.
     if !cluster.quorum {
         print_alarms(console, cluster);
     }
@@ -194,7 +194,7 @@ fn print_alarms(console: Console, cluster: &ClusterStatus) {
     }
 }
 
-/// How old a reading is; one that is older than two seconds stands out.
+/// The table cell for the age of a report, highlighted from `old_ms` on.
 fn heard(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
     match ms {
         None => ("never".to_owned(), Tone::Bad),
@@ -267,7 +267,8 @@ const fn member(role: MemberRole) -> (&'static str, Tone) {
     }
 }
 
-/// A server that merely crashes may come back before anybody takes over, and go on.
+/// Describes the failover after the loss of the primary's machine. (After a mere crash, the server may restart and
+/// continue as primary.) `None` while there is no primary.
 pub fn forecast(forecast: &ForecastView) -> Option<String> {
     let nobody = if forecast.uncertain {
         "possibly no replica"
@@ -275,7 +276,7 @@ pub fn forecast(forecast: &ForecastView) -> Option<String> {
         "no replica"
     };
     let (next, note) = (forecast.successor.as_deref().unwrap_or(nobody), &forecast.note);
-    // Amid a failover "nobody takes over" would be read as its outcome.
+    // During a failover, "no replica takes over" would be misread as its outcome.
     forecast
         .has_primary()
         .then(|| format!("if the primary's machine were lost now: {next} takes over; {note}"))

@@ -1,4 +1,4 @@
-//! Tables for people.
+//! Text tables with coloured cells.
 
 use comfy_table::presets::{NOTHING, UTF8_FULL_CONDENSED};
 use comfy_table::{Attribute, Cell, Color, ColumnConstraint, ContentArrangement, Table};
@@ -19,18 +19,18 @@ impl Printable for EscapedTable {
     }
 }
 
-/// What a cell's colour says.
+/// The emphasis of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
-    /// Nothing special.
+    /// No emphasis.
     Plain,
-    /// The important one.
+    /// Bold.
     Strong,
-    /// Good.
+    /// Green: healthy.
     Good,
-    /// In between.
+    /// Yellow: needs attention.
     Middling,
-    /// Bad.
+    /// Red: failed.
     Bad,
 }
 
@@ -41,7 +41,7 @@ pub fn table(console: Console, header: &[&str], rows: Vec<Vec<(String, Tone)>>) 
         .load_style(UTF8_FULL_CONDENSED)
         .set_content_arrangement(ContentArrangement::Dynamic);
     if !console.color {
-        // It would take the width for unknown, too.
+        // `force_no_tty` also discards the terminal's width, so restore it.
         let width = table.width();
         table.force_no_tty();
         if let Some(width) = width {

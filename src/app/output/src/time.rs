@@ -1,10 +1,10 @@
-//! Times and spans for people.
+//! Formats and parses timestamps and durations.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use quorate_model::UnixMillis;
 
-/// A moment of wall time, in this machine's time zone.
+/// Formats a timestamp in this machine's time zone.
 pub fn moment(unix_ms: u64) -> String {
     i64::try_from(unix_ms)
         .ok()
@@ -19,7 +19,7 @@ pub fn moment(unix_ms: u64) -> String {
         )
 }
 
-/// A span, in the unit that reads best.
+/// Formats a duration in the most readable unit.
 pub fn span(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms} ms"),

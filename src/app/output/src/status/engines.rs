@@ -69,7 +69,7 @@ fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairV
             trouble.problem, trouble.code, trouble.repair
         ));
     }
-    // What failed is worth a line only while something is wrong.
+    // A failed repair is shown only while there are findings.
     let mut repairs = repairs.iter().rev();
     if let Some(last) = repairs.find(|repair| repair.failed.is_none() || !troubles.is_empty()) {
         let outcome = last
