@@ -1,4 +1,4 @@
-//! Roles that cannot start say why, name the thing, and change nothing.
+//! A role that cannot start reports the reason, names the faulty item, and changes nothing.
 
 use std::fs;
 use std::net::TcpListener;
@@ -66,7 +66,7 @@ impl Site {
         )
     }
 
-    /// Starts a role that must refuse; what it said.
+    /// Starts a role that must fail, and returns its error message.
     fn refuse(&self, verb: &str, yaml: &str) -> String {
         let path = self.path("config.yaml");
         fs::write(&path, yaml).unwrap();

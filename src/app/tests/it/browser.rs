@@ -32,7 +32,7 @@ impl Browser {
             let port = line.strip_prefix("ChromeDriver was started successfully on port ")?;
             Some(port.trim_end_matches('.').to_owned())
         });
-        // Whatever it says later must not end it for want of a reader.
+        // Drain further output, so that the process does not die of a closed pipe.
         thread::spawn(move || lines.for_each(drop));
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let mut browser = Self {
@@ -41,7 +41,7 @@ impl Browser {
             http: reqwest::Client::new(),
             session: format!("http://127.0.0.1:{}/session", port.unwrap()),
         };
-        // The lab's authority is known to nobody.
+        // The browser does not trust the lab's CA.
         let arguments = ["--headless=new", "--no-sandbox", "--ignore-certificate-errors"];
         let wanted = json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": {"args": arguments}}}});
         let id = browser.ask("", &wanted)["sessionId"].as_str().unwrap().to_owned();

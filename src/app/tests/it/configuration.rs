@@ -142,7 +142,8 @@ fn certificates_made_without_a_cluster_are_usable_and_come_with_a_warning() {
     }
 }
 
-/// Which role, what is replaced by what, and what must be said about it.
+/// The role's command, a valid configuration, the text to replace, its replacement, and the expected parts of the
+/// error.
 type Mistake = (
     &'static str,
     &'static str,

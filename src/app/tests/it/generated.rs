@@ -1,4 +1,4 @@
-//! The committed reference pages are what the code says.
+//! The committed reference pages match those generated from the code.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What README and guides tell people to type works as printed, on a real lab.
+//! The commands in the README and the guides work as printed, on a real lab.
 //!
 //! A block that cannot run there has `<!-- not run: REASON -->` on the line before it.
 
@@ -11,7 +11,7 @@ use crate::{run, text};
 
 /// More than these few, and the guides are not tested any more.
 const NOT_RUN_MAX: usize = 2;
-/// Commands that only look, and end with 5 where a node is still on its way.
+/// Read-only commands, which exit with 5 while a node is still joining.
 const LOOKING: [&str; 2] = ["quorate status", "quorate doctor"];
 /// Inline code that begins like a command and is none.
 const NO_COMMANDS: [&str; 1] = ["quorate router"];
@@ -81,7 +81,7 @@ fn typed(session: &str) -> Vec<String> {
         .collect()
 }
 
-/// Runs a block as a person would paste it, and says which commands failed.
+/// Runs a block as a user would paste it, and reports which commands failed.
 fn paste(code: &str, folder: &Path, lab: &Path) -> String {
     let program = crate::program();
     let path = format!("{}:{}", text(program.parent().unwrap()), std::env::var("PATH").unwrap());

@@ -46,7 +46,7 @@ impl Lab {
         serde_json::from_str(&out).unwrap_or_default()
     }
 
-    /// Waits for a level of the cluster's status; says what it was in the end.
+    /// Waits until the cluster's status satisfies `reached`, and returns that status.
     pub(crate) fn wait(&self, what: &str, reached: impl Fn(&Value) -> bool) -> Value {
         let mut last = Value::Null;
         for _ in 0..600 {
@@ -161,7 +161,7 @@ fn a_lab_lives_survives_a_kill_and_leaves_nothing_behind() {
 
     let (code, _, err) = lab.lab(&["restart", "r1"]);
     assert_eq!(code, 0, "{err}");
-    // Whoever started it is gone, however that came.
+    // Closing the pipe simulates any kind of exit of the starting process.
     drop(tie);
     let gone = (0..300).any(|_| {
         thread::sleep(Duration::from_millis(100));

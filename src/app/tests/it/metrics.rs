@@ -46,7 +46,7 @@ fn promtool_finds_nothing_to_say_of_any_parts_metrics() {
             vec!["quorate_router_epoch 1", "quorate_router_replicas{state=\"fit\"}"],
         ),
     ] {
-        // They follow what they tell of within a second.
+        // Metrics lag the state that they report by up to a second.
         let mut text = read(&url, &ca).unwrap();
         for _ in 0..50 {
             if words.iter().all(|word| text.contains(word)) {

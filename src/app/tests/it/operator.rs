@@ -1,4 +1,4 @@
-//! The operator's verbs when there is nobody to talk to.
+//! The operator's commands when no supervisor is reachable.
 
 use std::fs;
 

@@ -8,8 +8,8 @@ use crate::browser::Browser;
 use crate::lab::{Lab, is_healthy, signal};
 use crate::operations::{break_redis_and_s3, cli, events, first_master, full_lab, until};
 
-/// A page whose supervisor froze showed the old picture as if it were the present one. It went on with nobody, offered nothing to do,
-/// and kept its token form.
+/// Regression test: when its supervisor froze, the page showed stale status as current, did not switch to another
+/// supervisor, offered no actions, and kept its token form.
 #[test]
 fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     let lab = Lab::new();
@@ -31,7 +31,7 @@ fn the_page_outlives_its_supervisor_and_acts_for_who_may() {
     let page = browser.until("has been primary for");
     assert!(page.contains("lab admin") && !page.contains("Token"), "{page}");
 
-    // The page prefers the leader; whoever it shows is frozen.
+    // The page prefers the leader. Freeze the supervisor that it shows.
     let shown = browser.until(", the leader");
     let leader = shown
         .split("Reported by ")

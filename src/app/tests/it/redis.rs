@@ -82,7 +82,7 @@ impl Cluster {
             .output()
             .unwrap();
         assert!(created.status.success(), "{}", String::from_utf8_lossy(&created.stdout));
-        // They hear of each other one by one.
+        // The nodes learn of each other gradually.
         for nth in 0..6 {
             cluster.until(nth, &["CLUSTER", "INFO"], |said| {
                 said.contains("cluster_state:ok") && said.contains("cluster_known_nodes:6")
@@ -169,7 +169,7 @@ impl Cluster {
         self.until(nth, &["PING"], |said| said == "PONG");
     }
 
-    /// Starts it under its keeper, without what it had.
+    /// Restarts a server under its agent, without its data.
     fn restart_empty(&mut self, nth: usize) {
         let server = &mut self.servers[nth];
         fs::remove_dir_all(server.dir.join("appendonlydir")).unwrap();
@@ -213,7 +213,7 @@ impl Cluster {
         (code, found)
     }
 
-    /// Mends it; everything is served and there in the end.
+    /// Repairs the cluster, and checks that all slots are served and all keys are present.
     fn heals(&self, nodes: &[usize]) -> Value {
         let (_, found) = self.quorate("fix", nodes);
         assert_eq!(found["served"], 16_384, "{found:#}");
@@ -389,7 +389,7 @@ fn a_forgotten_replica_and_slots_given_up_by_their_owner_come_back() {
     assert_eq!(codes(&found), Vec::<&str>::new(), "{found:#}");
 }
 
-/// Without the keeper the replica would copy the emptiness, and the keys would be gone.
+/// Without the agent, the replica would sync from the empty master and lose the keys.
 #[test]
 fn a_master_that_lost_its_data_starts_as_a_replica_and_hands_over_when_it_is_stopped() {
     let mut cluster = Cluster::up();
@@ -406,7 +406,7 @@ fn a_master_that_lost_its_data_starts_as_a_replica_and_hands_over_when_it_is_sto
     let keeper = rustix::process::Pid::from_raw(keeper).unwrap();
     rustix::process::kill_process(keeper, rustix::process::Signal::TERM).unwrap();
     assert!(cluster.servers[0].process.wait().unwrap().success());
-    // Nobody had to find out that it was gone.
+    // The handover needed no failure detection.
     assert_eq!((1..6).filter(|nth| cluster.role(*nth) == "master").count(), 3);
     cluster.has_everything();
 }

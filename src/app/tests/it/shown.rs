@@ -83,8 +83,8 @@ fn a_server_that_hangs(lab: &Lab, replica: &str) {
     lab.wait("both replicas in the ack set", is_whole);
 }
 
-/// A definition that waits for a long read locks the table for everybody, the reader of the lag included. Nothing is applied
-/// meanwhile, so the lag grows. It used to stand still at its last reading.
+/// DDL that waits for a long read blocks all access to the table, including the lag query. Nothing is applied
+/// meanwhile, so the reported lag must grow instead of staying at its last reading.
 fn a_heartbeat_that_is_locked(lab: &Lab, replica: &str) {
     let inventory = lab.inventory();
     let password = inventory["accounts"]["admin"]["password"].as_str().unwrap();
@@ -126,7 +126,7 @@ fn a_router_that_misses_an_epoch(lab: &Lab) {
     lab.wait("its end", |cluster| is_whole(cluster) && cluster["alarms"][0].is_null());
 }
 
-/// Somebody copied the configuration of a router to another host.
+/// A router's configuration was copied to another host.
 fn a_router_that_is_there_twice(lab: &Lab) {
     let config = fs::read_to_string(lab.path().join("conf/r1.yaml")).unwrap();
     let ports = ["rw", "ro", "tunnel", "admin"];
@@ -178,7 +178,7 @@ fn a_supervisor_that_is_alone(lab: &Lab) {
     lab.wait("a quorum", |cluster| cluster["quorum"] == true);
 }
 
-/// One alarm said that writes go on, and the next one that no write is acknowledged.
+/// Regression test: one alarm reported that writes continue, and the next that no write is acknowledged.
 fn a_primary_that_nobody_can_replace(lab: &Lab, alone: &Value) {
     let (inventory, primary) = (lab.inventory(), alone["primary"].as_str().unwrap());
     signal(&inventory, "mariadb", primary, "-STOP");
