@@ -11,10 +11,10 @@ use super::inventory::AccountEntry;
 
 /// The application's account; may create and use database `app`.
 pub(crate) const APP: &str = "app";
-/// The account for people.
+/// The administrator's account.
 pub(crate) const ADMIN: &str = "admin";
 
-/// Makes a secret unless it exists.
+/// Creates a random secret unless it exists.
 pub(crate) fn ensure(dir: &LabDir, name: &str) -> anyhow::Result<()> {
     let path = dir.secret(name);
     if path.exists() {
@@ -23,7 +23,7 @@ pub(crate) fn ensure(dir: &LabDir, name: &str) -> anyhow::Result<()> {
     replace_private(&path, random_secret().as_bytes())
 }
 
-/// Reads an account whose secret file bears its name.
+/// Reads an account's password from the secret file of the same name.
 pub(crate) fn read(dir: &LabDir, user: &str) -> anyhow::Result<AccountEntry> {
     let path = dir.secret(user);
     let password = fs::read_to_string(&path).map_err(|error| {

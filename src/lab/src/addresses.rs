@@ -1,22 +1,22 @@
-//! Who listens where in a lab.
+//! The addresses of a lab's processes.
 
 use serde::{Deserialize, Serialize};
 
-/// What a process of SeaweedFS does.
+/// The role of a SeaweedFS process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WeedRole {
-    /// Knows which volume is where.
+    /// Tracks volumes and assigns writes.
     Master,
-    /// Has the data.
+    /// Stores the data.
     Volume,
-    /// Has the names.
+    /// Maps object names to data.
     Filer,
-    /// Speaks S3.
+    /// Provides the S3 API.
     Gateway,
 }
 
 impl WeedRole {
-    /// The verb that starts it.
+    /// The `weed` subcommand for this role.
     pub(crate) const fn verb(self) -> &'static str {
         match self {
             Self::Master => "master",
@@ -26,7 +26,7 @@ impl WeedRole {
         }
     }
 
-    /// What its ids begin with.
+    /// The first letter of this role's process ids.
     pub(super) const fn letter(self) -> char {
         match self {
             Self::Master => 'k',
@@ -42,11 +42,11 @@ impl WeedRole {
 pub(crate) struct SupervisorPorts {
     /// Its id.
     pub(crate) id: String,
-    /// Between voters.
+    /// The Raft listener, for the other supervisors.
     pub(crate) raft: String,
     /// For agents and routers.
     pub(crate) link: String,
-    /// For people.
+    /// The REST API.
     pub(crate) api: String,
 }
 
@@ -66,9 +66,9 @@ pub(crate) struct NodePorts {
     pub(crate) id: String,
     /// Its cluster.
     pub(crate) cluster: LabCluster,
-    /// The agent's door.
+    /// The agent's proxy port.
     pub(crate) door: String,
-    /// Where its server finds the primary.
+    /// The agent's relay, through which its server replicates from the primary.
     pub(crate) relay: String,
     /// For probes and Prometheus.
     pub(crate) metrics: String,
@@ -85,7 +85,7 @@ pub(crate) struct RouterPorts {
     pub(crate) rw: String,
     /// For reads.
     pub(crate) ro: String,
-    /// For reads and writes at connection level.
+    /// For unparsed connections to the primary.
     pub(crate) tunnel: String,
     /// For probes and Prometheus.
     pub(crate) admin: String,
@@ -141,9 +141,9 @@ impl ListenerKind {
 pub(crate) struct WeedPorts {
     /// Its id.
     pub(crate) id: String,
-    /// What it does.
+    /// Its role.
     pub(crate) role: WeedRole,
-    /// For requests.
+    /// The HTTP port.
     pub(crate) port: u16,
     /// For gRPC.
     pub(crate) grpc: u16,
@@ -154,12 +154,12 @@ pub(crate) struct WeedPorts {
 }
 
 impl WeedPorts {
-    /// For requests.
+    /// The HTTP address.
     pub(crate) fn address(&self) -> String {
         loopback(self.port)
     }
 
-    /// Both, as SeaweedFS writes them.
+    /// The address with both ports, in SeaweedFS's `host:port.grpcport` form.
     pub(crate) fn both(&self) -> String {
         format!("{}.{}", self.address(), self.grpc)
     }
@@ -172,7 +172,7 @@ pub(crate) struct RedisPorts {
     pub(crate) id: String,
     /// For clients.
     pub(crate) port: u16,
-    /// Between the servers.
+    /// The cluster bus port.
     pub(crate) bus: u16,
     /// The name of its cluster.
     pub(crate) cluster: String,

@@ -1,4 +1,4 @@
-//! What the commands of a lab's Redis and SeaweedFS agents have in common.
+//! Builds the common part of the command line of a lab's Redis and SeaweedFS agents.
 
 use anyhow::Context as _;
 use quorate_api::pki::CA_CERT;

@@ -21,7 +21,7 @@ use super::{accounts, redis, show};
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// The flags, with absolute paths.
+/// The backup settings from the flags, with absolute paths.
 pub(super) fn settings(options: &BackupOptions) -> anyhow::Result<Option<LabBackup>> {
     let Some(location) = options.backup.as_ref().or(options.restore.as_ref()) else {
         return Ok(None);

@@ -112,7 +112,7 @@ pub(super) fn filer_store(path: &Path) -> Result<String, Problem> {
     }
 }
 
-/// The servers in a folder keep their clusters.
+/// Checks that `wanted` matches the existing lab, whose servers already hold their clusters' data.
 pub(super) fn resumes(dir: &LabDir, before: &LabSpec, wanted: &LabSpec) -> Result<(), Problem> {
     if wanted.origin.is_some() && wanted.origin != before.origin {
         return Err(Problem::usage(

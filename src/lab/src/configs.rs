@@ -1,4 +1,4 @@
-//! The configurations of a lab's processes, as their own types.
+//! Builds the typed configurations of a lab's processes.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use super::spec::{LabSpec, ListenerKind, RouterPorts, WeedPorts, WeedRole};
 
 /// `server_id` of m1; the others follow.
 const FIRST_SERVER_ID: u32 = 11;
-/// Connections that doors and routers take: enough for ten thousand idle sessions of a benchmark.
+/// The connection limit of the agents' proxies and the routers: enough for a benchmark's ten thousand idle sessions.
 const CONNECTIONS_MAX: u16 = 16_384;
 
 /// Makes configurations for one lab.
@@ -34,7 +34,7 @@ impl<'a> Configs<'a> {
         Self { dir, spec }
     }
 
-    /// A supervisor's.
+    /// A supervisor's configuration.
     pub(super) fn supervisor(&self, id: &str, tls: TlsFiles) -> anyhow::Result<quorate_supervisor::Config> {
         let all = self.spec.supervisor_ports();
         let own = all.iter().find(|it| it.id == id).context("an unknown supervisor")?;
@@ -102,7 +102,7 @@ impl<'a> Configs<'a> {
         })
     }
 
-    /// An agent's.
+    /// A MariaDB agent's configuration.
     pub(super) fn agent(&self, id: &str, tls: TlsFiles) -> anyhow::Result<agent::Config> {
         let ports = self.spec.node_ports();
         let (nth, own) = ports
@@ -146,7 +146,7 @@ impl<'a> Configs<'a> {
         })
     }
 
-    /// A router's.
+    /// A router's configuration.
     pub(super) fn router(&self, id: &str, tls: &TlsFiles) -> anyhow::Result<quorate_router::Config> {
         let ports = self.spec.router_ports();
         let own = ports.iter().find(|it| it.id == id).context("an unknown router")?;
@@ -210,7 +210,7 @@ impl<'a> Configs<'a> {
                 cluster: Some(cluster.to_owned()),
                 cache: cache.map(str::parse).transpose()?,
                 durability,
-                // For machines that do other things as well. Redis by itself needs longer than this to replace a master.
+                // Generous, for a busy machine. Redis's own failover takes longer than this.
                 wait_ms: 5000,
                 tls: self.spec.redis_tls.then(|| redis::tls(self.dir, &router.id)),
                 ..RedisSide::usual(self.spec.redis_addresses(cluster), listener.address.parse()?)
@@ -244,7 +244,7 @@ impl<'a> Configs<'a> {
             filers_tls: self.spec.seaweedfs_tls,
             gateways_tls: self.spec.encrypt_content,
             refuse_sse: self.spec.encrypt_content,
-            // For machines that do other things as well.
+            // Generous, for a busy machine.
             wait_ms: 60_000,
             cache: Some(quorate_router::S3Cache {
                 buckets: vec![seaweedfs::KEPT.to_owned()],

@@ -1,5 +1,5 @@
-//! Prepares a lab's folder: certificates, secrets and one configuration per process. Done anew on every `lab up`
-//! except for what must last: the root certificate, the secrets and the data.
+//! Prepares a lab's folder: certificates, secrets and one configuration per process. Every `lab up` regenerates them,
+//! except for the root certificate, the secrets and the data.
 
 use std::fs;
 use std::time::Duration;
@@ -33,13 +33,13 @@ use super::spec::{Kind, LabSpec};
 /// Initialising takes seconds; a machine that needs longer than this is stuck.
 const INSTALL_MAX: Duration = Duration::from_secs(120);
 
-/// The other tokens, for play with fewer rights.
+/// Additional tokens, for trying the roles with fewer permissions.
 const LESSER_TOKENS: [(&str, AccessRole); 2] = [
     ("token-operator", AccessRole::Operator),
     ("token-viewer", AccessRole::Viewer),
 ];
 
-/// Prepares `dir`; says how the lab is laid out.
+/// Prepares `dir` and returns the lab's layout.
 pub(crate) async fn create(
     dir: &LabDir,
     options: &UpOptions,
@@ -96,7 +96,7 @@ pub(crate) async fn create(
     Ok(spec)
 }
 
-/// A folder with other things in it is left alone.
+/// Refuses a folder that is not empty and holds no lab.
 fn refuse_foreign(dir: &LabDir) -> anyhow::Result<()> {
     if dir.spec().exists() {
         return Ok(());
@@ -148,7 +148,7 @@ async fn make_template(dir: &LabDir, spec: &LabSpec, binaries: &Binaries) -> any
     Ok(())
 }
 
-/// A lab that exists keeps its id, nodes and, if they are free, ports.
+/// Computes the layout. An existing lab keeps its id, its nodes and, if they are free, its ports.
 fn layout(dir: &LabDir, options: &UpOptions, restore: Option<&Restore>) -> anyhow::Result<LabSpec> {
     let before = LabSpec::load(dir)?;
     let registry = options.registry || options.triton > 0;

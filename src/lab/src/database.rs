@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::inventory::{AccountEntry, Inventory};
 
-/// Given, so that no connection begins by asking for them.
+/// Set explicitly, so that the driver does not query these settings on every new connection.
 const PACKET_MAX_BYTES: usize = 16 << 20;
 const IDLE_MAX_SECS: usize = 28_800;
 
@@ -36,7 +36,7 @@ pub(crate) fn writing(inventory: &Inventory) -> Result<Opts, Problem> {
         .ok_or_else(|| Problem::new("the lab has no router", "recreate it with `quorate lab up`"))
 }
 
-/// Whether a writable server answers through every router that serves MariaDB within `limit`.
+/// Whether every router that serves MariaDB reaches a writable server, each within `limit`.
 pub(crate) async fn are_writable(inventory: &Inventory, account: &AccountEntry, limit: Duration) -> bool {
     let routers = inventory.routers.iter();
     for opts in routers.filter_map(|router| options(&router.rw, account)) {
@@ -47,7 +47,7 @@ pub(crate) async fn are_writable(inventory: &Inventory, account: &AccountEntry, 
     true
 }
 
-/// Whether a writable server answers through the router within `limit`.
+/// Whether the router reaches a writable server within `limit`.
 pub(crate) async fn is_writable(opts: &Opts, limit: Duration) -> bool {
     let ask = async {
         let mut conn = Conn::new(opts.clone()).await.ok()?;

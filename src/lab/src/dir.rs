@@ -1,4 +1,4 @@
-//! The lab's folder: which file is where.
+//! The paths in a lab's folder.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -79,12 +79,12 @@ impl LabDir {
         std::env::current_exe().context("finding this program's own file")
     }
 
-    /// Who runs where.
+    /// The inventory of running processes.
     pub(crate) fn inventory(&self) -> PathBuf {
         self.0.join("lab.json")
     }
 
-    /// How the lab was laid out.
+    /// The lab's layout.
     pub(crate) fn spec(&self) -> PathBuf {
         self.0.join("spec.json")
     }
@@ -119,7 +119,7 @@ impl LabDir {
         self.0.join("data").join(id)
     }
 
-    /// A freshly initialised data directory that the nodes' are copied from.
+    /// A freshly initialised data directory, which each node copies.
     pub(crate) fn template(&self) -> PathBuf {
         self.data("template").join("data")
     }
@@ -134,7 +134,7 @@ impl LabDir {
         self.data(id).join("mariadbd.log")
     }
 
-    /// Where the runner takes requests.
+    /// The runner's control socket.
     pub(crate) fn control(&self) -> PathBuf {
         self.0.join("run").join("runner.sock")
     }
@@ -145,7 +145,7 @@ impl LabDir {
     }
 }
 
-/// File of the bearer token with every right.
+/// The file with the admin bearer token.
 pub(crate) const TOKEN: &str = "token";
 
 /// File with the tokens' hashes, for the supervisors.

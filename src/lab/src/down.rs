@@ -1,4 +1,4 @@
-//! `lab down`: nothing is left behind, even if the runner died badly.
+//! `lab down`: stops every process of the lab, even if the runner has crashed.
 
 use std::fs;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const RUNNER_GRACE: Duration = Duration::from_secs(10);
 /// How long killed processes may take to disappear.
 const KILL_GRACE: Duration = Duration::from_secs(5);
 
-/// What else to do.
+/// The options of `lab down`.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct DownOptions {
     /// Delete the lab's folder as well, data included
@@ -52,7 +52,7 @@ pub async fn down(console: Console, dir: &LabDir, options: DownOptions) -> anyho
     Ok(Exit::Ok)
 }
 
-/// Stops everything; says how many processes there were.
+/// Stops all processes and returns how many there were.
 pub(crate) async fn stop(dir: &LabDir) -> anyhow::Result<usize> {
     let before = process::of_lab(dir).len();
     if let Some(runner) = Inventory::load(dir).ok().flatten().map(|it| it.runner_pid)
@@ -61,7 +61,7 @@ pub(crate) async fn stop(dir: &LabDir) -> anyhow::Result<usize> {
     {
         process::gone(&[runner], RUNNER_GRACE).await;
     }
-    // Twice: what a process started while it was being killed shows up in the second look.
+    // The second pass finds children that a process started while it was being killed.
     for _ in 0..2 {
         let left: Vec<u32> = process::of_lab(dir).into_iter().map(|found| found.pid).collect();
         for pid in &left {
@@ -81,7 +81,7 @@ pub(crate) async fn stop(dir: &LabDir) -> anyhow::Result<usize> {
     Ok(before)
 }
 
-/// Deletes the folder of a stopped lab; refuses one that is no lab.
+/// Deletes the folder of a stopped lab. Refuses a folder that holds no lab.
 pub(crate) fn purge(dir: &LabDir) -> anyhow::Result<()> {
     if !dir.path().exists() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `lab.json`: who runs where, under which pid. Written by the runner only, read by everything else.
+//! `lab.json`: the lab's processes with their addresses and pids. Only the runner writes it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use super::spec::REGISTRY;
 /// Version of the file's layout.
 const VERSION: u32 = 1;
 
-/// The file.
+/// The contents of `lab.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     /// Layout version.
@@ -25,11 +25,11 @@ pub struct Inventory {
     pub cluster: String,
     /// The runner's pid.
     pub(crate) runner_pid: u32,
-    /// Bearer token with every right.
+    /// The file with the admin bearer token.
     pub token_file: PathBuf,
     /// Root certificate of the supervisors' API.
     pub ca: PathBuf,
-    /// MariaDB accounts for play.
+    /// The MariaDB accounts.
     pub accounts: Accounts,
     /// The supervisors.
     pub supervisors: Vec<SupervisorEntry>,
@@ -88,13 +88,13 @@ pub struct WorkerEntry {
 /// SeaweedFS's servers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeaweedEntry {
-    /// Know which volume is where.
+    /// The masters.
     pub(crate) masters: Vec<ServerEntry>,
-    /// Have the data.
+    /// The volume servers.
     pub(crate) volumes: Vec<ServerEntry>,
-    /// Have the names.
+    /// The filers.
     pub(crate) filers: Vec<ServerEntry>,
-    /// Speak S3.
+    /// The S3 gateways.
     pub(crate) gateways: Vec<ServerEntry>,
 }
 
@@ -110,12 +110,12 @@ impl SeaweedEntry {
     }
 }
 
-/// MariaDB accounts for play.
+/// The lab's MariaDB accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accounts {
     /// May create and use database `app`.
     pub(crate) app: AccountEntry,
-    /// For people who look around.
+    /// The administrator's account.
     pub admin: AccountEntry,
 }
 
@@ -124,7 +124,7 @@ pub struct Accounts {
 pub struct AccountEntry {
     /// User name.
     pub(crate) user: String,
-    /// Its password: the file is private, and the lab is for play.
+    /// Its password, in plain text: the file is private, and a lab is not for production.
     pub password: String,
 }
 
@@ -155,10 +155,10 @@ pub struct NodeEntry {
     pub(crate) pid: Option<u32>,
     /// Its agent, while it runs.
     pub(crate) agent_pid: Option<u32>,
-    /// The agent's door.
+    /// The agent's proxy port.
     pub(crate) door: String,
-    /// Where plain clients reach the server without a router, if it leads: the door, which in a lab takes whoever is silent
-    /// at first for a plain client.
+    /// Where plain MySQL clients reach the server without a router, while it is primary. This is the proxy port, which
+    /// in a lab treats a peer that sends nothing first as a plain client.
     pub(crate) direct: String,
     /// The server's unix socket.
     pub(crate) socket: PathBuf,
@@ -185,7 +185,7 @@ pub struct RouterEntry {
     /// Address for reads.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) ro: String,
-    /// Address of the connection level, for reads and writes.
+    /// Address for unparsed connections to the primary.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tunnel: String,
     /// URL of its metrics.
@@ -194,7 +194,7 @@ pub struct RouterEntry {
     /// Address for Redis clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) redis: Option<String>,
-    /// Address for those who use Redis as a cache.
+    /// Address for clients that use Redis as a cache.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cache: Option<String>,
     /// Address for S3 clients.
@@ -221,7 +221,7 @@ pub struct ServerEntry {
     pub(crate) id: String,
     /// Its process, while it runs.
     pub(crate) pid: Option<u32>,
-    /// The parent of that, while it runs.
+    /// Its agent, while it runs.
     #[serde(default)]
     pub(crate) agent_pid: Option<u32>,
     /// For clients.
@@ -290,7 +290,7 @@ impl Inventory {
         Some((vec![self.registry()?.url.clone()], self.token_file.clone()))
     }
 
-    /// Processes that do not run now, servers aside.
+    /// The ids of the processes that are not running. For a MariaDB node, only its agent counts.
     pub(crate) fn missing(&self) -> Vec<&str> {
         let supervisors = self.supervisors.iter().map(|it| (&it.id, it.pid));
         let agents = self.mariadb.iter().map(|it| (&it.id, it.agent_pid));
@@ -309,7 +309,7 @@ impl Inventory {
             .chain(self.seaweedfs.iter().flat_map(SeaweedEntry::all))
     }
 
-    /// The same, to be changed.
+    /// The servers of Redis and SeaweedFS, mutably.
     pub(crate) fn servers_mut(&mut self) -> impl Iterator<Item = &mut ServerEntry> {
         let seaweedfs = self.seaweedfs.iter_mut().flat_map(SeaweedEntry::all_mut);
         self.redis.iter_mut().chain(seaweedfs)
@@ -320,7 +320,7 @@ impl Inventory {
         process::is_runner(self.runner_pid, dir)
     }
 
-    /// Replaces the file: readers see the old or the new one, whole.
+    /// Replaces the file atomically.
     pub(crate) fn save(&self, dir: &LabDir) -> anyhow::Result<()> {
         let text = serde_json::to_vec_pretty(self).context("encoding lab.json")?;
         replace_private(&dir.inventory(), &text)

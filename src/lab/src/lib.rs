@@ -1,15 +1,15 @@
-//! All of Quorate on one machine, with real servers: for the first five minutes, for tests and for game days.
+//! All of Quorate on one machine, with real servers: for evaluation, tests and failure drills.
 //!
 //! ```text
 //!  quorate lab up ──► create: folder, certificates, secrets, one configuration per process
 //!        │
-//!        └─ starts ─► runner (a process of its own) ─ starts and restarts ─► supervise ×3, agent ×N, route ×1
+//!        └─ starts ─► runner (a separate process) ─ starts and restarts ─► supervise ×3, agent ×N, route ×1
 //!                        │                                                        └─► mariadbd
-//!                        └─ keeps DIR/lab.json: who runs where, under which pid
+//!                        └─ maintains DIR/lab.json: addresses and pids
 //! ```
 //!
 //! Everything else (`status`, `down`, `kill`, `freeze`, the demo, tests) reads `lab.json`. A process is signalled only
-//! after its command line proved that it belongs to this lab ([`process`]).
+//! if its command line shows that it belongs to this lab ([`process`]).
 
 mod accounts;
 mod addresses;

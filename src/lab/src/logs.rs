@@ -1,10 +1,10 @@
-//! Logs of the lab's processes: bounded files, and their last lines for people.
+//! Writes the size-limited log files of the lab's processes, and reads their last lines.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
-/// A log file is set aside as `.1` at this size, so that a lab left running for weeks fills no disk.
+/// A log file is rotated to `.1` at this size, so that a lab left running for weeks does not fill the disk.
 const FILE_MAX_BYTES: u64 = 8 << 20;
 
 /// An appended, bounded log file.

@@ -1,4 +1,4 @@
-//! What a lab shall be.
+//! The options of `lab up`.
 
 use std::path::PathBuf;
 

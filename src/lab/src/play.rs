@@ -1,4 +1,4 @@
-//! `lab kill|freeze|thaw|restart ID`: faults for play.
+//! `lab kill|freeze|thaw|restart ID`: injects a fault into one process.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,21 +12,21 @@ use super::inventory::Inventory;
 use super::process;
 use super::runner::{self, Request};
 
-/// What is done to a process.
+/// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Deed {
     /// SIGKILL.
     Kill(KillScope),
-    /// SIGSTOP: it lives and answers nothing.
+    /// SIGSTOP: the process stays alive but does not respond.
     Freeze,
     /// SIGCONT.
     Thaw,
-    /// A planned stop, then a start at once.
+    /// A graceful stop, followed by an immediate start.
     Restart,
 }
 
-/// What of a node is killed.
+/// Which of a node's processes are killed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KillScope {
@@ -57,13 +57,13 @@ struct Outcome<'a> {
     pids: Vec<u32>,
 }
 
-/// A server that changes its role is away for a moment. It is looked for so often, and so many times.
+/// A server that changes its role is briefly absent, so its pid is polled at this interval, up to `LOOKS` times.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const LOOKS: u32 = 100;
 
-/// Does it.
+/// Injects the fault into process `id` and prints the affected pids.
 pub async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -> anyhow::Result<Exit> {
-    // A wrong name is said at once.
+    // Report an unknown id immediately.
     pids(&Inventory::require(dir)?, deed, id)?;
     let pids = match deed {
         Deed::Restart => {
@@ -83,7 +83,8 @@ pub async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -> anyho
     Ok(Exit::Ok)
 }
 
-/// Waits until they stand still. A process serves on until the thread that got the signal has its turn.
+/// Waits until the processes have stopped. A process keeps serving until the thread that received the signal is
+/// scheduled.
 async fn frozen(pids: Vec<u32>) -> Vec<u32> {
     for _ in 0..LOOKS {
         if pids
@@ -105,7 +106,7 @@ fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem
             Deed::Kill(KillScope::Server) => vec![node.pid],
             Deed::Kill(KillScope::Agent) => vec![node.agent_pid],
             Deed::Kill(KillScope::All) | Deed::Freeze | Deed::Restart => both.to_vec(),
-            // The server first: what it does while its agent still sleeps reaches nobody.
+            // The server first: while its agent is still stopped, no client can reach it.
             Deed::Thaw => both.into_iter().rev().collect(),
         };
         return Ok(wanted.into_iter().flatten().collect());
@@ -145,7 +146,7 @@ fn names(inventory: &Inventory) -> String {
     format!("there are: {}", all.join(", "))
 }
 
-/// Signals a part of the lab; one that is just being started again is waited for.
+/// Signals process `id`, waiting for it if it is being restarted.
 async fn send(dir: &LabDir, deed: Deed, id: &str, signal: Signal) -> anyhow::Result<Vec<u32>> {
     for _ in 0..LOOKS {
         let pids = pids(&Inventory::require(dir)?, deed, id)?.into_iter();

@@ -1,7 +1,7 @@
-//! Processes of a lab: found, verified and signalled.
+//! Finds, verifies and signals the processes of a lab.
 //!
-//! A pid alone proves nothing, since pids are reused: a signal goes through a pidfd, and only after the command line
-//! of that very process was seen to name this lab's files.
+//! Pids are reused, so a signal goes through a pidfd, and only if the command line of that process names this lab's
+//! files.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use super::dir::LabDir;
 
-/// Programs of servers, and what starts them.
+/// The server programs, and the wrapper that starts them.
 const SERVERS: [&str; 6] = [
     "mariadbd",
     "redis-server",
@@ -54,7 +54,7 @@ pub(crate) fn is_runner(pid: u32, dir: &LabDir) -> bool {
     is_alive(pid) && names_runner(&words, dir)
 }
 
-/// Sends a signal, if `pid` is a process of this lab; says whether it was sent.
+/// Sends a signal if `pid` belongs to this lab, and returns whether it was sent.
 pub(crate) fn signal(pid: u32, dir: &LabDir, signal: Signal) -> bool {
     let Some(raw) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return false;
@@ -65,7 +65,7 @@ pub(crate) fn signal(pid: u32, dir: &LabDir, signal: Signal) -> bool {
     belongs(pid, dir) && pidfd_send_signal(&handle, signal).is_ok()
 }
 
-/// Kills the server of a node, with whatever was started for it; says how many processes that were.
+/// Kills a node's server and its helper processes, and returns how many were killed.
 pub(crate) fn kill_server(dir: &LabDir, node: &str) -> usize {
     let data = within(&dir.data(node));
     of_lab(dir)
@@ -109,7 +109,7 @@ pub(crate) fn is_stopped(pid: u32) -> bool {
     stat(pid).is_some_and(|stat| stat.stopped)
 }
 
-/// Waits until no process of `pids` is left; says which are after `limit`.
+/// Waits up to `limit` for `pids` to exit, and returns those that are still alive.
 pub(crate) async fn gone(pids: &[u32], limit: Duration) -> Vec<u32> {
     let deadline = tokio::time::Instant::now() + limit;
     loop {
@@ -126,7 +126,8 @@ fn belongs(pid: u32, dir: &LabDir) -> bool {
         .is_some_and(|words| names_runner(&words, dir) || names_role(&words, dir) || is_of_server(pid, &words, dir))
 }
 
-/// Whether it is a server, or what is started for one. The binary of the other processes may have any name.
+/// Whether the process is one of this lab's servers or their helpers. Only these are matched by program name: Quorate's
+/// binary may have any name.
 fn is_of_server(pid: u32, words: &[String], dir: &LabDir) -> bool {
     program(pid).is_some_and(|name| SERVERS.contains(&name.as_str()) || name.starts_with("mariadb-install"))
         && names_data(words, dir)

@@ -19,14 +19,14 @@ use super::spec::LabSpec;
 
 /// For a cluster with the policy `cache`.
 const EVICTION: &str = "maxmemory 64mb\nmaxmemory-policy allkeys-lru\n";
-/// Masters; every other server is a replica.
+/// The default number of masters; the other servers are replicas.
 pub(super) const MASTERS: u16 = 3;
 /// Most servers in one cluster.
 pub(super) const REDIS_MAX: u16 = 12;
-/// Either will do.
+/// The first of these that is found in PATH is used.
 const PROGRAMS: [&str; 2] = ["redis-server", "valkey-server"];
 
-/// Whether so many servers can be a cluster here.
+/// Checks that there are enough servers for a cluster, and that Redis or Valkey is installed.
 pub(super) fn check(servers: u16, shards: Option<u16>) -> Result<(), Problem> {
     let masters = shards.unwrap_or(MASTERS);
     if servers == 0 {
@@ -74,7 +74,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
         };
         let eviction = if is_cache(spec, &server.cluster) { EVICTION } else { "" };
         let fsync = spec.engines.redis_fsync.as_deref().unwrap_or("everysec");
-        // Coverage: one shard that is away does not take the others' clients with it.
+        // Without full coverage, the other shards keep serving while one is down.
         let text = format!(
             "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\nappendfsync {fsync}\n\
              cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\

@@ -1,6 +1,8 @@
-//! The lab's SeaweedFS: masters, volume servers, filers and S3 gateways, as a tier of three machines or more would have them.
+//! The lab's SeaweedFS: masters, volume servers, filers and S3 gateways, as a tier of three or more machines would have
+//! them.
 //!
-//! The filers keep their names in the lab's own MariaDB, through its router: a lost filer takes no acknowledged object with it.
+//! The filers store their metadata in the lab's MariaDB, through its router, so losing a filer loses no acknowledged
+//! object.
 
 use std::env;
 use std::fs;
@@ -27,11 +29,11 @@ use super::inventory::Inventory;
 use super::spec::{LabSpec, WeedPorts, WeedRole};
 use super::{accounts, agents, check};
 
-/// Least volume servers: with a copy on another one, one may be lost, and there is still room for both.
+/// The fewest volume servers: after the loss of one, two remain for the two copies of a volume.
 pub(super) const VOLUMES_MIN: u16 = 3;
 /// Most volume servers in a lab.
 pub(super) const VOLUMES_MAX: u16 = 9;
-/// A bucket of which the routers keep copies.
+/// The bucket that the routers cache.
 pub(super) const KEPT: &str = "models";
 /// The default: one copy on another rack.
 const REPLICATION: &str = "010";
@@ -39,14 +41,14 @@ const REPLICATION: &str = "010";
 const VOLUME_MB: u32 = 64;
 /// Volumes of one server. A bucket takes a dozen copies, and three of four servers must hold them all.
 const VOLUMES_EACH: u32 = 100;
-/// Looks for a filer that starts: a minute.
+/// How many polls to wait for a filer's start: one minute.
 const START_LOOKS: u32 = 1200;
 /// How long the creation of the filers' database is retried.
 const CREATE_MAX: Duration = Duration::from_secs(60);
-/// Between looks whether a filer, or its store, is there.
+/// How often a filer or its store is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Whether so many volume servers can run here.
+/// Checks that there are enough volume servers, and that `weed` is installed.
 pub(super) fn check(volumes: u16) -> Result<(), Problem> {
     if volumes == 0 {
         return Ok(());
@@ -62,7 +64,7 @@ pub(super) fn check(volumes: u16) -> Result<(), Problem> {
 
 fn program() -> Result<PathBuf, Problem> {
     let path = env::var_os("PATH").unwrap_or_default();
-    // Where `make setup` puts it, which is not on every path.
+    // `make setup` installs it here, which is not always in PATH.
     let home = env::home_dir().map(|home| home.join(".local/bin"));
     let mut files = env::split_paths(&path).chain(home).map(|folder| folder.join("weed"));
     files.find(|file| file.is_file()).ok_or_else(|| {
@@ -73,7 +75,7 @@ fn program() -> Result<PathBuf, Problem> {
     })
 }
 
-/// Writes what the servers read at their start.
+/// Writes the servers' `security.toml` files and the S3 identities.
 pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     let servers = spec.weed_ports();
     if servers.is_empty() {
@@ -88,7 +90,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     for server in &servers {
         let data = dir.data(&server.id);
         fs::create_dir_all(&data).with_context(|| format!("creating `{}`", data.display()))?;
-        // Of an earlier start: the store has to be there again first.
+        // Remove the file of an earlier start, so that the filer waits until its store is up again.
         let _there_was_none = fs::remove_file(store_file(dir, &server.id));
         let text = spec
             .seaweedfs_tls
@@ -110,7 +112,7 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
 pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &str) -> SeaweedfsConfig {
     let masters = spec.weed_servers(cluster, WeedRole::Master);
     SeaweedfsConfig {
-        // Long enough for a restart; nobody wants to wait for a minute here.
+        // Long enough for a restart, and short enough for interactive use.
         grace_s: 10,
         tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
         default_policy: !spec.engines.no_default_policy,
@@ -147,8 +149,9 @@ pub(super) async fn prepare(dir: &LabDir, inventory: &Inventory) -> anyhow::Resu
         };
         for filer in spec.weed_servers(cluster, WeedRole::Filer) {
             replace_private(&store_file(dir, &filer.id), text.as_bytes())?;
-            // One after the other: filers that find an empty store at the same time give it two names, take each other's for another
-            // store, and carry out each other's changes once more, late. Objects then vanish for moments, or get old content.
+            // Start them one at a time. Filers that find an empty store simultaneously give it different ids, treat
+            // each other's as a separate store, and replay each other's changes late. Objects then disappear briefly or
+            // revert to old content.
             listens(&filer).await?;
         }
     }
@@ -235,11 +238,11 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             format!("-peers={masters}"),
             format!("-defaultReplication={replication}"),
             format!("-volumeSizeLimitMB={VOLUME_MB}"),
-            // Another leader after 4 s instead of 17 s. Shorter ones elect anew when the machine is busy, and each time nothing can be
-            // written for 15 s.
+            // Elects a new leader after 4 s instead of 17 s. Shorter timeouts cause elections on a busy machine, each
+            // of which blocks writes for 15 s.
             "-electionTimeout=3s".to_owned(),
             "-heartbeatInterval=300ms".to_owned(),
-            // Or masters that all start anew give out the ids of volumes whose servers come later.
+            // Otherwise, after all masters restart, they reuse the volume ids of servers that register later.
             "-resumeState=true".to_owned(),
             "-telemetry=false".to_owned(),
         ],
@@ -278,12 +281,13 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
         .args(gateway.flat_map(|tls| tls.gateway_flags("-")))
         .envs(ONE_MACHINE_ENV)
         .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
-        // It looks for its settings here.
+        // `weed` reads its TOML files from the working directory.
         .current_dir(&data);
     Ok(command)
 }
 
-/// Each gateway begins with another filer. It asks the first one for every lock, even when that one is lost.
+/// The filer list for a gateway, rotated so that each gateway has a different first filer. A gateway sends every lock
+/// request to its first filer, even when that one is down.
 fn filers_of(all: &[WeedPorts], gateway: &WeedPorts) -> String {
     let of = |role| {
         all.iter()

@@ -1,4 +1,4 @@
-//! `lab status`: who runs where, and what the supervisors say.
+//! `lab status`: prints the lab's processes and the supervisors' status.
 
 use quorate_api::client::Client;
 use quorate_api::rest::{PhaseView, StatusView};
@@ -39,7 +39,7 @@ pub(crate) async fn print(console: Console, dir: &LabDir) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// How any MySQL client gets in.
+/// Prints how to connect to each of the lab's services.
 pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Inventory) {
     if let Some(router) = inventory.routers.first()
         && let Some((host, port)) = router.rw.rsplit_once(':')
@@ -91,7 +91,7 @@ pub(crate) fn print_addresses(console: Console, dir: &LabDir, inventory: &Invent
     }
 }
 
-/// What the supervisors wait for, in words; none while they do not answer.
+/// Describes what the supervisors are waiting for; `None` while they do not respond.
 pub(crate) async fn waiting(inventory: &Inventory) -> Option<String> {
     let view = status(inventory).await.ok()?;
     let cluster = view.clusters.first()?;
@@ -110,7 +110,7 @@ pub(crate) async fn waiting(inventory: &Inventory) -> Option<String> {
     })
 }
 
-/// What the supervisors say.
+/// Fetches the status from the supervisors.
 pub(crate) async fn status(inventory: &Inventory) -> anyhow::Result<StatusView> {
     let client = client(inventory)?;
     client.status().await.map_err(problem)

@@ -1,4 +1,4 @@
-//! How a lab is laid out: who there is and on which ports. Kept in `DIR/spec.json`, so that `lab up` can resume.
+//! A lab's layout: its processes and their ports. It is stored in `DIR/spec.json`, so that `lab up` can resume.
 
 mod engines;
 mod layout;
@@ -29,7 +29,7 @@ pub(crate) const REGISTRY: &str = "registry";
 /// When a process that died is started again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RestartDelay {
-    /// After this long; longer while it keeps dying.
+    /// After this delay, which grows while the process keeps exiting.
     After(Duration),
     /// Only on request.
     Never,
@@ -70,16 +70,16 @@ pub(crate) struct LabSpec {
     /// How many servers each Redis Cluster has.
     #[serde(default)]
     pub(crate) redis: u16,
-    /// Whether they and their clients encrypt.
+    /// Whether the Redis servers and their clients use TLS.
     #[serde(default)]
     pub(crate) redis_tls: bool,
     /// How many volume servers each SeaweedFS cluster has.
     #[serde(default)]
     pub(crate) seaweedfs: u16,
-    /// Whether its servers call each other with mutual TLS.
+    /// Whether the SeaweedFS servers use mutual TLS.
     #[serde(default)]
     pub(crate) seaweedfs_tls: bool,
-    /// Whether the content of objects has it too.
+    /// Whether object content also uses mutual TLS.
     #[serde(default)]
     pub(crate) encrypt_content: bool,
     /// Whether it has a model registry.
@@ -90,7 +90,7 @@ pub(crate) struct LabSpec {
     pub(crate) triton: u16,
     #[serde(flatten)]
     pub(crate) engines: EngineOptions,
-    /// When the dead are restarted.
+    /// When a process that exited is restarted.
     pub(crate) restart: RestartDelay,
     /// The supervisors' election timeouts.
     #[serde(default)]
@@ -112,7 +112,7 @@ pub(crate) struct LabBackup {
     pub(crate) drill_interval_s: Option<u32>,
 }
 
-/// What a process is.
+/// The kind of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// `quorate supervise`

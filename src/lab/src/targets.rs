@@ -1,4 +1,4 @@
-//! What the verbs for single engines look at in a lab, unless an address is given.
+//! The default targets of the `redis` and `storage` commands when `--lab` is given instead of an address.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ pub fn redis_servers(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Resul
         .unwrap_or_default())
 }
 
-/// How the Redis servers of a lab are spoken to, if they encrypt.
+/// The TLS settings for a lab's Redis servers, if they use TLS.
 pub fn redis_tls(lab: Option<&Path>) -> anyhow::Result<Option<RedisTls>> {
     let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
         return Ok(None);
@@ -29,7 +29,7 @@ pub fn redis_tls(lab: Option<&Path>) -> anyhow::Result<Option<RedisTls>> {
         .transpose()
 }
 
-/// How the SeaweedFS of a lab is reached: as its first supervisor does it. None without a lab.
+/// The settings with which the lab's first supervisor reaches SeaweedFS; `None` without a lab.
 pub fn seaweedfs_access(lab: Option<&Path>, cluster: Option<&str>) -> anyhow::Result<Option<SeaweedfsConfig>> {
     let (Some(dir), Some(spec)) = (lab, load(lab)?) else {
         return Ok(None);

@@ -20,9 +20,9 @@ use super::seaweedfs::{self};
 use super::spec::LabSpec;
 use super::{backup, create, database, down, form, logs, platform, show};
 
-/// How often the way up is looked at.
+/// How often the startup is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long one look through the router may take.
+/// The timeout of one probe through the router.
 const LOOK_MAX: Duration = Duration::from_millis(500);
 /// Lines of a log shown when the lab does not come up.
 const TAIL_LINES: usize = 15;
@@ -34,11 +34,11 @@ pub enum Until {
     WeEnd,
     /// Until `lab down`.
     Stopped,
-    /// Until `lab down`, or until whoever holds the other end of this process's standard input is gone.
+    /// Until `lab down`, or until this process's standard input is closed.
     StdinCloses,
 }
 
-/// Starts the lab in `dir`, and stays with it if it ends with this process.
+/// Starts the lab in `dir`. With `Until::WeEnd`, then waits until the lab is stopped.
 pub fn up<'a>(
     console: Console,
     dir: &'a LabDir,
@@ -62,9 +62,9 @@ pub fn up<'a>(
     })
 }
 
-/// Stays until Ctrl-C or the runner's end, then takes the lab down.
+/// Waits for Ctrl-C or the runner's exit, then stops the lab.
 pub(crate) async fn hold(dir: &LabDir, mut runner: Child) -> anyhow::Result<Exit> {
-    // The runner ends when this is closed, and waiting for a child closes it first.
+    // The runner exits when its stdin closes, and `Child::wait` would close it.
     let _attached = runner.stdin.take();
     let exit = tokio::select! {
         signal = interrupted() => {
@@ -92,7 +92,7 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
         .into());
     }
     let mut progress = Progress::new(console);
-    // What an earlier runner left behind would hold the ports.
+    // Processes left by an earlier runner would hold the ports.
     down::stop(dir).await?;
     let restore = Box::pin(Restore::open(&options.backup)).await?;
     let options = &restore
@@ -132,7 +132,7 @@ fn spawn_runner(dir: &LabDir, until: Until) -> anyhow::Result<Child> {
         .open(dir.log("runner"))
         .context("opening the runner's log")?;
     let mut command = Command::new(program);
-    // In this order: `lab down` knows a runner by these four words.
+    // Keep this order: `lab down` recognises a runner by these four arguments.
     command.args(["lab", "run", "--dir"]).arg(dir.path());
     if until != Until::Stopped {
         command.arg("--attached");
@@ -250,7 +250,7 @@ async fn stage(inventory: &Inventory) -> String {
         .unwrap_or_else(|| "waiting for the supervisors to elect a leader".to_owned())
 }
 
-/// The ends of the logs.
+/// Prints the last lines of every log.
 fn explain(console: Console, dir: &LabDir, spec: &LabSpec) {
     let processes = spec.processes().into_iter().map(|(id, _)| id);
     let mut files = vec![dir.log("runner")];

@@ -1,4 +1,4 @@
-//! The account of a failover: what was promised, what is there, how long writes stayed away.
+//! The result of the MariaDB failover: acknowledged writes compared with the surviving rows, and the write gap.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,31 +12,31 @@ use tokio::time::{Instant, timeout};
 
 use super::writers::Outcomes;
 
-/// Reading everything back takes well under this.
+/// The timeout for reading all rows back.
 const READ_MAX: Duration = Duration::from_secs(30);
 
-/// What happened to the writes.
+/// The outcome of all writes.
 #[derive(Debug)]
 pub(super) struct Account {
-    /// Who was killed.
+    /// The node that was killed.
     pub(super) killed: String,
     /// Writes acknowledged.
     pub(super) acknowledged: usize,
-    /// Acknowledged, but not there: must be none.
+    /// Ids that were acknowledged but are missing. Must be empty.
     pub(super) lost: Vec<u64>,
-    /// Broken off without an answer, and there.
+    /// Writes that got no reply and were committed.
     unknown_present: usize,
-    /// Broken off without an answer, and not there.
+    /// Writes that got no reply and were not committed.
     unknown_absent: usize,
     /// Refused by a server.
     refused: usize,
-    /// Times that a writer had to connect again.
+    /// How often a writer had to reconnect.
     reconnects: u64,
     /// Last acknowledgement before the failover to the first after it.
     write_gap: Duration,
 }
 
-/// The account as JSON.
+/// The JSON form of the report.
 #[derive(Debug, Serialize)]
 pub(super) struct Document<'a> {
     killed: &'a str,
@@ -96,7 +96,7 @@ impl Account {
         Ok(account)
     }
 
-    /// For people.
+    /// Prints the report as text.
     pub(super) fn print(&self, console: Console) {
         console.line(format_args!("killed:               {} (SIGKILL)", self.killed));
         console.line(format_args!("write gap:            {} ms", self.write_gap.as_millis()));
@@ -113,7 +113,7 @@ impl Account {
         console.line(format_args!("reconnects:           {}", self.reconnects));
     }
 
-    /// For programs.
+    /// The report as a JSON document.
     pub(super) fn document<'a>(
         &'a self,
         primary: Option<String>,

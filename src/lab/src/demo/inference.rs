@@ -18,7 +18,7 @@ pub(super) const CLIENTS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(200);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the clients of one Triton saw.
+/// The results of the requests to one Triton.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Inferences {
     triton: String,

@@ -1,8 +1,9 @@
-//! `lab demo`: a primary is killed before the user's eyes, and every write is accounted for.
+//! `lab demo`: kills a primary under load and checks that no acknowledged write is lost.
 //!
-//! [`writers`] write through the router as any application would and note each outcome; [`account`] reads everything
-//! back from the new primary and compares. Where Redis is installed, one of its masters dies as well ([`redis`]),
-//! and where SeaweedFS is, one of its volume servers ([`seaweedfs`]). With `--model`, it shows the inference [`platform`] instead.
+//! [`writers`] write through the router as any application would and record each outcome; [`account`] reads all rows
+//! back from the new primary and compares. If Redis is installed, one of its masters is killed too ([`redis`]), and if
+//! SeaweedFS is, one of its volume servers ([`seaweedfs`]). With `--model`, the demo shows the inference [`platform`]
+//! instead.
 
 mod account;
 mod bucket;
@@ -36,20 +37,20 @@ use super::{accounts, database, down, process, redis as lab_redis, show};
 use account::Account;
 use writers::Writers;
 
-/// Writers at a time, as in the acceptance tests.
+/// Concurrent writers, as in the acceptance tests.
 const WRITERS: u32 = 4;
-/// Writing before the kill.
+/// How long the writers run before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(3);
-/// Writing after writes flow again.
+/// How long the writers continue after the recovery.
 const AFTER_RECOVERY: Duration = Duration::from_secs(2);
-/// How long writes may stay away before the demo calls it a failure.
+/// The longest write outage before the demo fails.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 /// How long the old primary may take to come back as a replica.
 const REJOIN_MAX: Duration = Duration::from_secs(30);
-/// How often the demo looks.
+/// How often the status is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// How the demo runs.
+/// The options of `lab demo`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct DemoOptions {
     /// Tear everything down at the end; ends with 0 only if nothing was lost
@@ -153,7 +154,7 @@ fn lab_options() -> UpOptions {
     }
 }
 
-/// Writes, kills, writes on, counts.
+/// Kills the primary under write load, waits for the recovery, and verifies the writes.
 async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Account> {
     let inventory = Inventory::require(dir)?;
     let opts = database::writing(&inventory)?;
@@ -203,7 +204,8 @@ async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Account
     Ok(account)
 }
 
-/// Waits until every node is healthy: a failover with one of three missing would show less.
+/// Waits until every node is healthy, so that the failover starts from a complete cluster. After the timeout, returns
+/// the status as it is.
 async fn ready(inventory: &Inventory) -> anyhow::Result<StatusView> {
     let deadline = Instant::now() + REJOIN_MAX;
     loop {

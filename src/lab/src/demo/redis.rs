@@ -1,4 +1,5 @@
-//! The same for Redis: a master is killed while an application writes, and every key that a replica had confirmed is looked for.
+//! The Redis failover: a master is killed while an application writes, and every key that a replica acknowledged is
+//! read back.
 
 use std::time::Duration;
 
@@ -16,16 +17,16 @@ use crate::{process, show};
 
 /// Servers: three masters with a replica each.
 pub(super) const SERVERS: u16 = 6;
-/// Writing before the kill.
+/// How long the application writes before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(1);
-/// The router waits for the next master for less.
+/// The request timeout; longer than the router waits for a new master.
 const ANSWER_MAX: Duration = Duration::from_secs(15);
-/// For a replica's confirmation, in milliseconds.
+/// The timeout for a replica's acknowledgement, in milliseconds.
 const CONFIRM_MAX_MS: u32 = 1000;
 /// Pause after each write.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// What happened to the keys.
+/// The outcome of all writes.
 #[derive(Debug, Serialize)]
 pub(super) struct Account {
     killed: String,
@@ -118,7 +119,7 @@ async fn write(application: &mut Application, until: Instant) -> Written {
         }
         written.gap = written.gap.max(last.elapsed());
         let replicas = application.replicas(CONFIRM_MAX_MS).await;
-        // Without one only the master has it: that may be lost with it.
+        // A key without a replica's acknowledgement may be lost with the master.
         if replicas.is_ok_and(|replicas| replicas > 0) {
             written.confirmed.push(key);
         }
@@ -129,7 +130,7 @@ async fn write(application: &mut Application, until: Instant) -> Written {
 }
 
 impl Account {
-    /// For people.
+    /// Prints the result as one line.
     pub(super) fn print(&self, console: Console) {
         console.line(format_args!(
             "Redis:                killed {}, write gap {} ms, {} writes confirmed, {} lost, {} errors",

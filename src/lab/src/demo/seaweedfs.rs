@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Large enough to be stored on volume servers and not in the filers' database.
 const OBJECT_BYTES: usize = 16 * 1024;
 
-/// What happened to the uploads.
+/// The outcome of all uploads.
 #[derive(Debug, Serialize)]
 pub(super) struct Account {
     killed: String,

@@ -15,17 +15,17 @@ use tokio_util::sync::CancellationToken;
 const PAUSE: Duration = Duration::from_millis(1);
 /// Pause before connecting again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(5);
-/// A write or a connection without an answer for this long counts as failed; the router holds for less.
+/// The timeout of a write or a connection attempt; longer than the router holds a client.
 const ANSWER_MAX: Duration = Duration::from_secs(15);
 
-/// What became of one writer's rows.
+/// The outcomes of one writer's inserts.
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
     /// Acknowledged: id and time.
     pub(super) acknowledged: Vec<(u64, Instant)>,
-    /// The connection broke before an answer: may or may not be there. Never repeated.
+    /// Inserts that got no reply and may or may not be committed. They are never retried.
     pub(super) unknown: Vec<u64>,
-    /// Refused by the server: not there.
+    /// Inserts that the server rejected.
     pub(super) refused: Vec<u64>,
     /// Connections opened after the first.
     pub(super) reconnects: u64,
@@ -112,7 +112,7 @@ async fn write(writer: u32, opts: Opts, progress: Arc<Progress>, stop: Cancellat
     outcomes
 }
 
-/// Inserts one row; says whether the connection is still good.
+/// Inserts one row, and returns whether the connection is still usable.
 async fn insert(conn: &mut Conn, writer: u32, progress: &Progress, outcomes: &mut Outcomes) -> bool {
     let id = progress.next.fetch_add(1, Ordering::Relaxed);
     let sent = Instant::now();

@@ -14,21 +14,21 @@ use crate::dir::LabDir;
 
 /// Longest line; a request is a few dozen bytes.
 const LINE_MAX_BYTES: u64 = 4096;
-/// A restart waits for a handover.
+/// Long enough for a restart, which waits for a handover.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
-/// What the runner can be asked.
+/// A request to the runner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "do")]
 pub(crate) enum Request {
     /// Stop a process and start it at once.
     Restart {
-        /// Which.
+        /// The process's id.
         id: String,
     },
 }
 
-/// What it answers.
+/// The runner's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "outcome")]
 enum Answer {
@@ -36,7 +36,7 @@ enum Answer {
     Failed { why: String },
 }
 
-/// Opens the socket, in place of one left behind.
+/// Binds the socket, replacing a stale one.
 pub(super) fn listen(dir: &LabDir) -> anyhow::Result<UnixListener> {
     let path = dir.control();
     let _ = std::fs::remove_file(&path);
@@ -67,7 +67,7 @@ async fn answer(mut stream: UnixStream, slots: &[SlotHandle]) -> anyhow::Result<
     send(&mut stream, &answer).await
 }
 
-/// Asks the runner of `dir`; the answer is the pid of what was started.
+/// Sends a request to the runner of `dir`, and returns the pid of the process that it started.
 pub(crate) async fn ask(dir: &LabDir, request: &Request) -> anyhow::Result<u32> {
     let exchange = async {
         let mut stream = UnixStream::connect(dir.control()).await?;

@@ -1,9 +1,8 @@
-//! The runner: keeps the lab's processes running, as a kubelet would, and says in `lab.json` who runs where.
+//! The runner: keeps the lab's processes running, as a kubelet would, and records their pids in `lab.json`.
 //!
-//! One task per process starts it, waits for its end and starts it again ([`slot`]); the loop here owns `lab.json`.
-//! It ends on SIGTERM, or with its starter when it was started attached (its stdin closes), and takes everything
-//! down with it. Should it be killed, the kernel takes its children down (parent death signal), and `lab down`
-//! finds whatever is left.
+//! One task per process starts it, waits for its exit and restarts it ([`slot`]); the loop here owns `lab.json`. The
+//! runner stops all processes and exits on SIGTERM or, if it was started attached, when its stdin closes. If it is
+//! killed, the kernel kills its children (parent death signal), and `lab down` finds any that remain.
 
 mod control;
 mod registry;
@@ -29,12 +28,13 @@ use slot::Slot;
 
 pub(crate) use control::{Request, ask};
 
-/// How often the servers' pids are looked up; they are the agents' children, so nobody tells.
+/// How often the servers' pids are polled. They are the agents' children, so the runner is not notified of their starts
+/// and exits.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Events in flight from the slots.
 const EVENTS_MAX: usize = 64;
 
-/// Runs the lab in `dir` until told to stop.
+/// Runs the lab in `dir` until it is stopped.
 pub fn run(dir: LabDir, attached: bool) -> LocalBoxFuture<'static, anyhow::Result<()>> {
     Box::pin(async move {
         let spec = LabSpec::load(&dir)?.ok_or_else(|| {
@@ -90,7 +90,7 @@ pub fn run(dir: LabDir, attached: bool) -> LocalBoxFuture<'static, anyhow::Resul
     })
 }
 
-/// The pipe that an attached starter holds open.
+/// Stdin, if the runner is attached: a pipe that the starting process holds open.
 fn starter(attached: bool) -> anyhow::Result<Option<pipe::Receiver>> {
     if !attached {
         return Ok(None);
@@ -104,7 +104,7 @@ fn starter(attached: bool) -> anyhow::Result<Option<pipe::Receiver>> {
     ))
 }
 
-/// Waits until the starter ended, however it ended.
+/// Waits until the starting process closes the pipe, which also happens if it is killed.
 async fn starter_gone(starter: &mut Option<pipe::Receiver>) {
     let Some(pipe) = starter else {
         return std::future::pending().await;

@@ -1,4 +1,4 @@
-//! The runner's view of who runs where, kept in `lab.json`.
+//! Maintains `lab.json` as processes start and exit.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Nobody runs yet.
+    /// Creates the inventory, with no process running yet.
     pub(super) fn new(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<Self> {
         let supervisors = spec.supervisor_ports().into_iter().map(|it| SupervisorEntry {
             id: it.id,
@@ -84,7 +84,7 @@ impl Registry {
         })
     }
 
-    /// Notes a start or an end.
+    /// Records a process's start or exit.
     pub(super) fn note(&mut self, event: &SlotEvent) -> anyhow::Result<()> {
         let before = self.inventory.clone();
         for supervisor in &mut self.inventory.supervisors {
@@ -138,7 +138,7 @@ impl Registry {
         self.inventory.save(&self.dir)
     }
 
-    /// The lab is down: no file.
+    /// Deletes the file, which marks the lab as down.
     pub(super) fn remove(&self) {
         let _ = fs::remove_file(self.dir.inventory());
     }

@@ -35,22 +35,22 @@ const RESTART_GRACE: Duration = Duration::from_secs(10);
 /// A process started (`pid`) or ended (none).
 #[derive(Debug)]
 pub(super) struct SlotEvent {
-    /// Which.
+    /// The process's id.
     pub(super) id: String,
     /// Its pid, if it runs now.
     pub(super) pid: Option<u32>,
 }
 
-/// A way to ask a slot for a restart; the answer is the new pid.
+/// Requests restarts from a slot.
 #[derive(Debug, Clone)]
 pub(super) struct SlotHandle {
-    /// Which.
+    /// The process's id.
     pub(super) id: String,
     restart: mpsc::Sender<oneshot::Sender<u32>>,
 }
 
 impl SlotHandle {
-    /// Stops the process and starts it at once.
+    /// Restarts the process immediately, and returns its new pid.
     pub(super) async fn restart(&self) -> Option<u32> {
         let (answer, pid) = oneshot::channel();
         self.restart.send(answer).await.ok()?;
@@ -131,7 +131,7 @@ impl Slot {
                         error = format!("{error:#}"),
                         "cannot start; will be tried again"
                     );
-                    // Whoever asked is told so; the next try comes after the usual pause.
+                    // Dropping the sender fails the restart request. The next attempt follows the usual delay.
                     asked = None;
                 }
             }
@@ -153,7 +153,7 @@ impl Slot {
         }
     }
 
-    /// Waits for what the process depends on.
+    /// Waits for the process's dependencies.
     async fn ready(&self) {
         match self.kind {
             Kind::Weed(role) => seaweedfs::ready(&self.dir, role, &self.id).await,
@@ -195,7 +195,7 @@ impl Slot {
         Ok(command)
     }
 
-    /// Sees an ended or unwanted process off; returns the pending request for a restart.
+    /// Stops the process if it still runs and cleans up after it. Returns the pending restart request, if any.
     async fn finish(&self, mut child: Child, ended: Ended) -> Option<oneshot::Sender<u32>> {
         let asked = match ended {
             Ended::Exited(status) => {
@@ -210,7 +210,7 @@ impl Slot {
                 Some(answer)
             }
             Ended::LabStops => {
-                // An agent would hand its role over to nodes that are going down as well: no grace for it.
+                // Agents get no grace period: they would hand over to nodes that are also stopping.
                 let grace = if matches!(self.kind, Kind::Agent | Kind::Redis | Kind::Weed(_)) {
                     Duration::ZERO
                 } else {
@@ -221,7 +221,7 @@ impl Slot {
             }
         };
         if matches!(self.kind, Kind::Agent | Kind::Backup) {
-            // The agent's death is its container's death.
+            // As in a container, the server does not outlive its agent or backup worker.
             process::kill_server(&self.dir, &self.id);
         }
         asked
@@ -271,7 +271,7 @@ async fn pause(delay: RestartDelay, short_lives: u32) {
     }
 }
 
-/// The first restart comes after `base`; then it doubles while the process keeps dying young.
+/// The first restart comes after `base`. The delay doubles while the process keeps exiting soon after its start.
 fn backoff(base: Duration, short_lives: u32) -> Duration {
     let factor = 1_u32 << short_lives.saturating_sub(1).min(5);
     base.saturating_mul(factor).min(DELAY_MAX.max(base))
