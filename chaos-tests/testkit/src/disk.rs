@@ -1,4 +1,4 @@
-//! A file system on a loop device that can lose power: whatever was not synced is gone afterwards.
+//! A file system on a loop device that can lose power, which discards all unsynced writes.
 //!
 //! The disk's own write cache and torn sectors are not modelled.
 
@@ -84,7 +84,7 @@ impl Disk {
 
     /// Shuts the file system down without flushing its data or journal. Stop its users first, and kill them afterwards.
     pub fn cut_power(&self) -> Result<()> {
-        // The ioctl hits whichever file system the descriptor is on, so the descriptor that was checked is the one that is used.
+        // The ioctl affects the file system of the descriptor, so pass the same descriptor that was checked.
         let root = open_on_image(&self.mount, &self.image)?;
         run(Command::new("xfs_io")
             .args(["-x", "-r", "-c", "shutdown", "/proc/self/fd/0"])

@@ -1,11 +1,11 @@
-//! The one source of randomness of a run. Written out here, so that a seed means the same run for ever.
+//! A seeded random number generator. It is implemented here so that no dependency update can change the run of a seed.
 
 /// `SplitMix64` (Steele, Lea, Flood 2014).
 #[derive(Debug, Clone)]
 pub struct Rng(u64);
 
 impl Rng {
-    /// The sequence of this seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
         Self(seed)
@@ -20,7 +20,7 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    /// Below `n`; zero for zero.
+    /// A number below `n`, or zero if `n` is zero.
     pub fn below(&mut self, n: u64) -> u64 {
         if n == 0 { 0 } else { self.next_u64() % n }
     }
@@ -30,7 +30,7 @@ impl Rng {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in so many of a thousand cases.
+    /// Returns true with a probability of `permille` / 1000.
     pub fn chance(&mut self, permille: u64) -> bool {
         self.below(1000) < permille
     }
