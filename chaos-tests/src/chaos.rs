@@ -1,11 +1,11 @@
-//! Random faults on a lab of real servers, round after round, while a second program writes and remembers.
+//! Rounds of random faults on a lab of real servers, while a separate client process writes and records the outcomes.
 //!
 //! ```text
 //!   draw      seed ──► the faults of one round                          pure
-//!   strike    faults ──► signals, statements, operator's verbs
-//!   sql       statements as a person's client sends them
-//!   ledger    the second program: writes, reads, and compares what it was told with what is there
-//!   watch     meanwhile: what `quorate status` says, and which processes live
+//!   strike    faults ──► signals, statements, operator commands
+//!   sql       statements as an interactive client sends them
+//!   ledger    the client process: writes, reads, and compares its acknowledgements with the stored rows
+//!   watch     polls `quorate status` and which processes are alive
 //!   judge     ledger and watch ──► findings                             pure
 //!   injector  beside the rounds: the faults and ledgers of `redis` and `seaweedfs`
 //!   stage     one lab with all its writers
@@ -13,7 +13,7 @@
 //!   timeline  faults, decisions and client outcomes, which `page` renders as HTML
 //!   gaps      instead of the rounds: the failover gaps of two binaries
 //! ```
-//! A round is decided by its seed and its kind alone, so that one that failed can be repeated alone.
+//! A round depends only on its seed and its kind, so a failed one can be repeated in isolation.
 
 mod api;
 mod draw;

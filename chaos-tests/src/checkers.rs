@@ -1,4 +1,4 @@
-//! What clients were promised, against what is there.
+//! Checks the guarantees given to clients against the observed results.
 
 mod flushed;
 mod gap;

@@ -85,7 +85,7 @@ impl Clients {
         Ok(command)
     }
 
-    /// The module in `go`. Debian 12 has Go 1.19: newer versions of some libraries ask for more.
+    /// The module in `go`. Debian 12 has Go 1.19, which is too old for the newer versions of some libraries.
     pub fn go(&self) -> Result<Command> {
         self.make_go().with_context(|| set_up_failed("Go"))
     }

@@ -1,12 +1,12 @@
-//! Random statements, directly and through the router, reply by reply.
+//! Runs random statements directly and through the router, and compares the replies.
 //!
 //! ```text
-//!   seed ──► statements ──┬──► sessions around the router ──► replies ─┐
-//!                         └──► sessions through it        ──► replies ─┴─► the same packets?
+//!   seed ──► statements ──┬──► direct sessions             ──► replies ─┐
+//!                         └──► sessions through the router ──► replies ─┴─► the same packets?
 //! ```
-//! Both sides begin with empty databases of their own, names of equal length. Several sessions take turns, so that locks meet and
-//! temporary tables, variables and transactions must be told apart. Every packet of every reply is compared, and in the end
-//! every table.
+//! Each side starts with its own empty database; the names have equal length. Several sessions take turns, so that locks
+//! conflict and temporary tables, variables and transactions must be kept apart. Every packet of every reply is compared,
+//! and finally every table.
 
 mod answer;
 mod grammar;

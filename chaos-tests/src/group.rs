@@ -202,7 +202,7 @@ impl Group {
     }
 }
 
-/// Makes `folder/pki`, unless it is there: for the supervisors, the router `r1`, and `w1` of SeaweedFS.
+/// Creates `folder/pki` unless it exists, with certificates for the supervisors, the router `r1`, and SeaweedFS's `w1`.
 pub(crate) fn issue_certificates(binary: &Path, folder: &Path) -> Result<()> {
     if folder.join("pki").exists() {
         return Ok(());

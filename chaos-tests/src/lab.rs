@@ -25,7 +25,7 @@ pub use dns::Dns;
 pub use info::{Account, Info, Node, Router, Seaweedfs, Server, Supervisor};
 pub use status::{ClusterStatus, ForecastStatus, NodeStatus, RebuildStatus, SupervisorStatus};
 
-/// How often a condition is looked at. Each look is a process of its own.
+/// The poll interval. Each poll starts a process.
 const POLL: Duration = Duration::from_millis(100);
 /// The default of `quorate lab up --timeout`.
 const START_MAX: Duration = Duration::from_secs(120);
@@ -37,7 +37,7 @@ pub struct Lab {
     dir: PathBuf,
     /// Unmounted after the lab has stopped and before its folder goes.
     disks: Vec<Disk>,
-    /// Goes with the lab, unless somebody else started it.
+    /// Deleted with the lab; `None` if the lab was started elsewhere.
     folder: Option<TempDir>,
     /// The cluster that every verb is about, where there are several.
     cluster: Option<String>,
@@ -277,10 +277,10 @@ impl Lab {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// What `quorate status --json` says of the cluster.
+    /// The cluster's status from `quorate status --json`.
     ///
     /// # Errors
-    /// If no supervisor answers.
+    /// If no supervisor responds.
     pub fn status(&self) -> Result<ClusterStatus> {
         let output = self.run(&["status", "--json"])?;
         status::parse(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
@@ -307,7 +307,7 @@ impl Lab {
         )))
     }
 
-    /// The last events, for whoever reads a failure. Empty if nobody tells.
+    /// The latest events, for failure messages. Empty if no supervisor responds.
     #[must_use]
     pub fn events(&self) -> String {
         const LAST: usize = 25;
@@ -369,7 +369,7 @@ impl Lab {
 
 impl Drop for Lab {
     fn drop(&mut self) {
-        // The folder goes with us, so whatever is left must be stopped first; there is nobody to tell of a failure.
+        // The folder is about to be deleted, so stop the remaining processes first. `drop` cannot report a failure.
         if self.folder.is_some() {
             // It would take five seconds to stop the servers in order. Without it `lab down` kills them.
             if let Some(runner) = self.info().ok().and_then(|info| Pid::from_raw(info.runner_pid)) {

@@ -1,15 +1,15 @@
 //! Tests and chaos on real servers. The simulation is the crate `quorate-sim`.
 //!
 //! ```text
-//!   lab           the real thing on this machine, driven through the `quorate` binary
-//!   nemesis       what goes wrong
-//!   workloads     what clients do meanwhile
-//!   wire          a MySQL client that hides no packet
+//!   lab           a real deployment on this machine, driven through the `quorate` binary
+//!   nemesis       fault injection
+//!   workloads     client load during the faults
+//!   wire          a MySQL client that exposes every packet
 //!   differ        random statements, directly and through the router
 //!   compat        MariaDB's own regression suite, directly and through the router
 //!   chaos         all of that at once: random faults, round after round
-//!   checkers      what clients were promised, against what is there
-//!   redis         a Redis Cluster of any shape, with supervisors and a router of its own
+//!   checkers      the clients' guarantees, checked against the results
+//!   redis         a Redis Cluster of any shape, with its own supervisors and router
 //!   seaweedfs     the same for SeaweedFS
 //!   group         the supervisors of those two
 //!   standalone    Redis masters and a router without a lab
@@ -17,7 +17,7 @@
 //!   s3            an S3 client
 //!   clients       client libraries of other languages
 //!   power         power cuts that lose the page cache
-//!   bench         the figures: gaps, overheads, idle costs
+//!   bench         benchmarks: gaps, overheads, idle costs
 //! ```
 
 pub mod agent;

@@ -1,7 +1,7 @@
-//! A Redis Cluster of any shape, with supervisors and a router of its own. Nothing is started again unless a test says so.
+//! A Redis Cluster of any shape, with its own supervisors and router. Nothing is restarted automatically.
 //!
-//! The lab has one shape and restarts what dies. Here servers have machines (127.0.0.2 and up), may lack a parent, may change their ports, and
-//! their bus may be cut pair by pair.
+//! The lab has a fixed shape and restarts dead processes. Here, servers have their own addresses (127.0.0.2 and up),
+//! may run without an agent and may change their ports, and the cluster bus can be cut between any pair.
 
 mod bus;
 mod cluster;

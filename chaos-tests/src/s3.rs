@@ -95,10 +95,10 @@ impl Client {
         Ok(())
     }
 
-    /// Asks for an object, whatever the answer.
+    /// Sends a request for an object, and returns the response regardless of its status.
     ///
     /// # Errors
-    /// No answer.
+    /// If there is no response.
     pub async fn ask(&self, method: Method, key: &str) -> Result<Response> {
         Ok(self.request(method, key).send().await?)
     }
@@ -126,10 +126,10 @@ impl Client {
         bail!("GET {key}: {status} {}", answer.text().await?)
     }
 
-    /// Begins an upload in parts; its id.
+    /// Creates a multipart upload and returns its id.
     ///
     /// # Errors
-    /// No answer, or not the right one.
+    /// If the response is missing or unexpected.
     pub async fn begin_parts(&self, key: &str) -> Result<String> {
         let url = self.signed(rusty_s3::Method::Post, self.bucket.object_url(key)?, ("uploads", ""))?;
         let said = self.http.post(url).send().await?.error_for_status()?.text().await?;
@@ -164,10 +164,10 @@ impl Client {
         Ok(())
     }
 
-    /// Gives an upload in parts up.
+    /// Aborts a multipart upload.
     ///
     /// # Errors
-    /// No answer, or not the right one.
+    /// If the response is missing or unexpected.
     pub async fn abort_parts(&self, key: &str, id: &str) -> Result<()> {
         let url = self.signed(rusty_s3::Method::Delete, self.bucket.object_url(key)?, ("uploadId", id))?;
         self.http.delete(url).send().await?.error_for_status()?;
@@ -262,10 +262,10 @@ impl Client {
         ))
     }
 
-    /// Whether the bucket is there.
+    /// Sends `HeadBucket` and returns the status.
     ///
     /// # Errors
-    /// No answer.
+    /// If there is no response.
     pub async fn head_bucket(&self) -> Result<StatusCode> {
         let url = self.bucket.head_bucket(self.key()).sign(SIGNED_FOR);
         Ok(self.http.head(url).send().await?.status())

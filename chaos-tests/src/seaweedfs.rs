@@ -1,7 +1,7 @@
-//! A SeaweedFS of any shape, with supervisors of its own if a test wants them. Nothing is started again unless the test says so.
+//! A SeaweedFS cluster of any shape, optionally with its own supervisors. Nothing is restarted automatically.
 //!
-//! Objects are written past masters and filers, to the copies that a test names: so it decides what each copy has. Whatever fails here
-//! fails the test, so errors are not listed function by function.
+//! Objects are written directly to the copies that a test names, bypassing masters and filers, so the test controls
+//! each copy's content. Any error here fails the test, so the functions do not list their errors.
 
 #![expect(clippy::missing_errors_doc, reason = "see above")]
 

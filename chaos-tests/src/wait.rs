@@ -40,15 +40,15 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> 
             Clock.now().since(begun) < WAIT_MAX,
             TimedOut(format!("{what}: not within {WAIT_MAX:?}{last}"))
         );
-        // A dear question is asked less often.
+        // Poll an expensive condition less often.
         sleep(Clock.now().since(asked).clamp(POLL, 20 * POLL));
     }
 }
 
-/// Fails unless something is so all the time.
+/// Checks that a condition holds throughout `time`.
 ///
 /// # Errors
-/// If it is not, or cannot be told.
+/// If it does not, or cannot be evaluated.
 pub fn stays(what: &str, time: Duration, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
     const LOOKS: u32 = 30;
     for _ in 0..LOOKS {

@@ -1,13 +1,13 @@
-//! A MySQL client that hides nothing: every packet of a reply is kept as it came, so that two replies can be compared byte for byte.
+//! A MySQL client that keeps every packet of a reply unchanged, so that two replies can be compared byte for byte.
 //!
 //! ```text
-//!   session   log in, send commands, prepared statements   (what a test calls)
-//!   reply     packets of one reply, and what they say
+//!   session   log in, send commands, prepared statements   (the API for tests)
+//!   reply     the packets of one reply, and their parsed form
 //!   field     values, columns, arguments
 //!   packets   framing: lengths, sequence numbers, continuation
 //! ```
-//! Real clients keep to what their authors thought of; this one asks for cursors, bulk execution, skipped metadata and
-//! statements that were never prepared. It blocks, as tests do.
+//! Real drivers use only part of the protocol; this one also requests cursors, bulk execution, skipped metadata and
+//! statements that were never prepared. It is blocking, like the tests.
 
 mod field;
 mod packets;

@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// Between two looks at a process that ends.
+/// The poll interval while waiting for a process to exit.
 const LOOK: Duration = Duration::from_millis(10);
-/// Looks before it is given up: a minute.
+/// The maximum number of polls: one minute.
 const LOOKS_MAX: u32 = 6000;
 /// Counts of which the least is taken.
 const COUNTS: u32 = 25;

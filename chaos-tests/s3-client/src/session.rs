@@ -1,4 +1,4 @@
-//! What applications do with Amazon's client for Rust; tells whatever they get.
+//! Typical application requests with the AWS SDK for Rust. Reports every result.
 
 use std::fmt::{Debug, Write as _};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 
-/// Looks for a listening port.
+/// How many times to poll for a listening port.
 const LOOKS: u32 = 500;
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 

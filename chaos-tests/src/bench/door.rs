@@ -1,4 +1,4 @@
-//! What the door and the router add to a query.
+//! The latency that the agent's proxy and the router add to a query.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use crate::workloads::SetWorkload;
 /// Queries per connection and pass, and passes; the paths take turns so that a drifting machine favours none.
 const QUERIES: usize = 400;
 const PASSES: usize = 10;
-/// Added median that the door may cost.
+/// The limit for the median latency that the proxy adds.
 const ADDED_MOST_US: f64 = 60.0;
 
-/// Latency of `SELECT 1` straight to the server's socket, through its door, and through router and door, at 1 and
-/// 32 connections, and what door and router add at the median.
+/// Measures `SELECT 1` at 1 and 32 connections: on the server's socket, through the agent's proxy, and through router
+/// and proxy. Also reports the median latency that each adds.
 ///
 /// # Errors
-/// If a path does not answer.
+/// If a path does not respond.
 pub async fn door_overhead(lab: &Lab) -> Result<Vec<Figure>> {
     let status = lab.status()?;
     let info = lab.info()?;

@@ -24,7 +24,7 @@ pub struct DoubleRun {
     pub losses: Vec<Loss>,
 }
 
-/// A cluster of the lab and what its clients were told.
+/// A cluster of the lab and the replies that its clients received.
 struct Cluster {
     lab: Lab,
     options: Opts,

@@ -1,5 +1,5 @@
-//! The mechanical floor: the same promotion done by hand on the same kind of servers, by somebody who already knows that
-//! the primary is dead, who leads next, and that nobody else decides.
+//! The lower bound for a failover: the same promotion, scripted on the same kind of servers, with no failure detection,
+//! no choice of candidate and no consensus.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ pub async fn by_hand(rounds: u64) -> Result<Vec<Duration>> {
         let epoch = round.saturating_add(2);
         let struck = Clock.now();
         nodes[0].kill()?;
-        // The dead primary goes to the end: it is whoever comes back after the promotion.
+        // Move the dead primary to the end: the last node is the one that rejoins after the promotion.
         nodes.rotate_left(1);
         relay = promote(&mut nodes, epoch).await?;
         insert(&nodes[0], epoch).await?;

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 pub(in crate::bench) fn cpu_ns(pid: i32) -> Result<u64> {
     let mut total = 0_u64;
     for thread in fs::read_dir(format!("/proc/{pid}/task")).with_context(|| format!("process {pid} is gone"))? {
-        // A thread may end while we look.
+        // A thread may exit during the scan.
         let Ok(text) = fs::read_to_string(thread?.path().join("schedstat")) else {
             continue;
         };

@@ -24,8 +24,8 @@ pub struct Program {
 }
 
 impl Program {
-    /// Measures, prints the table and writes the JSON, by default to `bench/{file}`: also of what was measured before a
-    /// measurement failed. Success means that every target was met and that `measure` says so too.
+    /// Measures, prints the table and writes the JSON, by default to `bench/{file}`. Results from before a failed
+    /// measurement are included. Succeeds if every target was met and `measure` returned true.
     ///
     /// # Errors
     /// If a measurement fails or the JSON cannot be written.
@@ -52,16 +52,17 @@ impl Program {
     }
 }
 
-/// Tells whoever waits what is going on.
+/// Prints a progress message.
 #[expect(clippy::print_stdout, reason = "for people at a terminal")]
 pub fn say(text: &str) {
     println!("{text}");
 }
 
-/// Becomes true at Ctrl-C or SIGTERM, which would otherwise end the program and leave its lab behind; `farewell` is told then.
+/// Returns a flag that Ctrl-C or SIGTERM sets, so that the program can stop its lab before it exits. Prints `farewell`
+/// on the signal.
 ///
 /// # Errors
-/// If signals cannot be listened to.
+/// If the signal handlers cannot be installed.
 pub fn interrupted(farewell: &'static str) -> Result<Arc<AtomicBool>> {
     let stop = Arc::new(AtomicBool::new(false));
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);

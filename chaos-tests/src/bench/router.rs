@@ -1,13 +1,13 @@
-//! What a router costs, beside the alternatives, on real servers.
+//! The router's overhead compared with the alternatives, on real servers. `proxy` is the agent's proxy port.
 //!
 //! ```text
-//!   client ─────────────────────────────► door ─► mariadbd     direct
-//!   client ─► HAProxy, TCP, one thread ──► door ─► mariadbd     haproxy
-//!   client ─► router, `tunnel` ══ TLS ═══► door ─► mariadbd     tunnel
-//!   client ─► router, `rw` ══════ TLS ═══► doors ► mariadbd ×3  split
+//!   client ─────────────────────────────► proxy ─► mariadbd     direct
+//!   client ─► HAProxy, TCP, one thread ─► proxy ─► mariadbd     haproxy
+//!   client ─► router, `tunnel` ══ TLS ══► proxy ─► mariadbd     tunnel
+//!   client ─► router, `rw` ══════ TLS ══► proxy ─► mariadbd ×3  split
 //! ```
-//! Every path does the same work in the same round, one after the other, and the order turns each round: what the
-//! machine does meanwhile meets all of them, so only ratios and differences within a round are compared.
+//! In each round all paths do the same work in turn, in rotating order. Background load therefore affects them alike, and
+//! only ratios and differences within a round are compared.
 
 mod bulk;
 mod client;

@@ -32,7 +32,7 @@ const DISK: &str = "while :; do dd if=/dev/zero of=\"$FILE\" bs=1M count=16 conv
 /// What the stalls did.
 #[derive(Debug)]
 pub struct StallRun {
-    /// Changes of primary that nobody asked for, each with its time and the tier's own reason.
+    /// Unplanned changes of primary, each with its time and the tier's reason.
     pub failovers: Vec<String>,
     /// Longest time between two acknowledged writes.
     pub gap: Duration,
@@ -80,7 +80,7 @@ pub async fn stalls(lab: &Lab, time: Duration, run: u64) -> Result<StallRun> {
     })
 }
 
-/// What the tier says about it.
+/// The latest failover in the event log.
 fn reason(lab: &Lab) -> Result<String> {
     let events = lab.must(&["events", "--limit", "20"])?;
     let begun = events.lines().rfind(|line| line.contains("failover"));

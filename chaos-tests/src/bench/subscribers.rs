@@ -28,11 +28,12 @@ use super::process::{cpu_ns, resident_kib};
 use super::say;
 use crate::lab::Lab;
 
-/// Links that are opened at once. A supervisor has a limited number of places for peers that have not said who they are.
+/// Links that are opened concurrently. A supervisor limits its unauthenticated connections.
 const DIALS: usize = 64;
 /// Longest that a table may take to reach all; it ends a run that hangs.
 const ARRIVAL_MAX: Duration = Duration::from_secs(30);
-/// For the table that names the returned old primary to reach everybody. It would be counted as a part of the next round.
+/// Time for the route table with the rejoined old primary to reach all routers. It would otherwise count towards the
+/// next round.
 const SETTLING: Duration = Duration::from_secs(1);
 /// Numbers the writers' rows apart from those of other parts of the benchmark.
 const FIRST_RUN: u64 = 7001;
@@ -68,8 +69,8 @@ struct Arrivals {
     pid: i32,
     all: usize,
     epochs: Mutex<BTreeMap<Epoch, Arrival>>,
-    /// The last frame and what it says: all get the same bytes, and ten thousand readers on one machine would otherwise measure
-    /// themselves.
+    /// The last frame and its parsed form. All readers get the same bytes; without this cache, ten thousand of them on
+    /// one machine would measure their own parsing.
     parsed: Mutex<(Vec<u8>, Option<Arc<RouteTable>>)>,
 }
 
@@ -104,7 +105,7 @@ impl Arrivals {
         }
     }
 
-    /// The first epoch after `epoch` that everybody knows.
+    /// The first epoch after `epoch` that all routers have received.
     fn complete(&self, epoch: Epoch) -> Option<Arrival> {
         let epochs = self.epochs.lock().unwrap_or_else(PoisonError::into_inner);
         let mut later = epochs.range(epoch.next()..);
@@ -116,7 +117,7 @@ impl Arrivals {
 /// Links `count` routers to the leading supervisor, then kills the primary and switches over `rounds` times each.
 ///
 /// # Errors
-/// If a link is refused or ends, or a table does not reach everybody.
+/// If a link is refused or ends, or a table does not reach every router.
 pub async fn push(lab: &Lab, count: usize, rounds: u64) -> Result<PushRun> {
     let status = lab.status()?;
     let leader = status.supervisors.iter().find(|it| it.role == "leader");

@@ -11,7 +11,7 @@ use quorate_chaos::bench::{Figure, Program, Report, Unit, backup_speed, interrup
 use quorate_chaos::chaos::{self, Kind, LATER, Options, Tally, Target};
 use quorate_chaos::lab::binary;
 
-/// Breaks a lab of real servers in random ways while a second program writes, and looks whether it heals and loses nothing.
+/// Injects random faults into a lab of real servers under write load, and checks that it recovers without losing data.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// How many rounds [default: 20, or 5 with --against]

@@ -10,7 +10,7 @@ use quorate_chaos::compat::redis::{Suite, differences};
 use quorate_chaos::compat::{Reasons, choice};
 use serde_json::json;
 
-/// Runs files of Redis's test suite against a server and through a router, and tells what differs.
+/// Runs files of Redis's test suite against a server and through a router, and reports the differences.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// Only these files of the list, separated by commas: `unit/type/hash`.

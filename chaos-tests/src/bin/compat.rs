@@ -9,12 +9,12 @@ use clap::Parser;
 use quorate_chaos::bench::{Figure, Program, Report, Unit, interrupted, say};
 use quorate_chaos::compat::{Compared, Options, Reasons, Tally, choice, run, shuffled};
 
-/// Differences that are told of one file; the JSON has all of them.
+/// Differences printed per file; the JSON has all of them.
 const TOLD_MAX: usize = 5;
-/// Lines that are told of one difference.
+/// Lines printed per difference.
 const LINES_MAX: usize = 6;
 
-/// Runs files of MariaDB's regression suite against a server and through a router, and tells what differs.
+/// Runs files of MariaDB's regression suite against a server and through a router, and reports the differences.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// Only these files, separated by commas: `TEST` of the suite `main`, or `SUITE.TEST` of `innodb`, `vcol`, `gcol` or `json`.

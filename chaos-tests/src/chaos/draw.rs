@@ -50,7 +50,7 @@ pub enum Kind {
     Cancel,
 }
 
-/// Kinds that cost a node or the writes in every round, with the reason. A run leaves them out unless they are asked for.
+/// Kinds that cost a node or the writes in every round, with the reason. A run skips them unless they are selected.
 pub const LATER: &[(Kind, &str)] = &[];
 
 /// A node, by its place when the fault begins.
@@ -79,7 +79,7 @@ pub enum Fault {
     PowerCut(Place, u8),
     /// The disk is full that long.
     FillDisk(Place, Duration),
-    /// A global read lock on the primary that long, asked for behind a statement that still takes that long.
+    /// A global read lock on the primary, requested behind a running statement.
     ReadLock {
         /// How long it is held.
         held: Duration,

@@ -1,4 +1,4 @@
-//! What a round showed: the ledger beside what the status said and who lived.
+//! Judges a round by comparing the ledger with the polled status and process liveness.
 
 use std::fmt;
 use std::time::Duration;
@@ -32,14 +32,14 @@ pub(super) enum Says {
     Nothing,
 }
 
-/// One look at the status and at the processes.
+/// One poll of the status and the processes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Look {
-    /// When the status was asked for.
+    /// When the status was requested.
     pub(super) asked: Moment,
     /// When it answered.
     pub(super) answered: Moment,
-    /// What it said.
+    /// The reported state.
     pub(super) says: Says,
     /// How long the best candidate had to apply, by its forecast.
     pub(super) apply: Duration,
@@ -59,7 +59,7 @@ pub enum Finding {
     LostIn(Target, Vec<u64>),
     /// There and never sent.
     Phantom(Vec<u64>),
-    /// Not whole again by itself in time; the text says who is not.
+    /// The lab did not recover automatically in time; the text names the unhealthy components.
     NeedsPerson(String),
     /// The ledger could not be compared.
     NotCompared(String),
@@ -71,15 +71,15 @@ pub enum Finding {
     LongPause {
         /// How long, in milliseconds.
         ms: u128,
-        /// How long the next primary would have to apply, as the forecast had said before, in milliseconds.
+        /// The next primary's apply time, as previously forecast, in milliseconds.
         forecast_ms: u128,
     },
-    /// The status said one thing and a client saw another for this long, in milliseconds.
+    /// The status contradicted a client's experience for this long, in milliseconds.
     StatusDisagrees(&'static str, u128),
 }
 
 impl Finding {
-    /// Whether the run has failed by it; the others are told and counted.
+    /// Whether this finding fails the run. Others are only reported and counted.
     #[must_use]
     pub const fn is_grave(&self) -> bool {
         match self {
@@ -123,7 +123,7 @@ impl fmt::Display for Finding {
 pub struct Verdict {
     /// The longest pause of writes while two nodes and two supervisors lived.
     pub pause: Duration,
-    /// How long the next primary would have had to apply, as the forecast had said before that pause.
+    /// The next primary's apply time, as forecast before that pause.
     pub forecast: Duration,
     /// What must not be.
     pub findings: Vec<Finding>,
@@ -165,7 +165,8 @@ pub(super) fn judge(account: &Account, looks: &[Look]) -> Verdict {
     }
 }
 
-/// When fewer than two nodes or two supervisors lived: from a look that shows it until the next.
+/// The spans with fewer than two live nodes or two live supervisors, each from a poll that shows this until the next
+/// poll.
 fn too_few(looks: &[Look]) -> Vec<Span> {
     let ends = looks
         .iter()
@@ -190,7 +191,7 @@ fn longest_outside(whole: Span, holes: &[Span]) -> Duration {
     longest.max(whole.1.since(from))
 }
 
-/// How long the next primary would have had to apply, by what was said shortly before.
+/// The next primary's apply time, as forecast shortly before `since`.
 fn forecast(looks: &[Look], since: Moment) -> Duration {
     let before = looks
         .iter()
@@ -231,7 +232,7 @@ fn disagreements(silences: &[Span], looks: &[Look]) -> Vec<Finding> {
     findings
 }
 
-/// The times over which every look said so: from the first answer to the last question.
+/// The spans in which every poll reported `says`: from the first poll's response to the last poll's request.
 fn spans(looks: &[Look], says: Says) -> Vec<Span> {
     looks
         .chunk_by(|one, next| one.says == next.says)
@@ -261,7 +262,7 @@ mod tests {
         }
     }
 
-    /// One look each 250 ms over 20 s.
+    /// One poll every 250 ms for 20 s.
     fn looks(each: impl Fn(u64) -> (Says, usize)) -> Vec<Look> {
         let look = |millis| {
             let (says, nodes) = each(millis);

@@ -1,7 +1,7 @@
-//! The second program: it writes and reads through the router, keeps a ledger of what it was told, and compares it with what is
-//! there. It knows where the router is and nothing else: neither faults nor rounds' kinds.
+//! The client process: it writes and reads through the router, records each outcome in a ledger, and compares the
+//! ledger with the stored rows. It knows only the router's address, and nothing of the faults or kinds of round.
 //!
-//! It is a process of its own and takes one word a line: `begin N`, `end`, `all`; each is answered with one line of JSON.
+//! It takes one command per line (`begin N`, `end` or `all`) and replies to each with one line of JSON.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
@@ -29,17 +29,17 @@ const WARM: u64 = 8;
 const WARM_MAX: Duration = Duration::from_secs(30);
 /// How long reading everything back may take.
 const READ_MAX: Duration = Duration::from_secs(60);
-/// Silences that are told, longest first.
+/// How many write gaps are reported, longest first.
 const SILENCES_MAX: usize = 100;
 
-/// What the ledger says of a round.
+/// The ledger's summary of a round.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Account {
     /// Writes that were acknowledged.
     pub(super) acknowledged: usize,
     /// Of those, the ones that are not there.
     pub(super) lost: Vec<u64>,
-    /// There though nobody sent them.
+    /// Ids that are stored but were never sent.
     pub(super) phantoms: Vec<u64>,
     /// Acknowledged, and not found by the same session afterwards.
     pub(super) unread: Vec<u64>,
@@ -178,7 +178,7 @@ pub(super) struct Clerk {
 }
 
 impl Clerk {
-    /// Starts this program anew as the second one.
+    /// Starts another instance of this program as the client process.
     pub(super) fn start(lab: &Lab) -> Result<Self> {
         let mut child = Command::new(std::env::current_exe()?)
             .arg("--binary")

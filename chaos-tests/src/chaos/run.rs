@@ -39,7 +39,7 @@ pub struct Options {
     pub heal: Duration,
     /// Where logs of rounds that failed go.
     pub evidence: PathBuf,
-    /// Set by whoever wants no further round; the lab is taken down then.
+    /// Set this to start no further round and stop the lab.
     pub stop: Arc<AtomicBool>,
 }
 
@@ -56,11 +56,11 @@ pub struct Round {
     pub other_faults: Vec<String>,
     /// The longest pause of writes while two nodes and two supervisors lived, in milliseconds.
     pub pause_ms: Option<u64>,
-    /// How long the next primary would have had to apply, as the forecast had said before that pause, in milliseconds.
+    /// The next primary's apply time, as forecast before that pause, in milliseconds.
     pub forecast_ms: u64,
     /// From the end of the last fault until every node was healthy, or had only to apply, in milliseconds.
     pub healed_ms: Option<u64>,
-    /// Writes that the second program was told are stored.
+    /// Writes that were acknowledged to the client process.
     pub acknowledged: usize,
     /// What must not be.
     pub findings: Vec<Finding>,
@@ -129,11 +129,12 @@ pub struct Tally {
     pub error: Option<String>,
 }
 
-/// Whoever is not whole by then is looked at while it lasts, even if it ends by itself: why is seldom seen afterwards.
+/// If recovery takes longer than this, evidence is collected at once: the cause is rarely visible after it has
+/// recovered.
 const SLOW: Duration = Duration::from_secs(30);
 
-/// Runs the rounds; `tell` gets each when it is over. The ledgers are checked and the timeline is written also after a failure or
-/// [`Options::stop`]. Must not be called inside a runtime.
+/// Runs the rounds and passes each finished one to `tell`. The ledgers are checked and the timeline is written even
+/// after a failure or [`Options::stop`]. Must not be called inside a runtime.
 ///
 /// # Errors
 /// If the timeline cannot be written.
@@ -311,7 +312,7 @@ fn keep_evidence(lab: &Lab, folder: &Path) {
     }
 }
 
-/// Logs, and what the operator's verbs say.
+/// Saves the logs and the output of the operator commands.
 fn copy_logs(lab: &Lab, folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     for verb in ["status", "explain", "events", "epochs", "doctor"] {

@@ -44,7 +44,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
-        // Asked to end, `timeout` ends its client too. It may have ended by itself.
+        // When terminated, `timeout` also terminates its client. It may have exited already.
         if let Ok(None) = self.0.try_wait() {
             let _ = kill_process(Pid::from_child(&self.0), Signal::TERM);
         }
@@ -75,7 +75,7 @@ fn command(info: &Info, way: Way<'_>, statements: &str) -> Result<Command> {
         .get(name)
         .with_context(|| format!("no account `{name}`"))?;
     let mut command = Command::new("timeout");
-    // The password is nobody's argument.
+    // Keep the password out of every command line.
     command
         .args([LIMIT_SECONDS, "mariadb"])
         .args(["--no-defaults", "--batch", "--user", &account.user])

@@ -66,7 +66,8 @@ impl Stage {
         }
     }
 
-    /// Stops the writers and checks all that they were ever told. The findings go to the `last` round. Returns the lost SQL writes.
+    /// Stops the writers and checks all writes that were ever acknowledged. The findings go to the `last` round.
+    /// Returns the number of lost SQL writes.
     pub(super) fn close(&mut self, last: &mut Round) -> usize {
         self.injectors.iter().for_each(Injector::stop);
         self.injectors.drain(..).for_each(|injector| injector.finish(last));

@@ -281,7 +281,7 @@ fn read_memory_tables(lab: &Lab, aim: &Aim, count: u8) -> Result<()> {
     )?;
     for node in aim.replicas.iter().take(usize::from(count)) {
         lab.must(&["lab", "restart", node])?;
-        // As the upgrade guide says: the next one when this one is back.
+        // As in the upgrade guide, wait for each process to recover before the next.
         wait_whole(&Api::of(lab)?, BACK_MAX)?;
         // Read there, not where the router would send it.
         sql::must(lab, Way::Server(node), "SELECT COUNT(*) FROM app.chaos_memory")?;

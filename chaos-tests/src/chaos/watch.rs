@@ -1,4 +1,4 @@
-//! What `quorate status` says meanwhile, and which processes live.
+//! Polls `quorate status` and process liveness during a round.
 
 use std::fs;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use super::api::{Api, within};
 use super::judge::{Look, Says};
 use crate::lab::{ClusterStatus, Lab};
 
-/// Between two looks.
+/// The poll interval.
 const EVERY: Duration = Duration::from_millis(400);
 
 /// Longer than a silence that is taken for a death.
 const SETTLED: Duration = Duration::from_secs(1);
 
-/// Looks until it is stopped.
+/// Polls until it is stopped.
 #[derive(Debug)]
 pub(super) struct Watch {
     stop: Arc<AtomicBool>,
@@ -47,7 +47,8 @@ impl Watch {
     }
 }
 
-/// Longest that a replica may apply: an `UPDATE` of a table without a key takes it minutes, and needs nobody.
+/// The longest that a replica may spend applying: an `UPDATE` of a table without a key takes minutes, but needs no
+/// intervention.
 const APPLYING_MAX: Duration = Duration::from_mins(10);
 
 /// A replica that is behind by less has nothing of an earlier round to apply.
@@ -68,8 +69,8 @@ pub(super) fn wait(api: &Api, limit: Duration, wanted: impl Fn(&ClusterStatus) -
     })
 }
 
-/// Waits until every process runs and every node is healthy, or has only to apply, and still is a moment later: the status needs a while
-/// to miss somebody.
+/// Waits until every process runs and every node is healthy or only has to apply its backlog. This must still hold a
+/// moment later, because the status detects a failure with a delay.
 pub(super) fn wait_whole(api: &Api, limit: Duration) -> Result<()> {
     let (lab, begun) = (&api.lab, Clock.now());
     let whole = |status: &ClusterStatus| {
@@ -124,7 +125,7 @@ fn living(lab: &Lab) -> (usize, usize) {
     (nodes.count(), supervisors.count())
 }
 
-/// Whether a process is there and neither stopped nor dead.
+/// Whether a process exists and is neither stopped nor dead.
 pub(super) fn runs(pid: Option<i32>) -> bool {
     let stat = pid.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/stat")).ok());
     // The state follows the name, which is in parentheses and may hold any character.

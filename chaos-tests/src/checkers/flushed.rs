@@ -1,4 +1,5 @@
-//! Flushed, then told: read from the system calls of a process, since a power cut on one machine keeps the page cache.
+//! Checks that a process flushes data before it acknowledges it. This uses system calls, because a power cut simulated
+//! on one machine keeps the page cache.
 //!
 //! A trace comes from `strace -f -yy`, which names the file or the connection of each descriptor.
 
@@ -7,42 +8,42 @@ use std::collections::BTreeMap;
 /// What a process did, as far as this is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Deed {
-    /// It was handed something to tell.
+    /// The process received data to acknowledge.
     Heard,
     /// It began to flush what it has to flush first.
     Begun,
     /// That flush succeeded.
     Flushed,
-    /// It told.
+    /// The process sent an acknowledgement.
     Told,
 }
 
 /// How to recognise the deeds.
 #[derive(Debug, Clone)]
 pub struct Rule {
-    /// In the descriptor that it hears from.
+    /// A substring of the descriptor on which it receives.
     pub heard: String,
     /// In the name of the file to be flushed.
     pub file: String,
-    /// In the descriptor over which it tells.
+    /// A substring of the descriptor on which it acknowledges.
     pub told: String,
 }
 
 /// What a trace shows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Flushes {
-    /// How often something was told after it was flushed.
+    /// The number of acknowledgements that followed their flush.
     pub kept: usize,
-    /// Lines where something was told before.
+    /// The trace lines of acknowledgements that preceded their flush.
     pub broken: Vec<String>,
 }
 
-/// Whether everything that was heard was followed by a flush of its own before anything was told.
+/// Checks that between receiving data and the next acknowledgement, a flush both began and succeeded.
 #[must_use]
 pub fn flushed_first(trace: &str, rule: &Rule) -> Flushes {
     let mut found = Flushes::default();
     let mut running: BTreeMap<&str, &str> = BTreeMap::new();
-    // Heard and not yet flushed; the flush that will do, if one has begun since.
+    // `owed`: received data is not flushed yet. `flush`: the thread whose flush began after that data arrived.
     let mut owed = false;
     let mut flush = None;
     for line in trace.lines() {

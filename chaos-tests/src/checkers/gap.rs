@@ -1,4 +1,4 @@
-//! How long nobody was served.
+//! Measures the gaps in which no client was served.
 
 use std::time::Duration;
 

@@ -11,11 +11,11 @@ use crate::workloads::History;
 /// What the comparison found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// Writes that clients were told are stored.
+    /// Writes that were acknowledged to clients.
     pub acknowledged: usize,
     /// Of those, the ones that are not there.
     pub lost: Vec<u64>,
-    /// Stored though nobody ever sent them.
+    /// Ids that are stored but were never sent.
     pub phantoms: Vec<u64>,
     /// Stored though their clients got no acknowledgement: replies that were lost. Where servers die that may happen; where a
     /// router stops in order it must not.

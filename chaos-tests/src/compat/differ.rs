@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use similar::{Algorithm, DiffOp, capture_diff_slices_deadline};
 
-/// Lines that are told of one difference.
+/// Lines reported per difference.
 const LINES_MAX: usize = 40;
 /// Beyond it the rest of two outputs counts as one difference.
 const DIFF_MAX: Duration = Duration::from_secs(10);

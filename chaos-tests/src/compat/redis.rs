@@ -22,7 +22,7 @@ const SILENCE_MAX_S: &str = "300";
 #[derive(Debug)]
 pub struct Suite(PathBuf);
 
-/// The tests of one run by name: none for one that passed, or what it said.
+/// The tests of one run by name, each with its failure message, or `None` if it passed.
 pub type Results = BTreeMap<String, Option<String>>;
 
 impl Suite {
@@ -104,7 +104,7 @@ fn results(output: &str, file: &str) -> Results {
     results
 }
 
-/// The tests that pass directly and not through the router, each as the line `NAME: what it said`.
+/// The tests that pass directly but not through the router, each as the line `NAME: message`.
 #[must_use]
 pub fn differences(direct: &Results, through: &Results) -> Vec<Difference> {
     let passed = direct.iter().filter(|(_, said)| said.is_none());

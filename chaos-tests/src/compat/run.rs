@@ -70,7 +70,7 @@ impl Compared {
         }
     }
 
-    /// Whether somebody must look at it.
+    /// Whether the result needs investigation.
     #[must_use]
     pub fn failed(&self) -> bool {
         self.not_compared.is_some() || self.unexplained().next().is_some()
@@ -95,10 +95,10 @@ pub fn choice(list: &Path) -> Result<Vec<String>> {
     Ok(names.map(str::to_owned).collect())
 }
 
-/// Runs the files, each directly and through the router, and tells `each` as they are done.
+/// Runs the files, each directly and through the router, and passes every result to `each`.
 ///
 /// # Errors
-/// If no tier comes up.
+/// If the tier does not start.
 pub fn run(binary: &Path, reasons: &mut Reasons, options: &Options, each: &mut dyn FnMut(&Compared)) -> Result<Tally> {
     let suite = Suite::find()?;
     ensure!(!options.files.is_empty(), "no file is left to be run");

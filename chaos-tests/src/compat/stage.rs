@@ -16,7 +16,7 @@ use crate::wire::{Login, Session};
 const WHOLE_MAX: Duration = Duration::from_secs(60);
 /// Longest wait for the replicas: a file whose definitions take the primary half a minute takes them as long again, run after run.
 const FOLLOW_MAX: Duration = Duration::from_secs(300);
-/// Between two looks at them.
+/// The poll interval.
 const LOOK: Duration = Duration::from_millis(20);
 /// No rebuild is quicker.
 const REBUILD_MIN: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const REBUILD_MIN: Duration = Duration::from_secs(1);
 const SETTINGS: &str = "SET GLOBAL character_set_server = latin1, collation_server = latin1_swedish_ci, \
                         log_bin_trust_function_creators = 1, default_storage_engine = InnoDB, local_infile = 1, \
                         sync_binlog = 0, innodb_flush_log_at_trx_commit = 0";
-/// The suite's account, and the procedure that its files call for a log that nobody reads here.
+/// Creates the suite's account, and the procedure that its files call for a log that is not checked here.
 const PREPARATIONS: [&str; 3] = [
     "CREATE OR REPLACE USER root@localhost IDENTIFIED BY ''",
     "CREATE OR REPLACE DATABASE mtr",

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 pub(super) const FOLDER: &str = "/usr/share/mysql/mysql-test";
 /// The time zone that the suite expects of servers and clients.
 pub(super) const TIME_ZONE: (&str, &str) = ("TZ", "GMT-3");
-/// What its client says of a file that asks for something that this server does not have.
+/// The test client's exit code for a file that requires a feature that this server lacks.
 const SKIPPED: i32 = 62;
 /// How often a running file is looked at.
 const POLL: Duration = Duration::from_millis(10);
@@ -112,7 +112,7 @@ impl Suite {
                 ("LC_ALL", "C"),
                 ("MYSQL_TEST_DIR", FOLDER),
                 ("MASTER_MYPORT", &way.port),
-                // Files that are left out where time is short ask for it.
+                // Files that are skipped in short runs read this variable.
                 ("STAGING_RUN", "0"),
             ])
             .env("MYSQLTEST_VARDIR", scratch)

@@ -49,7 +49,7 @@ impl Answer {
         }
     }
 
-    /// Says which packet is the first that differs.
+    /// Marks the first packet that differs.
     pub(super) fn point_at(&mut self, other: &mut Self) {
         let packets = |answer: &Self| answer.replies.iter().flatten().cloned().collect::<Vec<_>>();
         let (ours, theirs) = (packets(self), packets(other));

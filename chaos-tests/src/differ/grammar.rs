@@ -1,11 +1,11 @@
-//! Which statements there are.
+//! Generates the statements.
 //!
-//! Everything is said so that equal servers must answer equally: no clocks, no chance, an order wherever there is more than one row.
+//! All are deterministic: no clocks, no randomness, and an order wherever a result has several rows.
 //!
-//! Which rows a statement locks beside those that it changes is the optimizer's choice, by estimates, and depends on how far deleted
-//! rows are cleared away; so the same two sessions wait for each other at one time and do not at another. Therefore each session locks
-//! rows of tables of its own, and reads those of all. Where sessions shall meet there is a table for it, whose rows stay, and are
-//! locked one by one by their key.
+//! The rows that a statement locks besides those it changes depend on the optimizer's estimates and on the progress of
+//! purge, so lock waits between two sessions are not reproducible. Each session therefore locks rows only in its own
+//! tables, and reads all tables. Intended conflicts use a separate table, whose rows are never deleted and are locked
+//! individually by key.
 
 use rand::Rng as _;
 use rand::rngs::StdRng;
@@ -17,7 +17,7 @@ use crate::wire::Arg;
 
 /// Sessions that take turns.
 pub(super) const SESSIONS: usize = 4;
-/// Tables that are there most of the time: two of each session.
+/// Tables that exist most of the time: two per session.
 pub(super) const TABLES: [&str; 2 * SESSIONS] = ["t0", "t1", "t2", "t3", "t4", "t5", "t6", "t7"];
 /// The rows that all sessions lock.
 pub(super) const MEETING: &str = "meet";

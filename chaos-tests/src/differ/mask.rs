@@ -1,20 +1,21 @@
-//! What two connections of one server may say differently.
+//! Masks the parts of a reply that may legitimately differ between connections.
 //!
-//! Errors of a routine's argument end with `at row N`, where no row is meant: the server has not begun a statement
-//! of the routine, and N is the counter that the connection's statement before has left. Directly, too, it is 14 after thirteen
-//! rows and 0 when the same `CALL` is repeated. With a session's statements on two connections, another one was the one before.
+//! An error in a routine's argument ends with `at row N`, although it concerns no row: the routine has not begun a
+//! statement, and N is the counter left by the connection's previous statement. Even without a router, it is 14 after
+//! thirteen rows and 0 when the same `CALL` is repeated. If a session uses two connections, the previous statement is a
+//! different one.
 //!
-//! `SHOW CREATE TABLE` says which id the next row will have. On the primary, ids of rows that were rolled back are used up; on a
-//! replica, who never heard of them, they are not.
+//! `SHOW CREATE TABLE` shows the next auto-increment id. Rolled-back rows consume ids on the primary, but never reach a
+//! replica.
 //!
-//! A user variable that nobody has set is said to be one byte shorter once a statement that goes into the binlog has looked at
-//! it: the server has then noted that it is NULL. The same statement's connection says so, and a replica does not.
+//! An unset user variable is reported as one byte shorter once a binlogged statement has read it, because the server
+//! has then recorded it as NULL. That statement's connection shows this, and a replica does not.
 //!
-//! Whether a statement uses an index is the optimizer's choice, by estimates that each server makes for itself in the background:
-//! of the same seven rows one server thinks that there are five, and reads the key's range, another one the whole table.
+//! Index use depends on estimates that each server computes in the background. For the same seven rows, one server
+//! estimates five and scans a key range, while another scans the whole table.
 //!
-//! That the columns of a statement have changed since it was prepared is said by the connection that it was prepared on. If it has
-//! been prepared on another one since, there they have not.
+//! Only the connection on which a statement was prepared reports that its columns have changed since. A connection that
+//! prepared it later sees no change.
 
 use crate::wire::values;
 
@@ -23,7 +24,7 @@ const PLAN: u16 = 0x10 | 0x20;
 /// A flag of a status: the columns are other ones than when the statement was prepared.
 pub(super) const METADATA_CHANGED: u16 = 0x400;
 
-/// Takes what is said of the plan off a reply.
+/// Removes the information about the query plan from a reply.
 pub(super) fn forget_plan(packets: &mut [Vec<u8>]) {
     forget_in_ends(packets, PLAN);
 }
@@ -114,7 +115,7 @@ fn without_length_of_nothing(mut packet: Vec<u8>) -> Vec<u8> {
     packet
 }
 
-/// A packet without the counter, if it tells of such an error: an error itself, or a row of `SHOW WARNINGS`.
+/// Removes the row counter from a packet that reports such an error: an error packet, or a row of `SHOW WARNINGS`.
 fn without_stale_row(packet: Vec<u8>) -> Vec<u8> {
     if find(&packet, NO_TABLE).is_none() {
         return packet;

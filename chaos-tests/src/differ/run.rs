@@ -16,10 +16,10 @@ use crate::wire::{Login, Reply, ServerError, Session, caps, command};
 
 /// Statements that a session leaves open.
 const OPEN_MAX: usize = 8;
-/// Steps that a report tells of: what made a difference was rarely done earlier.
+/// How many of the latest steps a report lists; the cause of a difference is rarely older.
 const DONE_KEPT: usize = 40;
-/// What every session begins with: nobody waits long for a lock of another one that waits for its turn, and everybody reads what
-/// anybody wrote.
+/// Every session's first statement. Sessions take turns, so lock waits must be short; and each must see all sessions'
+/// writes.
 const START: &str = "SET innodb_lock_wait_timeout = 0, lock_wait_timeout = 1, @quorate_causal_reads = 'global'";
 
 /// One way to the server.
@@ -61,7 +61,7 @@ pub struct Difference {
     pub step: usize,
     /// Of which session.
     pub session: usize,
-    /// What was asked.
+    /// The request that was sent.
     pub asked: String,
     /// What this session did before, the last first.
     pub before: Vec<String>,
@@ -120,7 +120,7 @@ pub struct Differ {
     sides: [Side; 2],
     grammar: Grammar,
     pairs: Vec<Pair>,
-    /// Asked last by each session, for the report.
+    /// The counts of replies, errors and rows, for the report.
     summary: Summary,
 }
 

@@ -1,4 +1,4 @@
-//! What is known of a session, and what it therefore is not asked: differences that are meant.
+//! Tracks a session's state, to exclude the intended differences from the comparison.
 
 use super::step::Step;
 
@@ -14,8 +14,9 @@ const ONLY_READS: u16 = 0x2000;
 pub(super) struct Standing {
     /// It is in a transaction that only reads.
     pub(super) only_reads: bool,
-    /// Whether a transaction is open only the server knows. A definition commits what was before it, and when it fails then, the
-    /// error does not say so. With autocommit off and no transaction open, a statement may open one, which is seen in its end.
+    /// Only the server knows whether a transaction is open. DDL commits the preceding transaction even if it then
+    /// fails, which its error does not show. With autocommit off and no open transaction, a statement may open one,
+    /// which shows only at the end of its reply.
     doubtful: bool,
     /// Its last statement was a `SELECT` that succeeded.
     selected: bool,
@@ -25,8 +26,9 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    /// Whether the answer to this step may differ. `reading` is whether any session is in a transaction that only reads: through the
-    /// router it is on a replica, where its locks are nobody else's, and the router refuses what would be left in the connection.
+    /// Whether the reply to this step may differ. `reading` is whether any session is in a read-only transaction. The
+    /// router runs those on a replica, where their locks block no other session, and refuses statements that would
+    /// leave state in the connection.
     pub(super) fn excuses(&self, what: &Step, reading: bool) -> bool {
         // Rows found are those of the last SELECT of a connection, whenever that was.
         let stale = what.text() == "SELECT FOUND_ROWS()" && !self.selected;

@@ -22,7 +22,7 @@ pub enum Step {
     Again(usize, Vec<Arg>),
     /// Reset the session.
     Reset,
-    /// Choose the database anew.
+    /// Select the database again.
     Use,
     /// Close the connection and log in again.
     Reconnect,
@@ -47,7 +47,7 @@ impl Step {
         expression || traces.iter().any(|words| self.text().contains(words))
     }
 
-    /// Whether it waits until nobody uses the table.
+    /// Whether it is DDL, which waits until no session uses the table.
     pub(super) fn defines(&self) -> bool {
         let table = [
             "CREATE TABLE",
@@ -60,7 +60,7 @@ impl Step {
         table.iter().any(|words| self.text().starts_with(words))
     }
 
-    /// Whether it asks what the last statement has warned of.
+    /// Whether it reads the previous statement's warnings.
     pub(super) fn asks_for_warnings(&self) -> bool {
         let text = self.text();
         text.ends_with("WARNINGS") || text == "SHOW ERRORS" || text.contains("@@warning_count")

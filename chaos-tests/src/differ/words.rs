@@ -54,7 +54,7 @@ pub(super) const SETTINGS: [&str; 14] = [
     "timestamp = 1000000000.5",
     "auto_increment_increment = 3, auto_increment_offset = 2",
 ];
-/// Statements with an error in them, or that ask about the session.
+/// Statements that are erroneous or that query the session's state.
 pub(super) const ODDITIES: [&str; 26] = [
     "SELECT FROM",
     "SELECT nothing FROM t0",

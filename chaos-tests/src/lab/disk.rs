@@ -18,7 +18,7 @@ const BALLAST: &str = "ballast";
 pub(super) struct Disk(PathBuf);
 
 impl Disk {
-    /// Makes a file system in `image` and mounts it at `at`, with what is there now in it. Needs root.
+    /// Creates a file system in `image` and mounts it at `at`, preserving that directory's contents. Needs root.
     pub(super) fn under(at: &Path, image: &Path) -> Result<Self> {
         File::create(image)?.set_len(SIZE_BYTES)?;
         tool(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(image))?;
@@ -35,7 +35,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        // Lazily: the kernel lets go when the last file is closed. There is nobody to tell of a failure.
+        // A lazy unmount completes when the last file is closed. `drop` cannot report a failure.
         let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
 }

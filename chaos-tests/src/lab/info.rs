@@ -78,7 +78,7 @@ pub struct Node {
     pub pid: Option<i32>,
     /// The agent; none while it is down.
     pub agent_pid: Option<i32>,
-    /// `host:port` of the door.
+    /// `host:port` of the agent's proxy.
     pub door: String,
     /// `host:port` for plain clients that go round the router; open while the node leads.
     pub direct: String,

@@ -27,7 +27,7 @@ pub struct Layout {
     pub parents: bool,
     /// Whether the bus goes through relays, for [`Cluster::cut`].
     pub relays: bool,
-    /// `cluster-node-timeout`. By default it is longer than any wait, so that Redis mends nothing by itself.
+    /// `cluster-node-timeout`. The default is longer than any wait, so that Redis never fails over by itself.
     pub node_timeout_ms: u32,
     /// `store` or `cache`.
     pub policy: &'static str,
@@ -155,7 +155,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until the leading supervisor names a trouble, and returns its problem and its repair.
+    /// Waits until the leading supervisor reports a finding, and returns its problem and repair.
     ///
     /// # Errors
     /// If it does not.
@@ -194,19 +194,19 @@ impl Cluster {
         others.iter().for_each(|other| self.bus.cut(&one.id, &other.id));
     }
 
-    /// Ends all cuts, and lets everybody speak: a ping that was dropped is repeated only after a node timeout.
+    /// Ends all cuts, and makes every server announce itself: a dropped ping is repeated only after a node timeout.
     ///
     /// # Errors
-    /// If a server does not answer.
+    /// If a server does not respond.
     pub fn mend_cuts(&self) -> Result<()> {
         self.bus.mend();
         self.servers.iter().try_for_each(|server| self.announce(server))
     }
 
-    /// Makes a server tell all others what it is. By itself it may take half a node timeout.
+    /// Makes a server send its state to all others. Gossip alone may take half a node timeout.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// If it does not respond.
     pub fn announce(&self, server: &Server) -> Result<()> {
         announce(server, &self.servers)
     }

@@ -40,7 +40,7 @@ pub struct Server {
     pub arguments: Vec<String>,
     /// Further options of `quorate redis serve`.
     pub agent_arguments: Vec<String>,
-    /// Where its parent looks for the others.
+    /// The addresses at which its agent finds the other nodes.
     pub(super) nodes: Vec<String>,
     node_timeout_ms: u32,
     /// The program that is its parent, if it has one.
@@ -175,7 +175,7 @@ impl Server {
         send_signal(self.pid()?, signal)
     }
 
-    /// Tells its parent to stop it, as systemd or Kubernetes do.
+    /// Asks its agent for a graceful stop, as systemd or Kubernetes do.
     ///
     /// # Errors
     /// If it does not run.
@@ -191,10 +191,10 @@ impl Server {
         self.process.as_mut().context("the server was not started")?.has_ended()
     }
 
-    /// Makes it look like a machine without power: it and its parent say nothing, and new connections get no answer.
+    /// Simulates a machine without power: the server and its agent go silent, and new connections get no response.
     ///
     /// # Errors
-    /// If it does not run under a parent.
+    /// If it does not run under an agent.
     pub fn cut_power(&self) -> Result<()> {
         send_signal(self.parent_pid()?, Signal::STOP)?;
         self.signal(Signal::STOP)?;
@@ -233,10 +233,10 @@ impl Server {
         Ok(value.with_context(|| format!("no {field} in INFO"))?.to_owned())
     }
 
-    /// Whether it says that it is a master.
+    /// Whether it reports the master role.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// If it does not respond.
     pub fn leads(&self) -> Result<bool> {
         Ok(self.info("role")? == "master")
     }

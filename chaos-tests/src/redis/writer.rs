@@ -1,4 +1,4 @@
-//! A client that writes new keys all the time, and remembers what it was told.
+//! A client that continuously writes new keys and records the replies.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -68,7 +68,7 @@ impl Server {
     /// Starts it, and does not wait.
     pub fn start(&mut self) -> Result<()> {
         let text = |path: &Path| path.display().to_string();
-        // It looks for its settings where it starts.
+        // `weed` reads its TOML files from the working directory.
         let mut command = vec!["env".to_owned(), "--chdir".to_owned(), text(&self.dir)];
         command.extend(quorate_seaweedfs::ONE_MACHINE_ENV.map(|(name, value)| format!("{name}={value}")));
         command.extend(self.wrapper.iter().cloned());

@@ -1,4 +1,4 @@
-//! The cluster, and what Quorate says of it.
+//! The cluster, and Quorate's reports about it.
 
 use std::fs;
 use std::io::Write as _;
@@ -67,9 +67,9 @@ pub struct Store {
 }
 
 impl Store {
-    /// Starts it, and returns when the masters hear all volume servers.
+    /// Starts the cluster, and waits until all volume servers have registered with the masters.
     pub fn up(binary: &Path, layout: &Layout<'_>) -> Result<Self> {
-        // The HTTP client asks for one, although it encrypts nothing.
+        // The HTTP client needs a crypto provider even without TLS.
         let _another_test_was_first = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let folder = tempfile::Builder::new().prefix("quorate-weed-").tempdir()?;
         let make = |verb: &str, nth: usize| Server::new(verb, folder.path().join(format!("{verb}{nth}")));
@@ -166,7 +166,7 @@ impl Store {
         self.client_with(self.certificate("s1"))
     }
 
-    /// Speaks to it as somebody else.
+    /// A client with other TLS credentials.
     #[must_use]
     pub fn client_with(&self, tls: Option<Tls>) -> Client {
         Client::new(self.master_addresses(), tls)
@@ -182,7 +182,7 @@ impl Store {
         Ok(self.run(self.client().look())?)
     }
 
-    /// Waits until the masters hear exactly the volume servers that run.
+    /// Waits until the masters list exactly the running volume servers.
     pub fn heard(&self) -> Result<()> {
         let mut running: Vec<&String> = self
             .servers
@@ -202,7 +202,7 @@ impl Store {
         self.heard()
     }
 
-    /// Starts a volume server, and waits until the masters hear it.
+    /// Starts a volume server, and waits until the masters list it.
     pub fn start(&mut self, nth: usize) -> Result<()> {
         self.servers[nth].start()?;
         self.heard()?;
@@ -265,7 +265,7 @@ impl Store {
             .context("it has not looked yet")
     }
 
-    /// Waits until the leading supervisor tells of a trouble.
+    /// Waits until the leading supervisor reports a finding with this code.
     pub fn told(&self, code: &str) -> Result<()> {
         until(code, || Ok(self.status()?.troubles.iter().any(|it| it.code == code)))
     }
@@ -294,7 +294,7 @@ impl Store {
         command
     }
 
-    /// All that `quorate storage` prints with these words. It may find troubles, and must not fail otherwise.
+    /// The output of `quorate storage` with these arguments. It may report findings, but must not fail otherwise.
     pub fn storage(&self, words: &str) -> Result<String> {
         let output = self.command(&format!("storage {words}")).output()?;
         let said = String::from_utf8([output.stderr, output.stdout].concat())?;

@@ -116,7 +116,7 @@ impl<'a> Fields<'a> {
         Ok(u64::from_le_bytes(wide))
     }
 
-    /// A number whose first byte tells its width; none for NULL.
+    /// A length-encoded integer; `None` for NULL.
     pub(super) fn length(&mut self) -> Result<Option<u64>> {
         Ok(Some(match self.number(1)? {
             0xfb => return Ok(None),

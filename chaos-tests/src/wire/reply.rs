@@ -1,4 +1,4 @@
-//! One reply: its packets, and what they say.
+//! One reply: its packets and their parsed form.
 
 use std::fmt;
 
@@ -70,7 +70,7 @@ pub struct Set {
 pub struct Reply {
     /// The packets, as they came.
     pub packets: Vec<Vec<u8>>,
-    /// What they say.
+    /// The parsed results.
     pub sets: Vec<Set>,
     /// Which packets are an EOF between columns and rows.
     pub column_ends: Vec<usize>,
@@ -86,8 +86,9 @@ impl Reply {
         })
     }
 
-    /// The packets, without what cannot be known of them in advance: an EOF between columns and rows says of the statement how
-    /// many warnings there are, whether it uses an index and whether another one follows, and a router that has the columns only does not know it yet.
+    /// The packets, with the fields masked that a router cannot know in advance. The EOF between columns and rows
+    /// carries the warning count and flags for index use and further results, which a router that has only the columns
+    /// does not know yet.
     #[must_use]
     pub fn comparable(&self) -> Vec<Vec<u8>> {
         let known = !(NO_GOOD_INDEX | NO_INDEX | MORE_RESULTS | OUT_PARAMS);
@@ -124,7 +125,7 @@ pub(super) struct Reader<'a> {
     pub(super) packets: &'a mut Packets,
     pub(super) caps: u64,
     pub(super) binary: bool,
-    /// What to answer when the server asks for a file.
+    /// The data to send when the server requests a file.
     pub(super) files: &'a mut Vec<Vec<u8>>,
     pub(super) chunk: usize,
     /// The columns of a statement that was prepared before, should the server leave them out.
@@ -180,7 +181,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The server asks for a file: chunks, then an empty packet.
+    /// Answers the server's request for a file: chunks, then an empty packet.
     fn file(&mut self) -> Result<Set> {
         let file = if self.files.is_empty() {
             Vec::new()

@@ -55,7 +55,7 @@ impl Session {
         self.packets.send(&payload)
     }
 
-    /// Sends a piece of a file that the server asked for; an empty one ends it.
+    /// Sends a chunk of a file that the server requested; an empty one ends it.
     ///
     /// # Errors
     /// If the connection fails.

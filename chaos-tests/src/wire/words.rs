@@ -22,7 +22,7 @@ pub mod caps {
     pub const EXTENDED_METADATA: u64 = 1 << 35;
     /// Columns of a prepared statement are sent once.
     pub const CACHE_METADATA: u64 = 1 << 36;
-    /// What every client here asks for: protocol 4.1, transactions, secure login, results of procedures.
+    /// The capabilities of every client here: protocol 4.1, transactions, secure login, results of procedures.
     pub const BASE: u64 = 0x4 | 0x200 | 0x2000 | 0x8000 | 0x2_0000 | 0x4_0000 | 0x8_0000;
 }
 

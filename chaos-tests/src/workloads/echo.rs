@@ -1,4 +1,4 @@
-//! Reads what it was told is there: a session writes a row and asks for it.
+//! The read-your-writes workload: a session writes a row and reads it back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! The set workload: writers insert unique rows through the router and record what they were told.
+//! The set workload: writers insert unique rows through the router and record each outcome.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,7 +18,7 @@ const STATEMENT_LIMIT: Duration = Duration::from_secs(20);
 /// Pause before a client dials again.
 const REDIAL: Duration = Duration::from_millis(2);
 
-/// What the client was told.
+/// The outcome of a write, as the client saw it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     /// Acknowledged: it must never be lost.
@@ -50,7 +50,7 @@ pub struct History {
 }
 
 impl History {
-    /// Ids that clients were told are stored.
+    /// The ids of the acknowledged writes.
     pub fn acknowledged(&self) -> impl Iterator<Item = u64> + '_ {
         self.writes
             .iter()
@@ -160,7 +160,7 @@ impl SetWorkload {
         .with_context(|| format!("writes stand still at {} acknowledged", self.acknowledged()))
     }
 
-    /// Stops the writers and returns what they were told.
+    /// Stops the writers and returns their history.
     ///
     /// # Errors
     /// If a writer panicked.

@@ -25,9 +25,9 @@ pub struct Storm {
 pub struct Calmed {
     /// From the first statement sent until the last answer.
     pub took: Duration,
-    /// Clients that were told that their row is there.
+    /// Clients whose write was acknowledged.
     pub done: usize,
-    /// What the others were told, at most a few of them.
+    /// A sample of the other clients' errors.
     pub errors: Vec<String>,
 }
 
@@ -116,10 +116,10 @@ fn write(share: &mut [Session], thread: usize, table: &str) -> Result<(usize, Ve
     Ok((done, errors))
 }
 
-/// Whether every client's row is there once.
+/// Checks that every client's row is stored exactly once.
 ///
 /// # Errors
-/// If one is missing or there twice, or the table cannot be read.
+/// If one is missing or duplicated, or the table cannot be read.
 pub fn each_once(session: &mut Session, table: &str, clients: usize) -> Result<()> {
     let counted = session.rows(&format!("SELECT COUNT(*), COUNT(DISTINCT client) FROM {table}"))?;
     let wanted = Some(clients.to_string());

@@ -1,4 +1,4 @@
-//! Which replica may take over. Redis checks nothing when it is told to.
+//! Which replica may take over. Redis itself checks nothing in a forced takeover.
 
 use std::time::Duration;
 

@@ -96,7 +96,7 @@ fn under_load(cluster: &Cluster, work: impl FnOnce() -> Result<String>) -> Resul
     })
 }
 
-/// Valkey supports only the offline rollback, and must say so.
+/// Valkey supports only the offline rollback, which the error must state.
 fn finish_on_valkey(cluster: &Cluster, said: String) -> Result<String> {
     if cluster.servers[0].info("valkey_version").is_err() {
         return Ok(said);

@@ -115,9 +115,10 @@ fn s57_a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
     client.must(&format!("GET {TAG}"), "second")
 }
 
-/// After `ASK` every node was believed.
+/// Regression: after an `ASK` redirect, any node's reply was trusted.
 ///
-/// Scenario: The receiver of a half moved Redis slot is replaced and does not hear of it. No write that it confirms reaches a client.
+/// Scenario: The target of an open Redis slot is replaced without noticing. No write that it confirms is acknowledged
+/// to a client.
 #[test]
 fn s57_a_replaced_receiver_confirms_no_write() -> Result<()> {
     let (cluster, _) = half_moved_in(&Layout {
@@ -143,9 +144,11 @@ fn s57_a_replaced_receiver_confirms_no_write() -> Result<()> {
     Ok(())
 }
 
-/// Repeated, the first found its list empty and the second its own value: both said that nothing had been done.
+/// Regression: on a retry, the transaction found its list empty and the compare-and-set found its own value, so both
+/// reported no effect.
 ///
-/// Scenario: A Redis master dies with a transaction that reads and deletes, and a compare-and-set. Neither is sent again.
+/// Scenario: A Redis master dies with a transaction that reads and deletes, and a compare-and-set. Neither is sent
+/// again.
 #[test]
 fn s56_what_would_answer_differently_is_not_repeated() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
@@ -211,9 +214,10 @@ fn s57_a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
     Ok(())
 }
 
-/// A look that only the old master answered counted as its confirmation.
+/// Regression: a poll that only the old master answered counted as confirming its role.
 ///
-/// Scenario: A replaced Redis master wakes up while all other nodes stand still. What it confirms is held back, and written at its successor.
+/// Scenario: A replaced Redis master resumes while all other nodes are frozen. Its confirmations are held back, and the
+/// writes go to its successor.
 #[test]
 fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
     let cluster = up(&Layout {
@@ -225,7 +229,7 @@ fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
     let mut client = Connection::open(&cluster.control.router)?;
     client.must(&format!("SET {TAG} before"), "OK")?;
     cluster.cut(old, others);
-    // The successor stands still as it takes over, so the router cannot have heard of that.
+    // The successor freezes as it takes over, so the router cannot know of the takeover.
     let mut successor = Connection::open(&cluster.servers[3].address())?;
     successor.must("PING", "PONG")?;
     break_replication(&cluster.servers[3])?;
@@ -246,7 +250,8 @@ fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A Redis slot stays half moved. A transaction follows its key; one with keys at both masters is not carried out, and is told why.
+/// Scenario: A Redis slot stays open. A transaction follows its key; one with keys on both masters is rejected with the
+/// reason.
 #[test]
 fn s49_a_transaction_follows_its_key() -> Result<()> {
     let (cluster, _) = half_moved_in(&Layout::of(6))?;
@@ -268,9 +273,9 @@ fn s49_a_transaction_follows_its_key() -> Result<()> {
     client.must("EXEC", "nil")
 }
 
-/// Each cost a connection to every master that the client had ever written to.
+/// Regression: each `WAIT` opened a connection to every master that the client had ever written to.
 ///
-/// Scenario: A client calls `WAIT` after each write. The router does not connect to the Redis master anew for that.
+/// Scenario: A client calls `WAIT` after each write. The router does not reconnect to the Redis master for it.
 #[test]
 fn waits_share_a_connection() -> Result<()> {
     const WRITES: u64 = 100;

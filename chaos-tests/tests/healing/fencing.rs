@@ -36,7 +36,8 @@ fn s31_a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
     writer.lost_nothing()
 }
 
-/// Scenario: A Redis master is replaced and does not hear of it. It takes no writes, also from clients that connect to it directly.
+/// Scenario: A Redis master is replaced without noticing. It accepts no writes, even from clients that connect to it
+/// directly.
 #[test]
 fn s31_a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
     let cluster = up(&Layout {
@@ -93,7 +94,8 @@ fn s41_min_replicas_follows_the_replica() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: Somebody has paused the writes of a Redis master. It answers every question, and a test write shows it.
+/// Scenario: A client has paused the writes of a Redis master. It still answers every poll, and a probe write detects
+/// the pause.
 #[test]
 fn a_master_whose_writes_are_paused_is_found() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
@@ -127,7 +129,8 @@ fn a_master_whose_disk_is_full_hands_over() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The disk of a Redis master fills up. It hands over before a write fails, and the operator is told until there is room again.
+/// Scenario: The disk of a Redis master fills up. It hands over before a write fails, and a finding is reported until
+/// space is free again.
 #[test]
 fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     /// In a mount namespace of its own the folder becomes a disk of 8 MiB, with the same files.
@@ -143,7 +146,7 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     small.start()?;
     cluster.heals()?;
     let (roomy, small) = (&cluster.servers[0], &cluster.servers[3]);
-    // An election may time out, and Redis tells nobody. Nothing is written yet.
+    // An election may time out, which Redis does not report. Nothing is written yet.
     small.ask("CLUSTER FAILOVER TAKEOVER")?;
     until("the roles to change", || roomy.follows(small))?;
     let count = write_many(&cluster)?;
@@ -167,7 +170,8 @@ fn a_master_hands_over_before_its_disk_is_full() -> Result<()> {
     })
 }
 
-/// Scenario: The disk of a Redis master without a replica is full for a while. Its log is written anew, and it starts again with all keys.
+/// Scenario: The disk of a Redis master without a replica is full for a while. Its AOF is rewritten, and it restarts
+/// with all keys.
 #[test]
 fn a_log_that_could_not_be_written_is_written_anew() -> Result<()> {
     let mut cluster = up(&Layout {

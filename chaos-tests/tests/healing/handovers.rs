@@ -11,16 +11,17 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{TAG, WATCHED, up};
 
-/// All of them were told `UNCERTAIN`, and a second `WATCH` was told `MOVED`.
+/// Regression: all of them got `UNCERTAIN`, and a second `WATCH` got `MOVED`.
 ///
-/// Scenario: A Redis master hands over slowly, while a message, a counter and transactions wait in its pause. No client gets an error.
+/// Scenario: A Redis master hands over slowly, while a message, a counter and transactions wait in its pause. No client
+/// gets an error.
 #[test]
 fn a_slow_handover_leaves_nothing_uncertain() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     hands_over_slowly(&cluster, &cluster.servers[0], &cluster.servers[3])
 }
 
-/// A look asks seven nodes. A former master that was not among them was taken for frozen.
+/// Regression: a poll samples seven nodes, and a former master outside the sample was considered frozen.
 ///
 /// Scenario: Redis masters hand over slowly in a cluster of twelve nodes. No client gets an error.
 #[test]
@@ -88,7 +89,7 @@ fn an_element_that_was_popped_before_a_handover_arrives() -> Result<()> {
     Ok(())
 }
 
-/// Both were told `CLUSTERDOWN` just when the successor was there.
+/// Regression: both got `CLUSTERDOWN` just as the successor became available.
 ///
 /// Scenario: A Redis master hangs with a `WATCH` and a `BLPOP` for longer than `wait_ms`. Its successor answers them.
 #[test]

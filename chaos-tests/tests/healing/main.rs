@@ -1,27 +1,27 @@
-//! Slot healing on real Redis servers, each scenario with a cluster, supervisors and a router of its own.
+//! Slot repair on real Redis servers. Each scenario has its own cluster, supervisors and router.
 //!
 //! ```text
-//!   masters     a master dies, and the supervisors have troubles of their own
+//!   masters     a master dies, and the supervisors have faults too
 //!   candidates  which replica may take over
 //!   policies    store and cache, where data is lost
 //!   quorum      committed eligibility, pause, maintenance and jobs
-//!   starts      a master comes back with less than it had
+//!   starts      a master restarts with less data than it had
 //!   recovery    a master crashes with writes that only its AOF has
-//!   stops       a master is told to stop, and its replica is not ready
-//!   addresses   servers start under their parents, and all others are elsewhere
+//!   stops       a master is stopped while its replica is not ready
+//!   addresses   servers start under their agents after all others have moved
 //!   members     addresses, forgotten nodes, placement
-//!   slots       slots that are half moved, or claimed twice
-//!   moves       slots move while their receiver has troubles
+//!   slots       slots that are open, or claimed twice
+//!   moves       slot migrations whose target fails
 //!   capacity    the target of a slot migration lacks memory
 //!   users       ACL users across restarts
 //!   torn        clients write to keys that have moved ahead of their slot
-//!   fencing     masters that must take no writes, and those that take none
-//!   clients     what the router confirms meanwhile, and in which order
-//!   handovers   what its clients see when a living master is replaced
-//!   reads       who answers their reads
+//!   fencing     masters that must accept no writes, and those that accept none
+//!   clients     which writes the router acknowledges meanwhile, and in which order
+//!   handovers   the clients' view when a live master is replaced
+//!   reads       which node serves their reads
 //! ```
-//! Unless a test says otherwise, servers have no parent and Redis's own timeout is longer than any wait: only supervisors can mend. Nothing here
-//! asserts a time.
+//! By default, servers have no agent and Redis's node timeout is longer than any wait, so only the supervisors can repair.
+//! No test asserts a duration.
 
 mod addresses;
 mod agents;
@@ -90,7 +90,7 @@ fn takeovers(cluster: &Cluster) -> Result<usize> {
     Ok(steps.iter().filter(|step| step.contains("takes over")).count())
 }
 
-/// Waits until `explain` says something. A look is not one moment, and may miss a node.
+/// Waits until the output of `explain` contains `text`. A poll is not atomic, and may miss a node.
 fn explains(cluster: &Cluster, text: &str) -> Result<()> {
     until(text, || {
         let said = cluster.control.says("explain")?;

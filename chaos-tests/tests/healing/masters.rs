@@ -1,4 +1,4 @@
-//! A master dies, and the supervisors have troubles of their own.
+//! A master dies, and the supervisors have faults too.
 
 use std::net::TcpListener;
 use std::thread::sleep;
@@ -49,7 +49,7 @@ fn a_server_that_requires_full_coverage_is_reported() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let strict = &cluster.servers[4];
     strict.ask("CONFIG SET cluster-require-full-coverage yes")?;
-    // A new leader asks at once, the old one within a minute.
+    // A new leader reads the setting at once; the old one could take a minute.
     cluster.control.signal(cluster.control.leader()?.0, Signal::KILL)?;
     let said = cluster.finds("node.coverage")?;
     ensure!(said.contains(&format!("`yes` at {}:", strict.address())), "{said}");
@@ -133,9 +133,10 @@ fn s38_a_flapping_node_causes_one_takeover() -> Result<()> {
     Ok(())
 }
 
-/// Redis's own election would be refused for ever: the replica asks with an epoch that is too low.
+/// Redis's own election would never succeed, because the replica requests votes with too low an epoch.
 ///
-/// Scenario: A Redis master raises its epoch, all but its replica hear of it, and it dies. The replica takes over.
+/// Scenario: A Redis master raises its epoch, all nodes but its replica learn of it, and it dies. The replica takes
+/// over.
 #[test]
 fn s43_a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
     let mut cluster = up(&Layout {
@@ -159,7 +160,8 @@ fn s43_a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
     cluster.heals()
 }
 
-/// Scenario: In a Redis Cluster of 36 servers, of which supervisors ask only some for their view, a master is killed and replaced.
+/// Scenario: In a Redis Cluster of 36 servers, of which the supervisors poll only a sample for its view, a master is
+/// killed and replaced.
 #[test]
 fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
     let mut cluster = up(&Layout::of(36))?;
@@ -182,7 +184,8 @@ fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A Redis server without a parent is killed between two looks. The supervisors' connection tells of it at once, and only once.
+/// Scenario: A Redis server without an agent is killed between two polls. The supervisors' connection reports it
+/// immediately, and only once.
 #[test]
 fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
@@ -201,7 +204,8 @@ fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
     })
 }
 
-/// Scenario: A machine with a Redis master and another shard's replica says nothing any more. A writer sees no error, and both shards go on.
+/// Scenario: A machine with a Redis master and another shard's replica stops responding. A writer sees no error, and
+/// both shards continue.
 #[test]
 fn a_lost_machine_fails_no_write() -> Result<()> {
     let mut cluster = with_parents()?;
@@ -217,7 +221,7 @@ fn a_lost_machine_fails_no_write() -> Result<()> {
     cluster.heals()
 }
 
-/// Scenario: A Redis master is told to stop while its replica refuses the takeover for a moment. It tries again, and hands over.
+/// Scenario: A Redis master is stopped while its replica briefly refuses the takeover. It retries, and hands over.
 #[test]
 fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
     let cluster = with_parents()?;
@@ -230,7 +234,8 @@ fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
     promoted(replica)
 }
 
-/// Scenario: A Redis master runs a script of five seconds, sleeps, forks and deletes a million members. Nobody replaces it.
+/// Scenario: A Redis master runs a script of five seconds, sleeps, forks and deletes a million members. It is not
+/// replaced.
 #[test]
 fn s30_no_kind_of_work_causes_a_failover() -> Result<()> {
     let cluster = with_parents()?;

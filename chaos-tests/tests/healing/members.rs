@@ -8,7 +8,7 @@ use quorate_chaos::wait::until;
 
 use crate::{WATCHED, promoted, stays, up, write_many};
 
-/// Scenario: A Redis master comes back on other ports before anybody has replaced it. Its replica is told where it is.
+/// Scenario: A Redis master restarts on other ports before it is replaced. Its replica is given the new address.
 #[test]
 fn s13_one_node_comes_back_on_a_new_port() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
@@ -44,7 +44,7 @@ fn come_back_on_new_ports(times: usize) -> Result<()> {
     Ok(())
 }
 
-/// Valkey hands the order on, so some may have forgotten it before they are told.
+/// Valkey propagates `CLUSTER FORGET`, so some nodes may have forgotten the node already.
 fn forget(cluster: &Cluster, nth: usize, on: &[usize]) -> Result<()> {
     for on in on {
         match cluster.servers[*on].ask(&format!("CLUSTER FORGET {}", cluster.servers[nth].id)) {
@@ -79,9 +79,9 @@ fn s16_a_replica_that_all_forgot_can_take_over() -> Result<()> {
     cluster.heals()
 }
 
-/// Redis brings a name back after sixty seconds if one node was not told.
+/// Redis restores a forgotten node after sixty seconds if any node still knows it.
 ///
-/// Scenario: A Redis replica comes back on an empty disk under a new name. It joins, and its old name is gone for good.
+/// Scenario: A Redis replica restarts on an empty disk with a new node id. It joins, and its old id stays forgotten.
 #[test]
 fn s17_the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
@@ -206,9 +206,9 @@ fn a_server_is_added_beside_one_that_was_removed() -> Result<()> {
     Ok(())
 }
 
-/// One look of 600 ms decided, and `redis add` refused a server that was syncing its files.
+/// Regression: after a single poll of 600 ms, `redis add` refused a server that was syncing its files.
 ///
-/// Scenario: The only Redis server that a command names says nothing for a second and a half. The command waits for it.
+/// Scenario: The only Redis server that a command names is unresponsive for 1.5 seconds. The command waits for it.
 #[test]
 fn a_command_waits_for_a_server_that_is_silent_for_a_moment() -> Result<()> {
     let cluster = up(&Layout::of(6))?;

@@ -1,4 +1,4 @@
-//! Slots move while their receiver has troubles. The sender deletes what the receiver confirms, however old it is.
+//! Slot migrations whose target fails. The source deletes the keys that the target confirms, however old they are.
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -55,9 +55,10 @@ fn move_without_replica(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Nobody but the mover had seen that the replica lacked them, and `fix` or Redis promoted it.
+/// Regression: only the migrating process knew that the replica lacked the keys, and `fix` or Redis promoted it.
 ///
-/// Scenario: The receiver of a Redis slot freezes and dies while its replica lacks moved keys. Nobody promotes that, and all keys come back.
+/// Scenario: The target of a Redis slot migration freezes and dies while its replica lacks migrated keys. The replica
+/// is not promoted, and all keys come back.
 #[test]
 fn s19_a_replica_that_lacks_moved_keys_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout {
@@ -157,9 +158,10 @@ fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
     })
 }
 
-/// The command said that nothing was wrong.
+/// Regression: the command reported no problem.
 ///
-/// Scenario: The receiver of a Redis slot is replaced by a replica that lacks the first keys. `reshard` fails, names them, and leaves a file that restores them.
+/// Scenario: The target of a Redis slot migration is replaced by a replica that lacks the first keys. `reshard` fails,
+/// names them, and leaves a file that restores them.
 #[test]
 fn s19_keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
     let cluster = up(&Layout::of(6))?;

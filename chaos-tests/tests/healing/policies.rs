@@ -13,7 +13,7 @@ use crate::{TAG, WATCHED, break_replication, promoted, stays, up, write_many};
 /// Longer than a cache waits for a lost shard.
 const PATIENCE: Duration = Duration::from_secs(7);
 
-/// The text of the logs that were put aside.
+/// The text of the quarantined AOFs.
 pub(crate) fn quarantined(server: &Server) -> Result<String> {
     let folders = fs::read_dir(&server.folder)?.flatten();
     let kept = folders.filter(|it| it.file_name().to_string_lossy().starts_with("quarantine-"));
@@ -80,9 +80,10 @@ fn s07_a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
     Ok(())
 }
 
-/// Its parent found nobody at the old addresses, and the server deleted its keys when it met the others.
+/// Regression: its agent found no node at the old addresses, and the server deleted its keys when it rejoined.
 ///
-/// Scenario: The same, and all others have new addresses when the lost master returns. Its keys are put aside all the same.
+/// Scenario: The same, and all other nodes have new addresses when the lost master returns. Its keys are still
+/// quarantined.
 #[test]
 fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
@@ -99,9 +100,10 @@ fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
     Ok(())
 }
 
-/// Its parent went by what most nodes said. They hear of a claim a tenth of a second late.
+/// Regression: its agent followed the majority of nodes, which learn of a claim 100 ms late.
 ///
-/// Scenario: The same, and only the neighbour itself knows that it has the slots when the lost master returns. Its keys are put aside all the same.
+/// Scenario: The same, and only the neighbour itself knows that it has the slots when the lost master returns. Its keys
+/// are still quarantined.
 #[test]
 fn s07_keys_are_put_aside_although_few_know_the_new_owner() -> Result<()> {
     let mut cluster = up(&Layout {
@@ -129,13 +131,14 @@ fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
     break_replication(&cluster.servers[3])?;
     let count = write_many(&cluster)?;
     cluster.finds("replica.cut")?;
-    // That is said after three seconds without a stream, just when it begins to count as stale.
+    // The finding appears after three seconds without replication, just when the replica begins to count as stale.
     stays("a master", WATCHED, || cluster.servers[0].leads())?;
     cluster.servers[0].kill()?;
     Ok((cluster, count))
 }
 
-/// Scenario: A Redis replica has had a wrong password for a while when its master dies. A store waits and says why, until a person gives the data up.
+/// Scenario: A Redis replica has had a wrong password for a while when its master dies. A store waits and reports why,
+/// until an operator gives up the data.
 #[test]
 fn s18_a_store_does_not_promote_a_stale_replica() -> Result<()> {
     let (cluster, _) = lose_stale_shard(&Layout::of(6))?;

@@ -65,7 +65,8 @@ fn s58_reads_after_watch_go_to_the_master() -> Result<()> {
     until("the replica again", || reads_replica(&cluster, &mut client))
 }
 
-/// Scenario: A Redis command names keys of several shards, one of which is gone. The store says so, and the other shards go on.
+/// Scenario: A Redis command names keys of several shards, one of which is down. The store reports this, and the other
+/// shards continue.
 #[test]
 fn s48_keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
     let (mut cluster, router) = with_router(|_| {})?;

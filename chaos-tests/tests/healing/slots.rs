@@ -1,6 +1,6 @@
-//! Slots that are half moved, or claimed twice.
+//! Slots that are open, or claimed twice.
 //!
-//! Supervisors leave a half moved slot alone for ten minutes unless clients suffer, so some tests ask for the repair.
+//! Supervisors leave an open slot alone for ten minutes unless clients are affected, so some tests request the repair.
 
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Layout, Server};
@@ -30,7 +30,7 @@ fn fix(cluster: &Cluster) -> Result<()> {
     cluster.heals()
 }
 
-/// Half of a thousand keys have left server 0 for server 1, and whoever moved them is gone.
+/// An abandoned migration: half of a thousand keys have moved from server 0 to server 1.
 fn half_moved() -> Result<(Cluster, String)> {
     half_moved_in(&Layout::of(6))
 }
@@ -64,7 +64,8 @@ fn s23_a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<
     cluster.heals()
 }
 
-/// Scenario: A repair of a Redis slot is carried out after somebody else has finished its move. It is refused, and the slot keeps its owner.
+/// Scenario: A repair of a Redis slot runs after another client has finished its migration. It is refused, and the slot
+/// keeps its owner.
 #[test]
 fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
@@ -89,7 +90,8 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
     cluster.heals()
 }
 
-/// Scenario: Whoever moved a Redis slot has died halfway. The move is finished, and every key is there once.
+/// Scenario: The process that was migrating a Redis slot has died halfway. The migration is finished, and every key
+/// exists once.
 #[test]
 fn s19_a_half_moved_slot_is_finished() -> Result<()> {
     let (cluster, count) = half_moved()?;
@@ -195,7 +197,8 @@ fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result
     Ok(())
 }
 
-/// Scenario: The same, but somebody else promotes the replica. The keys that had left are found, and are with the others again.
+/// Scenario: The same, but another client promotes the replica. The keys that had already moved are found and reunited
+/// with the others.
 #[test]
 fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
@@ -285,16 +288,17 @@ fn s21_a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
     Ok(())
 }
 
-/// `redis-cli --cluster fix` would give the slot to whoever has most of its keys.
+/// `redis-cli --cluster fix` would give the slot to the node that has most of its keys.
 ///
-/// Scenario: A Redis master starts with keys of another one's slot in its log. They go to the owner, whose own values count.
+/// Scenario: A Redis master starts with keys of another master's slot in its AOF. They move to the owner, whose own
+/// values take precedence.
 #[test]
 fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
     let mut cluster = up(&Layout::of(3))?;
     cluster.ask(&format!("SET {TAG}0 own"))?;
     let (owner, stray) = (&cluster.servers[0], &cluster.servers[1]);
     stray.ask("CONFIG SET appendfsync always")?;
-    // In one piece, or the supervisors mend it halfway.
+    // In one batch, or the supervisors would repair the intermediate state.
     let mut commands = vec![format!("CLUSTER SETSLOT {SLOT} IMPORTING {}", owner.id)];
     commands.extend((0..5).flat_map(|nth| ["ASKING".to_owned(), format!("SET {TAG}{nth} foreign")]));
     commands.push(format!("CLUSTER SETSLOT {SLOT} STABLE"));
@@ -318,9 +322,11 @@ fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
     Ok(())
 }
 
-/// The owner deletes the keys as soon as it hears of the claim, which takes up to a second on a sound bus. Here it does not hear of it.
+/// The owner deletes the keys as soon as it learns of the claim, which takes up to a second on a working bus. Here it
+/// does not learn of it.
 ///
-/// Scenario: A Redis master claims a slot of another one with a higher epoch. It is made to give the slot up, and the keys stay.
+/// Scenario: A Redis master claims another master's slot with a higher epoch. It is made to give the slot up, and the
+/// keys stay.
 #[test]
 fn s24_a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
     let cluster = up(&Layout {
@@ -350,9 +356,10 @@ fn s24_a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
     Ok(())
 }
 
-/// The leader did not look at the cluster until the last key had moved.
+/// Regression: the leader did not poll the cluster until the last key had moved.
 ///
-/// Scenario: A Redis master dies while the supervisors finish the move of a large slot between two others. It is replaced first.
+/// Scenario: A Redis master dies while the supervisors finish migrating a large slot between two others. It is replaced
+/// first.
 #[test]
 fn a_long_move_holds_up_no_takeover() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;

@@ -12,7 +12,8 @@ use crate::{promoted, up, with_parents, write_many};
 
 const LOG: &str = "appendonlydir/appendonly.aof.1.incr.aof";
 
-/// Master and replica lose their power together, and `damage` befalls the master's folder. It must wait, and say `why`.
+/// Master and replica lose power together, and `damage` is applied to the master's folder. The master must wait and
+/// report `why`.
 fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<()> {
     let mut cluster = with_parents()?;
     let count = write_many(&cluster)?;
@@ -32,7 +33,8 @@ fn waits_for_its_replica(damage: fn(&Path) -> Result<()>, why: &str) -> Result<(
     lets_its_replica_lead(cluster, &count, why)
 }
 
-/// Both start again. The master must wait and say `why`, and its advice must keep the keys that `count` counts.
+/// Restarts both. The master must wait and report `why`, and following its advice must keep the keys that `count`
+/// counts.
 fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result<()> {
     let folder = cluster.servers[0].folder.clone();
     cluster.servers[3].start()?;
@@ -90,7 +92,7 @@ impl Drop for Forks {
     }
 }
 
-/// The master takes these settings and then keys; `is_ready` tells when it and its replica lose their power.
+/// Applies these settings to the master and writes keys. Once `is_ready` holds, the master and its replica lose power.
 fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Result<()> {
     let mut cluster = with_parents()?;
     for setting in settings {
@@ -107,9 +109,10 @@ fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Resu
     lets_its_replica_lead(cluster, &count, "waits: its AOF is truncated")
 }
 
-/// Every replica writes its log anew after a restart, for minutes if it is large, and may lead by then.
+/// Every replica rewrites its AOF after a restart, which can take minutes, and may be promoted meanwhile.
 ///
-/// Scenario: A Redis master dies while it writes its first log. It does not start from the one before, and overwrite its replica.
+/// Scenario: A Redis master dies while it writes its first AOF. It does not start from the previous one and overwrite
+/// its replica.
 #[test]
 fn s09_a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_replica() -> Result<()> {
     let slowly = ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"];
@@ -150,9 +153,10 @@ fn s09_a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> R
     })
 }
 
-/// The advice was to delete its data.
+/// Regression: the advice was to delete its data.
 ///
-/// Scenario: A Redis master has lost `nodes.conf` and its copy, and its replica is gone. It gets its name back as the guide says, with every key.
+/// Scenario: A Redis master has lost `nodes.conf` and its copy, and its replica is gone. By following the guide, it
+/// gets its node id back, with every key.
 #[test]
 fn s10_a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
@@ -201,7 +205,8 @@ fn s11_an_impostor_does_not_wipe_the_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
-    // Nobody sees that it was gone, and its replica asks only once a copy is slow.
+    // Freeze the supervisors so that they miss the restart, and the replica so that it reconnects only once a full sync
+    // is slow.
     let signal_others = |cluster: &Cluster, signal| {
         cluster.servers[3].signal(signal)?;
         (0..3).try_for_each(|nth| cluster.control.signal(nth, signal))

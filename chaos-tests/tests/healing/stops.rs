@@ -1,4 +1,4 @@
-//! A master is told to stop, and its replica is not ready.
+//! A master is stopped while its replica is not ready.
 
 use std::fs;
 use std::time::UNIX_EPOCH;

@@ -19,7 +19,7 @@ fn half_moved_unattended() -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Promotes the replica of the `dead` one of three masters. Returns what is said of conflicts.
+/// Promotes the replica of the `dead` one of three masters. Returns the report of conflicts, if any.
 pub(crate) fn replace_dead(cluster: &Cluster, dead: usize) -> Result<Option<String>> {
     let successor = &cluster.servers[dead + 3];
     until("the stream's end", || {
@@ -91,9 +91,9 @@ fn s20_a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
     Ok(())
 }
 
-/// It said 0 once the receiver had raised its epoch, as it does for the first slots of a move.
+/// Regression: `WAIT` returned 0 once the target had raised its epoch, as it does for the first slots of a migration.
 ///
-/// Scenario: A client writes a key that has moved ahead of its Redis slot. `WAIT` counts the receiver's replica.
+/// Scenario: A client writes a key that has moved ahead of its Redis slot. `WAIT` counts the target's replica.
 #[test]
 fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
     let cluster = half_moved_unattended()?;
@@ -103,7 +103,8 @@ fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
         cluster.servers[2].ask("CLUSTER BUMPEPOCH")?;
         Ok(cluster.servers[1].ask("CLUSTER BUMPEPOCH")?.starts_with("BUMPED"))
     })?;
-    // There is no second replica. It ends when the router sees the new epoch: nobody vouches for a write under the old one.
+    // There is no second replica. `WAIT` ends when the router sees the new epoch, because no node vouches for a write
+    // under the old one.
     client.must("WAIT 2 0", "0")?;
     until("a confirmed write", || {
         client.must(&format!("SET {TAG}many0 after"), "OK")?;
@@ -111,9 +112,10 @@ fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
     })
 }
 
-/// The repair deleted one of the two values, and said nothing.
+/// Regression: the repair silently deleted one of the two values.
 ///
-/// Scenario: The owner of a half moved Redis slot forgets the move, and a client writes a moved key anew. Both values outlast the repair, which says so.
+/// Scenario: The owner of an open Redis slot forgets the migration, and a client writes a migrated key again. Both
+/// values survive the repair, which reports the conflict.
 #[test]
 fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     let cluster = half_moved_unattended()?;
@@ -139,9 +141,10 @@ fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     Ok(())
 }
 
-/// `fix` goes on after a step that failed, so the sender may not have been told.
+/// `fix` continues after a failed step, so the source may have missed its command.
 ///
-/// Scenario: A half moved Redis slot is finished although its sender has forgotten the move. From the first moment it calls no moved key absent.
+/// Scenario: The migration of a Redis slot is finished although its source has forgotten it. The source never reports a
+/// migrated key as missing.
 #[test]
 fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
     let cluster = half_moved_unattended()?;
@@ -161,9 +164,10 @@ fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
     Connection::open(&owner.address())?.must_fail(&format!("GET {TAG}many0"), "ASK")
 }
 
-/// The move went on with `MIGRATE … REPLACE`, over the keys that had arrived before.
+/// Regression: the migration continued with `MIGRATE … REPLACE`, overwriting the keys that had already arrived.
 ///
-/// Scenario: Both masters of a half moved Redis slot forget the move, a client writes a moved key anew, and the slot is moved again. Both values outlast that.
+/// Scenario: Both masters of an open Redis slot forget the migration, a client writes a migrated key again, and the
+/// slot is migrated again. Both values survive.
 #[test]
 fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
     let cluster = half_moved_unattended()?;

@@ -25,7 +25,7 @@ const BINLOG_DUMP: u8 = 0x12;
 const MAGIC: u8 = 0xef;
 /// The type of event that ends a transaction of an InnoDB table.
 const XID: u8 = 16;
-/// The type of event that says: nothing new.
+/// The binlog event type of a heartbeat.
 const HEARTBEAT: u8 = 27;
 
 pub(crate) fn session(info: &Info, address: &str) -> Session {
@@ -110,11 +110,11 @@ fn unconfirmed(write: &Receiver<()>, when: &str) {
     );
 }
 
-/// Downstream replicas and change readers ask for semi-sync without malice. Neither the place where one begins nor what it
-/// says later confirms a commit.
+/// Downstream replicas and CDC readers may innocently request semi-sync. Neither their start position nor their later
+/// acknowledgements may confirm a commit.
 ///
-/// Scenario: All replicas stand still while something else reads the binlog as a semi-sync replica does, over `rw`, `ro`,
-/// `tunnel` or the primary's own address.
+/// Scenario: All replicas are frozen while another client reads the binlog as a semi-sync replica does, over `rw`,
+/// `ro`, `tunnel` or the primary's own address.
 #[test]
 fn a_reader_of_the_binlog_confirms_no_commit_whatever_its_way_in() {
     let alone = Alone::up(&[]);
@@ -164,7 +164,7 @@ fn a_reader_of_the_binlog_confirms_no_commit_whatever_its_way_in() {
     assert_eq!(direct.offered & (caps::COMPRESS | caps::SSL), 0, "would blind the door");
 }
 
-/// A port that leads to a server past its door, as for somebody on the database's host.
+/// A port that reaches a server's socket without its agent's proxy, like a user on the database's host.
 fn back_door(socket: &Path) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -180,7 +180,8 @@ fn back_door(socket: &Path) -> String {
     address
 }
 
-/// Scenario: Somebody on the database's host reads the binlog over the server's socket, past the agent, and acknowledges.
+/// Scenario: A user on the database's host reads the binlog over the server's socket, bypassing the agent, and
+/// acknowledges.
 #[test]
 fn somebody_who_acknowledges_past_the_door_is_an_alarm() {
     let alone = Alone::up(&[]);

@@ -26,7 +26,7 @@ async fn a_candidate_whose_server_hangs_is_given_up() {
     let armings = || fs::read_to_string(&log).unwrap().matches(ARMED).count();
     let (earlier, begun) = (armings(), Clock.now());
     thread::scope(|scope| {
-        // It may well say that another node leads.
+        // The command may report that another node became primary.
         scope.spawn(|| lab.run(&["switchover", "--to", target]).unwrap());
         while armings() == earlier {
             assert!(Clock.now().since(begun) < RECOVERY, "{target} is not armed");

@@ -79,7 +79,7 @@ async fn a_primary_whose_certificate_is_revoked_is_replaced() {
     }
 }
 
-/// Scenario: Somebody tries API tokens. The log has their address, and not a line for each try.
+/// Scenario: A client guesses API tokens. The log has its address, but not a line per attempt.
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_tokens_are_logged_with_their_source_at_a_limited_rate() {
     const TRIES: usize = 20;

@@ -54,7 +54,7 @@ fn chaos(arguments: &[&str]) {
 fn chaos_from(seed: &str, arguments: &[&str]) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let json = tempfile::NamedTempFile::new().unwrap();
-    // Its exit code says whether something was lost or a node needs a person. Times are printed and not judged.
+    // The exit code shows whether data was lost or a node needs an operator. Times are printed but not checked.
     let status = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(arguments)
         .arg("--seed")

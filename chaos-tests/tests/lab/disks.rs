@@ -11,7 +11,7 @@ use quorate_chaos::wait::until;
 use super::acks::session;
 use super::{Alone, RECOVERY};
 
-/// A server that found no room looks again after a minute, and nobody may wait for that.
+/// A server with a full disk retries after a minute, and recovery must not wait for that.
 const SLEEP: Duration = Duration::from_secs(40);
 /// Longer than a failover takes, several times.
 const A_WHILE: Duration = Duration::from_secs(8);
@@ -87,9 +87,9 @@ fn a_full_disk_costs_neither_writes_nor_epochs() {
         .unwrap();
 }
 
-/// They ended halfway, and a healthy primary was given up.
+/// Regression: the supervisors exited halfway, and a healthy primary was given up.
 ///
-/// Scenario: The disks of two supervisors are full, and an operator asks for a switchover: it is refused.
+/// Scenario: The disks of two supervisors are full, and an operator requests a switchover: it is refused.
 #[test]
 fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
     let alone = Alone::up_on_own_disks();
@@ -107,10 +107,12 @@ fn a_switchover_is_refused_while_most_supervisors_have_no_room() {
         .unwrap();
 }
 
-/// The alarm said that the supervisors act on it, for ever. Either the primary's binlog ended in half an event, and the replica never got
-/// past it; or the third node alone may have had the last transaction, and nobody said so.
+/// Regression: the alarm claimed indefinitely that the supervisors were acting. Either the primary's binlog ended in a
+/// partial event that the replica never got past, or only the third node might have had the last transaction, which was
+/// not reported.
 ///
-/// Scenario: All disks fill up, one after the other, and two get room again. Writes go on, or the alarm names the third disk.
+/// Scenario: All disks fill up, one after the other, and two get free space again. Writes continue, or the alarm names
+/// the third disk.
 #[test]
 fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     let alone = Alone::up_on_own_disks();
@@ -147,7 +149,8 @@ fn with_room_on_two_disks_writes_go_on_or_the_third_is_asked_for() {
     session(&info, &info.routers[0].rw).run("CREATE DATABASE room").unwrap();
 }
 
-/// Waits for the alarm's `--unprotected` and runs it as printed; then a client writes. Returns what the status said.
+/// Waits for the alarm's `--unprotected` command and runs it as printed; then a client writes. Returns the status
+/// output.
 pub(crate) fn go_on_alone(lab: &Lab) -> String {
     let said = lab.must_say(&["status"], "--unprotected` lets", RECOVERY).unwrap();
     let advice = said.split('`').find(|part| part.ends_with("--unprotected")).unwrap();

@@ -14,7 +14,7 @@ use quorate_model::mariadb::RouterReport;
 
 use super::{Alone, RECOVERY};
 
-/// Tells the supervisors addresses of these nodes' doors at which nobody listens.
+/// Declares proxy addresses for these nodes at which nothing listens.
 fn misdeclare(lab: &Lab, nodes: &[String]) {
     for id in ["s1", "s2", "s3"] {
         let path = lab.dir().join(format!("conf/{id}.yaml"));
@@ -29,7 +29,8 @@ fn misdeclare(lab: &Lab, nodes: &[String]) {
     }
 }
 
-/// Scenario: The replicas cannot connect to each other. The forecast says before any failure that nobody could take over.
+/// Scenario: The replicas cannot connect to each other. Before any failure, the forecast shows that no replica could
+/// take over.
 #[test]
 fn replicas_that_cannot_reach_each_other_are_no_successors() {
     let alone = Alone::up(&[]);
@@ -72,9 +73,10 @@ fn clients_can_neither_forge_their_address_nor_use_internal_accounts() {
     }
 }
 
-/// It looked healthy, was elected, and stayed elected for good while no replica could acknowledge.
+/// Regression: the node appeared healthy, was elected, and stayed elected although no replica could acknowledge.
 ///
-/// Scenario: The declared address of a replica's door is wrong. The doctor says so, and if it is elected all the same, another node takes over.
+/// Scenario: The declared address of a replica's proxy port is wrong. `doctor` reports it, and if the node is elected
+/// anyway, another one takes over.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected() {
     let alone = Alone::up(&[]);
@@ -110,14 +112,14 @@ async fn a_node_with_an_unreachable_door_is_reported_and_does_not_stay_elected()
     alone.goes_on_without_loss(workload).await;
 }
 
-/// No application could write until an operator asked for a switchover.
+/// Regression: no application could write until an operator requested a switchover.
 ///
-/// Scenario: No router can connect to the primary, and all reach its replicas. It hands over by itself.
+/// Scenario: No router can connect to the primary, but all reach its replicas. It hands over automatically.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_no_router_reaches_hands_over() {
     let alone = Alone::up(&[]);
     let lab = &alone.lab;
-    // Its door lets replicas in, and no router that there is.
+    // Its proxy admits replicas, but none of the existing routers.
     let hidden = lab.status().unwrap().ack_set.swap_remove(0);
     let path = lab.dir().join(format!("conf/{hidden}.yaml"));
     let text = fs::read_to_string(&path).unwrap();
@@ -145,7 +147,7 @@ async fn a_primary_that_no_router_reaches_hands_over() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_at_a_frozen_replica_is_answered_elsewhere() {
     read_at_frozen_replica(nemesis::freeze, &[]).await;
-    // Then no table says that it is gone.
+    // Without a quorum, no route table removes the frozen replica.
     read_at_frozen_replica(nemesis::freeze, &["s1", "s2"]).await;
 }
 

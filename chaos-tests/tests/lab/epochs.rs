@@ -1,4 +1,4 @@
-//! What the supervisors agreed, as `quorate epochs --json` tells it.
+//! The committed epochs, as `quorate epochs --json` reports them.
 
 use std::collections::BTreeSet;
 

@@ -78,7 +78,7 @@ async fn exactly_the_enabled_events_run_on_exactly_the_primary_after_each_failov
         ["runs", "switched_off"].into()
     );
 
-    // What was said last is in the binlog alone when the primary dies.
+    // This last statement exists only in the binlog when the primary dies.
     conn.query_drop("ALTER EVENT switched_off DISABLE").await.unwrap();
     conn.query_drop(event("late", "")).await.unwrap();
     for _ in 0..2 {

@@ -78,7 +78,8 @@ async fn a_thawed_primary_acknowledges_nothing() {
             status.phase == "open" && status.primary.as_ref() != Some(&old)
         })
         .unwrap();
-    // The statement waits in the socket of the stopped server and is there when it wakes, before its agent does.
+    // The statement waits in the stopped server's socket, so the server receives it on resuming, before its agent
+    // resumes.
     let write = async {
         let statement = witness.query_drop("INSERT INTO app.set_writes VALUES (1, 0)");
         tokio::time::timeout(Duration::from_secs(10), statement).await

@@ -1,4 +1,4 @@
-//! What somebody sets by hand on a server, past the supervisors.
+//! Manual changes on a server that bypass the supervisors.
 
 use std::time::Duration;
 
@@ -27,7 +27,8 @@ async fn count(alone: &Alone, node: &str) -> u64 {
         .unwrap()
 }
 
-/// Leaves rows out on a replica with `how`, which no position shows. It must be made anew, and have all of them then.
+/// Uses `how` to make a replica skip rows, which its position does not reveal. It must be rebuilt and then have all
+/// rows.
 async fn left_out(how: &str, named: &str) {
     let alone = Alone::up(&[]);
     let mut client = Conn::new(alone.options()).await.unwrap();
@@ -43,7 +44,8 @@ async fn left_out(how: &str, named: &str) {
     }
     // They wait for the applier, which is to leave them out.
     insert(&mut client).await;
-    // The agent may have seen the setting already, and ended the server to make it anew. The event below says whether it was that.
+    // The agent may already have noticed the setting and stopped the server for the rebuild. The event below confirms
+    // that cause.
     let started = door.query_drop("START SLAVE SQL_THREAD").await;
     assert!(
         matches!(started, Ok(()) | Err(mysql_async::Error::Io(_))),
@@ -64,7 +66,7 @@ async fn left_out(how: &str, named: &str) {
     }
 }
 
-/// Scenario: Somebody sets a replication filter on a replica.
+/// Scenario: An administrator sets a replication filter on a replica.
 #[tokio::test]
 async fn a_replica_with_a_filter_is_made_anew() {
     left_out(
@@ -74,7 +76,7 @@ async fn a_replica_with_a_filter_is_made_anew() {
     .await;
 }
 
-/// Scenario: Somebody lets a replica pass over changes that do not fit its data.
+/// Scenario: An administrator makes a replica ignore changes that do not fit its data.
 #[tokio::test]
 async fn a_replica_that_forgives_differences_is_made_anew() {
     left_out(
@@ -84,7 +86,7 @@ async fn a_replica_that_forgives_differences_is_made_anew() {
     .await;
 }
 
-/// Scenario: Somebody lets a replica skip transactions.
+/// Scenario: An administrator makes a replica skip transactions.
 #[tokio::test]
 async fn a_replica_that_skipped_transactions_is_made_anew() {
     left_out(
@@ -94,7 +96,7 @@ async fn a_replica_that_skipped_transactions_is_made_anew() {
     .await;
 }
 
-/// Scenario: Somebody makes the primary read-only.
+/// Scenario: An administrator makes the primary read-only.
 #[tokio::test]
 async fn a_primary_that_was_made_read_only_takes_writes_again() {
     let alone = Alone::up(&[]);
@@ -123,7 +125,7 @@ async fn a_primary_that_was_made_read_only_takes_writes_again() {
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
 
-/// Loses the primary's machine. Whoever takes over must let clients write.
+/// Loses the primary's machine. The successor must accept writes.
 async fn must_fail_over(alone: &Alone) {
     let before = alone.lab.wait_healthy(RECOVERY).unwrap();
     let lost = before.primary.clone().unwrap();
@@ -140,7 +142,8 @@ async fn must_fail_over(alone: &Alone) {
     alone.lab.wait_healthy(RECOVERY).unwrap();
 }
 
-/// Scenario: Somebody brings another cluster's binlog into the primary, or drops the database `quorate`, and the primary is lost.
+/// Scenario: An administrator replays another cluster's binlog on the primary, or drops the database `quorate`, and the
+/// primary is lost.
 #[tokio::test]
 async fn foreign_server_ids_and_a_dropped_database_keep_nobody_from_leading() {
     let alone = Alone::up(&[]);
@@ -198,7 +201,8 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
         .await
         .unwrap();
     insert(&mut client).await;
-    // Replicas that had stood for two seconds counted as busy, and nobody was elected until the delay was over.
+    // Regression: replicas that had stalled for two seconds counted as busy, and none was elected until the delay was
+    // over.
     alone.lab.must_say(&["doctor"], "MASTER_DELAY", RECOVERY).unwrap();
     let lost = before.primary.clone().unwrap();
     alone.lab.must(&["lab", "freeze", &lost]).unwrap();
@@ -207,7 +211,8 @@ async fn init_connect_and_a_delay_of_the_replicas_hold_up_no_failover() {
     assert_eq!(count(&alone, &alone.primary()).await, ROWS);
 }
 
-/// Scenario: Somebody changes `server_id` and `tx_read_only` on the primary and drops the database `quorate`, and leaves an XA transaction prepared.
+/// Scenario: An administrator changes `server_id` and `tx_read_only` on the primary, drops the database `quorate`, and
+/// leaves an XA transaction prepared.
 #[tokio::test]
 async fn what_somebody_changed_on_the_primary_is_given_back() {
     let alone = Alone::up(&[]);
@@ -252,9 +257,9 @@ async fn what_somebody_changed_on_the_primary_is_given_back() {
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
 
-/// It ended replication without a word.
+/// Regression: the setting silently stopped replication.
 ///
-/// Scenario: Somebody switches `slave_compressed_protocol` on at both replicas. Writes go on.
+/// Scenario: An administrator enables `slave_compressed_protocol` on both replicas. Writes continue.
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_that_ask_for_compression_go_on_acknowledging() {
     let alone = Alone::up(&[]);
@@ -301,9 +306,10 @@ async fn an_elected_primary_that_nobody_follows_opens_alone_once_an_operator_agr
     assert!(said.contains("waiting for the epoch row"), "{said}");
 }
 
-/// All was said to be well, and then no primary could open.
+/// Regression: the cluster was reported healthy, and then no primary could open.
 ///
-/// Scenario: A migration alters Quorate's own tables. A further column harms no failover; the rest is reported, with advice that works.
+/// Scenario: A migration alters Quorate's own tables. An extra column does not affect failover; other changes are
+/// reported, with advice that works.
 #[tokio::test]
 async fn own_tables_that_were_altered_are_written_or_reported() {
     let alone = Alone::up(&[]);

@@ -1,4 +1,4 @@
-//! A lock that somebody holds is not a disk that stalls.
+//! A lock held by a session must not be mistaken for a stalled disk.
 
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ fn a_lock_that_holds_up_commits_is_named_and_deposes_nobody() {
     held(&alone, &["LOCK TABLES quorate.heartbeat WRITE, quorate.probe WRITE"]);
 }
 
-/// Scenario: Somebody locks Quorate's own tables while applications write.
+/// Scenario: A session locks Quorate's own tables while applications write.
 #[test]
 fn a_lock_on_quorates_own_tables_is_not_taken_for_an_outage() {
     let alone = prepared();
@@ -133,9 +133,10 @@ fn reports_on_the_replicas_do_not_keep_them_from_leading() {
     leads_in_spite_of("BEGIN; SELECT * FROM locks.t; SELECT SLEEP(600)", alter);
 }
 
-/// The failover waited for as long as these sessions lived, and the advice was to wait.
+/// Regression: the failover waited for as long as these sessions lived, and the advice was to wait.
 ///
-/// Scenario: On both replicas somebody's open transaction has locked rows that are changed then, and the primary's machine hangs.
+/// Scenario: On both replicas an open transaction has locked rows that are then changed, and the primary's machine
+/// hangs.
 #[test]
 fn row_locks_on_the_replicas_are_named_and_do_not_keep_them_from_leading() {
     let change = |alone: &Alone| {
@@ -204,9 +205,11 @@ fn row_locks_of_several_sessions_on_each_replica_do_not_keep_them_from_leading()
     assert!(before.ack_set.contains(&fail_over(&alone, &before)));
 }
 
-/// The oldest transaction on a table whose name was a part of the statement was named, and ended; the lock stayed.
+/// Regression: the session that was named and killed was the oldest transaction on a table whose name occurred in the
+/// statement; the lock stayed.
 ///
-/// Scenario: On both replicas somebody has locked a table, others have older transactions, and the primary's machine hangs.
+/// Scenario: On both replicas one session has locked a table, others have older transactions, and the primary's machine
+/// hangs.
 #[test]
 fn only_the_session_in_the_way_is_named_and_ended() {
     let alone = prepared();
@@ -264,9 +267,9 @@ fn leads_in_spite_of(statements: &str, then: impl Fn(&Alone)) {
     drop(holders);
 }
 
-/// No write to that table got through, and nobody said why.
+/// Regression: no write to that table succeeded, and the reason was not reported.
 ///
-/// Scenario: Somebody locks a table on the primary, and clients wait for it.
+/// Scenario: A session locks a table on the primary, and clients wait for it.
 #[tokio::test]
 async fn whoever_locks_a_table_that_clients_wait_for_is_named() {
     let alone = Alone::up(&[]);
@@ -310,7 +313,7 @@ struct Sleeper {
 }
 
 impl Sleeper {
-    /// The seconds tell it from the others on that node.
+    /// `seconds` distinguishes this session from the others on the node.
     fn after(alone: &Alone, node: &str, statements: &str, seconds: u32) -> Self {
         let info = alone.lab.info().unwrap();
         let client = Local::run(&info, node, &format!("{statements}; DO SLEEP({seconds})"));
@@ -330,13 +333,13 @@ impl Sleeper {
     }
 }
 
-/// Whether somebody holds a lock on a table of this schema.
+/// Whether a session holds a lock on a table of this schema.
 fn is_locked(info: &Info, node: &str, schema: &str) -> bool {
     let query = format!("SELECT 1 FROM information_schema.METADATA_LOCK_INFO WHERE TABLE_SCHEMA = '{schema}'");
     !ask(info, node, &query).is_empty()
 }
 
-/// A client on a server's own socket, past the door, until it is ended.
+/// A client on a server's own socket, bypassing the agent's proxy. It runs until it is killed.
 struct Local(std::process::Child);
 
 impl Local {
@@ -354,7 +357,8 @@ impl Drop for Local {
     }
 }
 
-/// Scenario: A replica falls behind: a report's transaction stays open before an `ALTER TABLE`, somebody locks a table for a backup, or a large `UPDATE` meets a table without a key.
+/// Scenario: A replica falls behind: a report's transaction stays open before an `ALTER TABLE`, a session locks a table
+/// for a backup, or a large `UPDATE` hits a table without a key.
 #[test]
 fn who_and_what_keeps_a_replica_from_applying_is_named() {
     let alone = prepared();

@@ -92,7 +92,7 @@ impl Alone {
         SetWorkload::options(&info, &info.routers[0].rw).unwrap()
     }
 
-    /// Past the node's door, as somebody on its host who may write to a read-only server.
+    /// Connects without the agent's proxy, as a user on the node's host who may write to a read-only server.
     async fn past_the_door(&self, node: &str) -> Conn {
         let info = self.lab.info().unwrap();
         let admin = &info.accounts["admin"];
@@ -111,7 +111,7 @@ impl Alone {
         workload
     }
 
-    /// Further writes are acknowledged, and all are there.
+    /// Checks that further writes are acknowledged and that none is lost.
     async fn goes_on_without_loss(&self, workload: SetWorkload) {
         workload.wait_for(50, RECOVERY).await.unwrap();
         let history = workload.finish().await.unwrap();
@@ -119,7 +119,8 @@ impl Alone {
         assert!(loss.lost.is_empty(), "{loss:?}");
     }
 
-    /// Kills the primary's server, and waits until the tier is whole again. For a moment after the kill it still looks so.
+    /// Kills the primary's server, and waits until the tier has recovered. The status still shows it as healthy just
+    /// after the kill.
     fn loses_its_primary(&self) -> ClusterStatus {
         let before = self.lab.status().unwrap();
         nemesis::kill_server(&self.lab, before.primary.as_ref().unwrap()).unwrap();

@@ -96,7 +96,8 @@ async fn tables_in_memory_survive_the_end_of_any_server() {
     assert!(!events.contains("rebuild_began"), "{events}");
 }
 
-/// Scenario: The primary dies while both replicas have just started, and none of them has the rows of a table with `ENGINE=MEMORY`: all servers agree that it is empty, and `doctor` says so.
+/// Scenario: The primary dies just after both replicas have started, so neither has the rows of a table with
+/// `ENGINE=MEMORY`: all servers agree that it is empty, and `doctor` reports it.
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_that_no_server_has_any_more_are_gone_everywhere() {
     let alone = Alone::up(&[]);

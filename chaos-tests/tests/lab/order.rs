@@ -12,7 +12,7 @@ use super::{Alone, RECOVERY};
 /// Writes that are watched.
 const WRITES: u64 = 200;
 
-/// `strace` on a running process, which `scripts/setup.sh --dev` installs; ends when told to.
+/// `strace`, attached to a running process until it is stopped. `scripts/setup.sh --dev` installs it.
 struct Trace {
     child: Child,
     file: std::path::PathBuf,
@@ -60,7 +60,7 @@ async fn a_replica_flushes_relay_logs_and_promises_before_it_tells_of_them() {
     let trace = trace.finish();
     promises_are_flushed(&trace);
     let rule = Rule {
-        // A lab's relay listens beside its door.
+        // In a lab, the relay port follows the proxy port.
         heard: format!("TCP:[127.0.0.1:{}->", port(&replica.door) + 1),
         file: "/relay.0".to_owned(),
         told: format!("->127.0.0.1:{}]", port(&info.node(&primary).unwrap().door)),
@@ -71,7 +71,7 @@ async fn a_replica_flushes_relay_logs_and_promises_before_it_tells_of_them() {
     assert_eq!(found.broken, Vec::<String>::new(), "told before it was flushed");
 }
 
-/// That the agent waits for the write to return before it tells anybody is a test of its own, beside the agent's memory.
+/// A separate test in the agent checks that it reports a promise only after the write has returned.
 fn promises_are_flushed(trace: &str) {
     let calls = trace
         .lines()

@@ -38,7 +38,8 @@ async fn write(alone: &Alone, sql: &str) {
 
 /// Three machines, each with a supervisor and a database.
 ///
-/// Scenario: A machine comes back after a power cut, and the one with the primary freezes before it was heard of there.
+/// Scenario: A machine restarts after a power cut, and the primary's machine freezes before the restarted supervisor
+/// has had a report from it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_was_restarted_helps_to_replace_a_frozen_primary() {
     let alone = Alone::up(&["--restart-delay", "2s"]);
@@ -89,8 +90,8 @@ async fn a_primary_that_is_back_leads_again_while_the_replicas_apply_for_minutes
     assert_eq!(conn.query_first::<u64, _>(read).await.unwrap(), Some(20_001));
 }
 
-/// A privilege that is revoked on the primary is revoked everywhere, and without a primary nobody can grant it. So each server gives it
-/// back when it starts.
+/// A privilege that is revoked on the primary is revoked everywhere, and cannot be granted without a primary. So each
+/// server restores it when it starts.
 ///
 /// Scenario: The agents' account lacks a privilege on every node when the primary crashes.
 #[tokio::test(flavor = "multi_thread")]
@@ -130,9 +131,10 @@ async fn a_privilege_that_all_nodes_lack_is_back_after_a_restart_and_blocks_no_f
     lab.wait_sound(RECOVERY).unwrap();
 }
 
-/// Whoever was elected then could not open, since no replica got in, and no server takes accounts while it is read-only.
+/// Regression: the elected node could not open, because no replica could log in and a read-only server accepts no new
+/// accounts.
 ///
-/// Scenario: Somebody drops the accounts of replicas and routers on the primary, which crashes later.
+/// Scenario: An administrator drops the accounts of replicas and routers on the primary, which crashes later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failover_without_the_account_of_the_replicas_ends_by_itself() {
     let alone = Alone::up(&[]);
@@ -151,9 +153,10 @@ async fn a_failover_without_the_account_of_the_replicas_ends_by_itself() {
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
 }
 
-/// The server says that semi-sync is on, and it is not until the receiving thread starts again. The next loss stopped all writes.
+/// The server reports semi-sync as on, but it is off until the IO thread restarts. Regression: the next loss of a node
+/// stopped all writes.
 ///
-/// Scenario: Somebody restarts a replica's receiving thread while its acknowledgements are switched off.
+/// Scenario: An administrator restarts a replica's IO thread while its acknowledgements are switched off.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_receives_without_acknowledging_is_attached_anew() {
     let alone = Alone::up(&[]);
@@ -182,9 +185,9 @@ async fn a_replica_that_receives_without_acknowledging_is_attached_anew() {
     nemesis::thaw(lab, other).unwrap();
 }
 
-/// They have received all that was acknowledged and applied none of it, and nobody else has it.
+/// The replicas have received all acknowledged writes but applied none, and no other node has them.
 ///
-/// Scenario: Somebody stopped the appliers of both replicas, and the primary's machine freezes.
+/// Scenario: An administrator has stopped the appliers of both replicas, and the primary's machine freezes.
 #[tokio::test(flavor = "multi_thread")]
 async fn appliers_that_somebody_stopped_go_on_when_the_primary_is_gone() {
     let alone = Alone::up(&[]);
@@ -255,7 +258,7 @@ async fn two_lost_replicas_are_told_as_what_they_are() {
     assert!(text.contains("every replica is missing"), "{text}");
 }
 
-/// Those who are in are served; `SELECT 1` over a connection that one has says nothing of those who are not.
+/// Connected clients are still served, so `SELECT 1` on an existing connection does not detect this.
 ///
 /// Scenario: The primary has no file descriptor left for a new client.
 #[tokio::test(flavor = "multi_thread")]
@@ -271,7 +274,7 @@ async fn a_primary_that_lets_nobody_in_is_replaced() {
     alone.lab.wait_healthy(RECOVERY).unwrap();
 }
 
-/// Scenario: Somebody lowers `max_connections` on the primary below the connections that it has.
+/// Scenario: An administrator lowers `max_connections` on the primary below its current number of connections.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_limit_that_lets_nobody_in_is_lifted() {
     let alone = Alone::up(&[]);
@@ -297,9 +300,11 @@ async fn a_limit_that_lets_nobody_in_is_lifted() {
     assert_eq!(alone.lab.status().unwrap().epoch, before.epoch, "nobody was deposed");
 }
 
-/// All was said to be well; then whoever took over waited for replicas that it refused, until a person came.
+/// Regression: the cluster was reported healthy; then the successor waited for replicas whose logins it refused, until
+/// an operator intervened.
 ///
-/// Scenario: Somebody changes the passwords of the accounts of replicas and routers on the primary, which crashes later.
+/// Scenario: An administrator changes the passwords of the accounts of replicas and routers on the primary, which
+/// crashes later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
     let alone = Alone::up(&[]);
@@ -327,9 +332,10 @@ async fn a_failover_with_another_password_of_the_replicas_ends_by_itself() {
     write(&alone, "CREATE DATABASE IF NOT EXISTS app").await;
 }
 
-/// No client got in, and `doctor` said that every guarantee holds.
+/// Regression: no client could log in, and `doctor` reported no finding.
 ///
-/// Scenario: The routers' account is locked, and a router is restarted. `status` and `doctor` tell of both until it is unlocked.
+/// Scenario: The routers' account is locked, and a router is restarted. `status` and `doctor` report both until it is
+/// unlocked.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_router_that_cannot_log_in_is_reported() {
     let alone = Alone::up(&[]);

@@ -20,7 +20,7 @@ const STRAY: u64 = 7;
 /// READ ONLY ADMIN in `mysql.global_priv`. The lab's accounts for people lack it, for the reason that the first test shows.
 const READ_ONLY_ADMIN: u64 = 1 << 33;
 
-/// A session of somebody who may write to a replica.
+/// A session of a user who may write to a replica.
 async fn stranger(alone: &Alone, primary: &str, replica: &str) -> Conn {
     let mut granting = alone.past_the_door(primary).await;
     let access = format!("JSON_VALUE(Priv, '$.access') | {READ_ONLY_ADMIN}");
@@ -37,7 +37,7 @@ async fn stranger(alone: &Alone, primary: &str, replica: &str) -> Conn {
     alone.past_the_door(replica).await
 }
 
-/// Somebody with all rights writes to a replica, into the history that everybody shares.
+/// Writes to a replica with all privileges, into the history that all nodes share.
 async fn write_past_the_door(alone: &Alone, primary: &str, replica: &str, sql: &str) {
     let mut stranger = stranger(alone, primary, replica).await;
     stranger.query_drop("SET SESSION gtid_domain_id = 0").await.unwrap();
@@ -66,7 +66,7 @@ fn quarantine(alone: &Alone, node: &str) -> Vec<PathBuf> {
     entries.map(|entry| entry.unwrap().path()).collect()
 }
 
-/// Scenario: Somebody writes to a replica past its door, as a user who may write to a read-only server.
+/// Scenario: A user who may write to a read-only server writes to a replica, bypassing the agent's proxy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_diverged_is_rebuilt_by_itself_while_writes_go_on() {
     let alone = Alone::up(&[]);
@@ -271,9 +271,10 @@ impl Stopped {
     }
 }
 
-/// The server logs the new name of a temporary table that replicas never had. Both go on receiving, so each may be away in its turn.
+/// The server logs the rename of a temporary table that the replicas never had. Both keep receiving, so they can be
+/// rebuilt in turn.
 ///
-/// Scenario: Somebody renames a temporary table, and both replicas stop for good.
+/// Scenario: A client renames a temporary table, and both replicas stop permanently.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_replicas_that_cannot_go_on_are_rebuilt_one_after_the_other() {
     let stopped = Stopped::new().await;
@@ -287,9 +288,10 @@ async fn two_replicas_that_cannot_go_on_are_rebuilt_one_after_the_other() {
     survives(alone, stopped.workload, before).await;
 }
 
-/// Nobody else can apply everything, so it leads again; its replicas can receive and acknowledge all the same, and are made anew then.
+/// No other node can apply everything, so it becomes primary again. Its replicas can still receive and acknowledge, and
+/// are then rebuilt.
 ///
-/// Scenario: Both replicas stop for good, and the primary crashes before they are rebuilt.
+/// Scenario: Both replicas stop permanently, and the primary crashes before they are rebuilt.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_crashes_while_both_replicas_cannot_go_on_leads_again() {
     let stopped = Stopped::new().await;
@@ -304,7 +306,7 @@ async fn a_primary_that_crashes_while_both_replicas_cannot_go_on_leads_again() {
     survives(alone, stopped.workload, &after).await;
 }
 
-/// Nobody is left that could acknowledge, and that cannot change by itself: an operator lets the primary go on alone.
+/// No replica is left to acknowledge, which cannot resolve itself: an operator lets the primary continue alone.
 ///
 /// Scenario: The data files of both replicas are damaged at once.
 #[tokio::test(flavor = "multi_thread")]
@@ -337,7 +339,8 @@ async fn two_damaged_replicas_are_made_anew_once_an_operator_agrees() {
     survives(&alone, workload, &before).await;
 }
 
-/// The primary was killed because the only replica that could acknowledge had no stream, and nobody could take its place any more.
+/// Regression: the primary was killed because the only replica that could acknowledge was not replicating, and no node
+/// could replace it.
 ///
 /// Scenario: One replica has lost a table's file, and then the data directory of the other one is deleted.
 #[tokio::test(flavor = "multi_thread")]
@@ -406,7 +409,8 @@ async fn a_replica_whose_server_hangs_is_restarted_when_the_primary_is_lost() {
     a_hung_server_is_restarted(nemesis::freeze_server, nemesis::freeze).await;
 }
 
-/// The last one has everything and nobody to acknowledge what it writes. It waited for ever, whatever an operator said.
+/// The last node has all data but no replica to acknowledge its writes. Regression: it waited indefinitely, even with
+/// an operator's consent.
 ///
 /// Scenario: Two of three machines are lost one after the other, the primary's last; they come back much later.
 #[tokio::test(flavor = "multi_thread")]
@@ -506,7 +510,8 @@ async fn replicas_that_stop_at_a_transaction_lead_once_they_pass_over_it() {
     survives(&alone, workload, &after).await;
 }
 
-/// Its tail was cut off when it started, since nobody could say who had it; then it was asked for, and nobody could lead any more.
+/// Regression: its tail was truncated at its start, because it was unknown which nodes had it; then the tail was
+/// required, and no node could become primary.
 ///
 /// Scenario: The data directories of both replicas are deleted under load, and then the primary's server is killed.
 #[tokio::test(flavor = "multi_thread")]
@@ -527,9 +532,11 @@ async fn a_primary_that_is_all_that_is_left_comes_back_with_everything() {
     survives(&alone, workload, &after).await;
 }
 
-/// The commits that waited were cut off at its start, and then asked for: nobody led until its agent was restarted.
+/// Regression: the waiting commits were truncated at its start and then required, so there was no primary until its
+/// agent was restarted.
 ///
-/// Scenario: One replica is away and the other loses its disk, so that the ack set is empty. Then the primary's server is killed, and the first comes back.
+/// Scenario: One replica is down and the other loses its disk, so that the ack set is empty. Then the primary's server
+/// is killed, and the first comes back.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_crashes_with_an_empty_ack_set_leads_again() {
     let alone = Alone::up(&["--restart-delay", "2s"]);

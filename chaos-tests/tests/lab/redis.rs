@@ -78,7 +78,7 @@ fn is_whole(status: &RedisStatus) -> bool {
     status.served == SLOTS && status.troubles.iter().all(|trouble| trouble.code == "disk.filling")
 }
 
-/// Redis alone waits for ever then: nobody can be elected.
+/// Redis alone would wait indefinitely, because no election can get a majority.
 ///
 /// Scenario: Two of three masters of a Redis Cluster die at once, and come back later.
 #[tokio::test(flavor = "multi_thread")]
@@ -126,8 +126,8 @@ fn takeovers_from(status: &RedisStatus, master: &str) -> usize {
         .count()
 }
 
-/// Scenario: All supervisors are restarted. They still tell of a Redis takeover before that and of one meanwhile, and find the cluster
-/// although no configured address leads to it. So does a router that is started then.
+/// Scenario: All supervisors are restarted. They still report a Redis takeover from before the restart and one during
+/// it, and find the cluster although no configured address leads to it. So does a router that is started then.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_map_of_a_redis_cluster_outlasts_all_supervisors() {
     let alone = Alone::up(&["--redis", "6", "--restart-delay", "never"]);

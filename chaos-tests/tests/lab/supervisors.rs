@@ -33,8 +33,8 @@ async fn one_supervisor_less_changes_nothing_and_writes_keep_their_connections()
     assert_eq!((after.epoch, after.primary), (before.epoch, before.primary));
 }
 
-/// While a member of the ack set is missing and nobody saw the old primary's binlog end, no election is safe. So the failover stands in
-/// its first phase however fast or slow the machine is, and the next leader goes on from the log.
+/// No election is safe while a member of the ack set is missing and the end of the old primary's binlog is unknown. So
+/// the failover stays in its first phase regardless of the machine's speed, and the next leader continues from the log.
 ///
 /// Scenario: The leading supervisor dies in the middle of a failover, before a new primary is chosen.
 #[tokio::test(flavor = "multi_thread")]
@@ -68,8 +68,9 @@ async fn a_failover_whose_leader_dies_while_revoking_is_completed_by_the_next() 
     assert!(lab.wait_healthy(RECOVERY).unwrap().epoch > before.epoch);
 }
 
-/// With the old primary and the router frozen nobody confirms that its readers are gone, so an elected primary waits for the end
-/// of the lease. A failpoint keeps the epoch from opening until the leader is dead, however slow the machine is.
+/// With the old primary and the router frozen, neither confirms that its readers are gone, so the elected primary waits
+/// for the lease to expire. A failpoint keeps the epoch from opening until the leader is dead, however slow the machine
+/// is.
 ///
 /// Scenario: The leading supervisor dies in the middle of a failover, after a new primary was chosen.
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +110,8 @@ async fn a_failover_whose_leader_dies_while_elected_is_completed_by_the_next() {
     assert_ne!(lab.wait_healthy(RECOVERY).unwrap().primary, Some(old));
 }
 
-/// It called the cluster blocked, or forming, and advised restoring Raft logs. Asked together with a better informed one, it was believed.
+/// Regression: it reported the cluster as blocked or forming, and advised restoring Raft logs. Its reply was even
+/// preferred to that of a better informed supervisor.
 ///
 /// Scenario: A supervisor that has missed a switchover, or lost its disk, reaches the agents and no other supervisor.
 #[tokio::test(flavor = "multi_thread")]

@@ -22,7 +22,7 @@ const STEP: u64 = 40;
 pub(super) struct Sidecar(Child);
 
 impl Sidecar {
-    /// The next version, told to take over.
+    /// Starts the next version, which takes over from the running one.
     pub(super) fn start(program: &Path, conf: &Path) -> Self {
         let child = Command::new(program)
             .args(["route", "--take-over", "--config"])

@@ -123,7 +123,7 @@ async fn versions_meet_in_any_order_and_part_again() {
     lab.must_say(&["events"], "write format 4 now", RECOVERY).unwrap();
     tier.workload.wait_for(STEP, RECOVERY).await.unwrap();
 
-    // It votes, applies nothing that it does not understand, and says so. Nobody waits for it.
+    // It votes, applies no entry that it does not understand, and reports this. The others do not wait for it.
     fs::remove_file(lab.dir().join("programs/s3")).unwrap();
     lab.must(&["lab", "restart", "s3"]).unwrap();
     lab.must(&["switchover", "--why", "something for the log"]).unwrap();

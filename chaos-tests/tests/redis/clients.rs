@@ -52,7 +52,7 @@ fn tensors(world: &World) -> Result<()> {
             insert.push((0..size).map(|nth: usize| (nth % 251) as u8).collect());
         }
         let mut found = Vec::new();
-        // While it is slow, a cache may drop what it is given, and say that it has nothing.
+        // While it is slow, a cache may drop writes and report misses.
         world.until("the tensor", || {
             wire.send(std::slice::from_ref(&insert))?;
             ensure!(wire.next()? == Value::Okay);
@@ -165,7 +165,7 @@ fn channels(world: &World) -> Result<()> {
     )
 }
 
-/// Scenario: A Redis client asks for 1 GB at once and reads slowly: others are served meanwhile.
+/// Scenario: A Redis client requests 1 GB at once and reads slowly: others are served meanwhile.
 fn slow_reader(world: &World) -> Result<()> {
     const SIZE: usize = 1_000_000;
     let mut slow = Wire::open(&world.router()?)?;
@@ -188,7 +188,7 @@ fn slow_reader(world: &World) -> Result<()> {
 /// Scenario: A Redis client logs in with a user of its own, and may do what that user may.
 fn logins(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
-    // Every node is told.
+    // The router sends this to every node.
     wire.must("ACL SETUSER reader on >secret ~open:* +@read +ping", &Value::Okay)?;
     wire.must("SET open:a 1", &Value::Okay)?;
     ensure!(matches!(wire.ask("AUTH reader wrong")?, Value::ServerError(error) if error.code() == "WRONGPASS"));
@@ -222,7 +222,7 @@ fn notifications(world: &World) -> Result<()> {
     writer.must("CONFIG SET notify-keyspace-events ", &Value::Okay)
 }
 
-/// Scenario: A client that waits at a Redis queue leaves: the next element stays for somebody else.
+/// Scenario: A client that is blocked on a Redis queue disconnects: the next element stays for another client.
 fn leaves(world: &World) -> Result<()> {
     let mut writer = Wire::open(&world.router()?)?;
     for nth in 0..5 {
@@ -243,7 +243,7 @@ fn leaves(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A browser is led to the Redis port: its connection ends, and nobody else's.
+/// Scenario: A browser is directed to the Redis port: only its own connection is closed.
 fn browser(world: &World) -> Result<()> {
     let mut writer = Wire::open(&world.router()?)?;
     for _ in 0..20 {

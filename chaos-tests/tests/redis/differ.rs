@@ -188,7 +188,7 @@ fn ordered(command: &str, value: Value) -> Value {
             Value::Map(items)
         }
         Value::Int(_) if command.starts_with("WAIT") => Value::Int(0),
-        // What ends in so long has been said to the two servers at two moments.
+        // A relative TTL reached the two servers at different times.
         Value::Int(at) if command.starts_with("EXPIRETIME") && at > 0 && at != AT_UNIX_S => Value::Int(1),
         value => value,
     }

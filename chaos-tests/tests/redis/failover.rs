@@ -37,7 +37,7 @@ pub(crate) const CASES: &[Case] = &[
 
 /// Before and after a fault.
 const MEANWHILE: Duration = Duration::from_secs(1);
-/// Scenario: A Redis master is killed under load: no client sees an error, and what was confirmed is there.
+/// Scenario: A Redis master is killed under load: no client sees an error, and no confirmed write is lost.
 fn dies(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 8)?;
     for key in ["a", "b", "c"] {
@@ -50,7 +50,8 @@ fn dies(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The same while clients count: each step is confirmed, or said to be uncertain, and never counted twice.
+/// Scenario: The same while clients increment counters: each increment is confirmed or reported as uncertain, and never
+/// applied twice.
 fn increments(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Increment, 8)?;
     for key in ["a", "b"] {
@@ -121,7 +122,8 @@ fn stood_still(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A Redis master's disk is replaced while no supervisor is there: its replica keeps the data and leads, and the server joins again.
+/// Scenario: A Redis master's disk is replaced while no supervisor is available: its replica keeps the data and takes
+/// over, and the server rejoins.
 fn disk(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 4)?;
     sleep(MEANWHILE);
@@ -136,7 +138,8 @@ fn disk(world: &World) -> Result<()> {
     world.whole()
 }
 
-/// Scenario: A Redis master's disk is replaced and somebody takes it into the cluster, while the only replica hangs: that one keeps the data when it wakes up.
+/// Scenario: A Redis master's disk is replaced and an administrator adds it to the cluster, while the only replica
+/// hangs: the replica keeps the data when it resumes.
 fn asleep(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
     wire.must("SET a kept", &Value::Okay)?;
@@ -184,7 +187,8 @@ pub(crate) fn another(world: &World, key: &str) -> Result<Server> {
         .context("one master has every key")
 }
 
-/// Scenario: A Redis server loses its `nodes.conf` with the copy of it, and keeps its data: the others are mended as ever, and an operator takes it in again.
+/// Scenario: A Redis server loses its `nodes.conf` and the copy of it, but keeps its data: the others are repaired as
+/// usual, and an operator adds it again.
 fn memory(world: &World) -> Result<()> {
     let load = Load::start(world, Writes::Set, 4)?;
     sleep(MEANWHILE);
@@ -220,7 +224,8 @@ fn memory(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Scenario: Somebody takes slots from every Redis node (`CLUSTER DELSLOTS`): they go back to whoever has their keys.
+/// Scenario: An administrator unassigns slots on every Redis node (`CLUSTER DELSLOTS`): they return to the master that
+/// has their keys.
 fn unowned(world: &World) -> Result<()> {
     // `fix` assigns no slot while a known node is absent, and other cases leave the IDs of replaced nodes behind.
     for server in world.servers()? {
@@ -244,7 +249,8 @@ fn unowned(world: &World) -> Result<()> {
     wire.must("GET a", &text("1"))
 }
 
-/// Scenario: A Redis master has reached its `maxmemory` and refuses writes: the doctor says so, and no slots are moved to it.
+/// Scenario: A Redis master has reached its `maxmemory` and refuses writes: `doctor` reports it, and no slots are moved
+/// to it.
 fn full(world: &World) -> Result<()> {
     let (master, other) = (world.master("a")?, another(world, "a")?);
     let mut wire = Wire::open(&master.address)?;
@@ -274,7 +280,8 @@ fn busy(world: &World) -> Result<()> {
     world.whole()
 }
 
-/// Scenario: A Redis master and its replica hang together: clients get an error in the end, others are served, and the doctor says so.
+/// Scenario: A Redis master and its replica hang together: their clients eventually get an error, others are served,
+/// and `doctor` reports it.
 fn both_hang(world: &World) -> Result<()> {
     let master = world.master("a")?;
     let mut servers = world.replicas(&master)?;
@@ -316,7 +323,7 @@ fn transaction(world: &World) -> Result<()> {
     world.kill(&world.master("{t}a")?)?;
     wire.must("MULTI", &Value::Okay)?;
     wire.must("INCR {t}a", &Value::SimpleString("QUEUED".to_owned()))?;
-    // Nobody remembers whether the key has changed, so it counts as changed.
+    // It is no longer known whether the key has changed, so it counts as changed.
     wire.must("EXEC", &Value::Nil)?;
     wire.must("GET {t}a", &text("2"))?;
     world.whole()
@@ -356,9 +363,11 @@ fn channels(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// The second `WAIT` asked some other master, and after a takeover the new one vouched for what it never had.
+/// Regression: the second `WAIT` went to another master, and after a takeover the new master vouched for a write that
+/// it never had.
 ///
-/// Scenario: A Redis master dies with a write that no replica has: `WAIT` confirms it to nobody, however often it is asked.
+/// Scenario: A Redis master dies with a write that no replica has: `WAIT` never confirms it, however often it is
+/// called.
 fn vouched(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
     for key in ["a", "b", "c"] {
@@ -369,7 +378,7 @@ fn vouched(world: &World) -> Result<()> {
         let hanging = World::hang(&world.replicas(&master)?);
         // What was sent to them would still arrive.
         Wire::open(&master.address)?.ask("CLIENT KILL TYPE replica")?;
-        // To the parent that looks like a takeover, so it keeps its fence. This is about a master without one.
+        // The agent mistakes that for a takeover and keeps its fence. This test needs an unfenced master.
         world.until("a write without a replica", || {
             Wire::open(&master.address)?.ask("CONFIG SET min-replicas-to-write 0")?;
             wire.must(&format!("SET {key} new"), &Value::Okay).map(|()| true)
@@ -398,7 +407,7 @@ fn queue(world: &World) -> Result<()> {
     waiting.send(&[words("BLPOP queue 60")])?;
     sleep(MEANWHILE);
     world.kill(&master)?;
-    // The time-out began anew, and clients gave up on their sockets before it ended.
+    // Regression: the timeout restarted, and clients gave up on their sockets before it ended.
     let mut seen = String::new();
     world.until("BLPOP at the successor", || {
         seen = std::iter::repeat_with(|| successor.next().map(|line| format!("{line:?}")))

@@ -23,7 +23,8 @@ fn damaged() -> impl Iterator<Item = Vec<u8>> {
     })
 }
 
-/// Scenario: Redis clients send malformed requests, and one asks for a status line of 100 KB: the connection that they share with others stays open and in step.
+/// Scenario: Redis clients send malformed requests, and one requests a status line of 100 KB: the connection that they
+/// share with others stays open and in sync.
 fn malformed(_: &World) -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;

@@ -1,4 +1,4 @@
-//! Several failures at once, restarts, and damaged files. Nobody helps.
+//! Several failures at once, restarts, and damaged files, with no operator action.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -87,7 +87,8 @@ fn three(world: &World) -> Result<()> {
     masters_die(world, 3)
 }
 
-/// Scenario: Two Redis masters die while the supervisors hang. These wake up when Redis calls the cluster down, and mend it.
+/// Scenario: Two Redis masters die while the supervisors hang. The supervisors resume after Redis has marked the
+/// cluster as down, and repair it.
 fn late(world: &World) -> Result<()> {
     survives(world, || {
         let (masters, supervisors) = (masters(world)?, world.freeze_supervisors()?);

@@ -49,7 +49,8 @@ fn under_load(address: &str, key: &str, change: impl FnOnce() -> Result<()>) -> 
     })
 }
 
-/// Scenario: 10,000 Redis clients connect, ask once and stay idle: each costs the router less than 40 KB, and all are served afterwards.
+/// Scenario: 10,000 Redis clients connect, send one command and stay idle: each costs the router less than 40 KB, and
+/// all are served afterwards.
 fn idle(_: &World) -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
@@ -162,7 +163,8 @@ fn login(_: &World) -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The router is told to reach Redis by TLS, at another port, under load: clients stay connected, and the plain port can be closed.
+/// Scenario: The router is reconfigured under load to reach Redis by TLS, at another port: clients stay connected, and
+/// the plain port can be closed.
 fn tls(_: &World) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let authority = Authority::create(&folder.path().join("pki"), "test")?;
@@ -197,7 +199,8 @@ fn tls(_: &World) -> Result<()> {
     router.open()?.must("WATCH a", "OK")
 }
 
-/// Scenario: A Redis master redirects to a node whose address it has lost (`MOVED … :0`): the router does not follow, says why, and serves the other slots.
+/// Scenario: A Redis master redirects to a node whose address it has lost (`MOVED … :0`): the router does not follow,
+/// reports why, and serves the other slots.
 fn no_address(_: &World) -> Result<()> {
     let masters = Masters::start(3, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 500)?;

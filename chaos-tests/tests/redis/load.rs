@@ -1,4 +1,4 @@
-//! Clients that write all the time, and remember what they were told.
+//! Clients that write continuously and record the replies.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,7 +23,7 @@ pub(crate) enum Writes {
     Watched,
 }
 
-/// What one client was told of its keys: the last value confirmed, and how many writes nobody can tell of.
+/// One client's record of its keys: the last confirmed value, and the number of uncertain writes.
 #[derive(Debug, Default)]
 struct Told {
     confirmed: Vec<u64>,
@@ -64,7 +64,7 @@ impl Load {
         world.until("further writes", || Ok(self.answered.load(Ordering::Relaxed) >= wanted))
     }
 
-    /// Ends them and looks at what is there. Says how many writes were uncertain.
+    /// Stops the clients and checks the stored values. Returns the number of uncertain writes.
     pub(crate) fn check(mut self, world: &World) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         let mut wire = Wire::open(&world.router()?)?;
@@ -95,7 +95,7 @@ impl Load {
     }
 }
 
-/// A test that fails must not leave anybody who writes.
+/// A failing test must not leave writers running.
 impl Drop for Load {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
@@ -141,7 +141,7 @@ fn work(address: &str, client: u64, writes: Writes, stop: &AtomicBool, answered:
                     told.confirmed[key as usize] = now.unsigned_abs();
                 }
                 Value::Int(_) | Value::Array(_) => told.confirmed[key as usize] += 1,
-                // Nobody could say whether the key had changed.
+                // It was unknown whether the key had changed.
                 Value::Nil if writes == Writes::Watched => {}
                 Value::ServerError(error) if error.code() == "UNCERTAIN" && writes != Writes::Set => {
                     told.uncertain[key as usize] += 1;

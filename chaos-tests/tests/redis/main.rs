@@ -1,16 +1,16 @@
-//! The Redis router on real servers: a cluster of six that looks like one server, also while its masters die.
+//! The Redis router on real servers: a cluster of six behaves like one server, even while its masters die.
 //!
 //! ```text
-//!   differ     random commands, to one server and through the router: the same answers
-//!   clients    what applications do: transactions, channels, queues, walks, scripts, large values
+//!   differ     random commands, to one server and through the router: the same replies
+//!   clients    application patterns: transactions, channels, queues, scans, scripts, large values
 //!   suite      commands that concern all masters or a busy one
-//!   garbage    requests that are no RESP
+//!   garbage    requests that are not valid RESP
 //!   refusals   a master that lacks a replica refuses writes
 //!   users      ACL users with key prefixes
 //!   live       settings and slots change while the router serves
 //!   libraries  client libraries of five languages
-//!   members    servers join and leave, and slots change hands, under load
-//!   tls        the same encrypted, in a lab of its own
+//!   members    servers join and leave, and slots migrate, under load
+//!   tls        the same with TLS, in a separate lab
 //!   control    a planned handover and a Raft leader change under load
 //!   failover   the same while masters are killed and frozen
 //!   healing    several failures at once, restarts, and damaged files
@@ -20,7 +20,7 @@
 //!   durability replicated writes (no lab)
 //!   pacing     random sizes and pacing, compared with one server (no lab)
 //! ```
-//! One lab serves the other tests, one after the other; those that kill come last. Nothing here asserts a time.
+//! The other tests share one lab and run in sequence; those that kill servers come last. No test asserts a duration.
 
 mod buffers;
 mod cache;

@@ -27,7 +27,7 @@ pub(crate) const CASES: &[Case] = &[
 
 /// Keys that are on their way beside those of the load.
 const KEYS: usize = 5000;
-/// Until all nodes have heard from a master again.
+/// The time until all nodes have received gossip from a master again.
 const LEARNT: Duration = Duration::from_secs(2);
 
 /// An empty server that is no part of the cluster yet.
@@ -141,9 +141,10 @@ fn rivals(world: &World) -> Result<()> {
     all_there(world)
 }
 
-/// The next master knew nothing of the move. It took back slots that had arrived, whose keys were then deleted, and began the keys anew that had left.
+/// Regression: the next master did not know of the migration. It took back migrated slots, whose keys were then
+/// deleted, and recreated keys that had already moved.
 ///
-/// Scenario: A Redis master is killed while slots move from it to another one.
+/// Scenario: A Redis master is killed while slots migrate from it to another one.
 fn torn(world: &World) -> Result<()> {
     amid_moves(world, |master| World::signal(master, Signal::KILL))
 }
@@ -208,9 +209,10 @@ fn amid_moves(world: &World, end: impl Fn(&Server) -> Result<()>) -> Result<()> 
     Ok(())
 }
 
-/// Its replica remembered that, and gave them back to it, empty, when it returned.
+/// Regression: its replica remembered the unassignment, and returned the slots to it, empty, when it came back.
 ///
-/// Scenario: Somebody takes slots from a Redis master (`CLUSTER DELSLOTS`), which gets them back, and is killed later.
+/// Scenario: An administrator unassigns slots of a Redis master (`CLUSTER DELSLOTS`), which gets them back, and is
+/// killed later.
 fn given_up(world: &World) -> Result<()> {
     let mut wire = Wire::open(&world.router()?)?;
     for round in 0..2 {

@@ -121,9 +121,10 @@ fn give_up(_: &World) -> Result<()> {
     store.must("GET a", "1")
 }
 
-/// It was told `CLUSTERDOWN`, at which a Celery worker ends.
+/// Regression: the worker got `CLUSTERDOWN`, on which a Celery worker exits.
 ///
-/// Scenario: A worker polls a Redis queue whose slot is not served for longer than `wait_ms`. It gets its job afterwards, and no error.
+/// Scenario: A worker polls a Redis queue whose slot is not served for longer than `wait_ms`. It gets its job
+/// afterwards, and no error.
 fn worker(_: &World) -> Result<()> {
     let masters = Masters::start(1, &[])?;
     let router = Router::start(&binary()?, &masters.addresses, |side| side.wait_ms = 500)?;

@@ -16,12 +16,13 @@ pub(crate) const CASES: &[Case] = &[
     ("s48_the_first_command_reaches_all_masters", first),
 ];
 
-/// Scenario: A client asks a router that has just started for the number of keys, while one master is slow to answer: all masters are counted.
+/// Scenario: A client requests the number of keys from a router that has just started, while one master is slow to
+/// respond: all masters are counted.
 fn first(_: &World) -> Result<()> {
     let masters = Masters::start(2, &[])?;
     masters.open(0)?.must("SET b 1", "OK")?;
     masters.open(1)?.must("SET a 1", "OK")?;
-    // The router's first look waits for it.
+    // The router's first poll waits for it.
     masters.open(1)?.must("CLIENT PAUSE 1500", "OK")?;
     let router = Router::start(&binary()?, &masters.addresses, |_| {})?;
     ensure!(router.keys_at_start == 2, "{} keys were counted", router.keys_at_start);

@@ -12,7 +12,7 @@ use crate::world::{ANSWER_MAX, Wire, World};
 
 pub(crate) const CASES: &[Case] = &[("everything_is_encrypted", encrypted)];
 
-/// As somebody who has a certificate.
+/// Sends a command as a client with a certificate.
 fn ask(lab: &Lab, address: &str, words: &[&str]) -> Result<String> {
     let (host, port) = address.rsplit_once(':').context("no port")?;
     let file = |name: &str| lab.dir().join("pki").join(name);
@@ -27,7 +27,8 @@ fn ask(lab: &Lab, address: &str, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8(command.output()?.stdout)?.trim().to_owned())
 }
 
-/// Scenario: A Redis Cluster that takes encrypted connections only: it is formed, served, mended and balanced, and clients encrypt or not.
+/// Scenario: A Redis Cluster accepts only TLS connections: it is formed, served, repaired and rebalanced, for clients
+/// with and without TLS.
 fn encrypted(world: &World) -> Result<()> {
     let lab = Lab::up_with(&binary()?, &["--redis", "6", "--redis-tls", "--restart-delay", "1s"])?;
     let info = lab.info()?;

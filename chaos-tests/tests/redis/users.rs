@@ -45,7 +45,8 @@ fn log_in(address: &str, user: &str) -> Result<Connection> {
     Ok(client)
 }
 
-/// Scenario: Two Redis users may each use one key prefix: through the router neither reads, changes or hears what is the other's.
+/// Scenario: Two Redis users may each use one key prefix: through the router neither can read, change or subscribe to
+/// the other's data.
 fn prefixes(_: &World) -> Result<()> {
     let (_masters, router) = tenants()?;
     let (mut admin, mut blue) = (router.open()?, log_in(&router.store, "blue")?);
@@ -110,7 +111,7 @@ fn prefixes(_: &World) -> Result<()> {
     Ok(())
 }
 
-/// The client is told `code`, and then disconnected.
+/// The client must receive the error `code` and then be disconnected.
 fn must_end(mut listener: Connection, code: &str) -> Result<()> {
     let said = listener.reply()?;
     ensure!(said.starts_with(code), "{said}");

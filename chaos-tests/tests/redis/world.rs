@@ -18,7 +18,7 @@ use rustix::process::{Pid, Signal};
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(60);
 /// For a server that may hang.
 const SILENCE_MAX: Duration = Duration::from_millis(500);
-/// Between looks.
+/// The poll interval.
 const POLL: Duration = Duration::from_millis(50);
 
 /// What the tests share.
@@ -199,7 +199,7 @@ impl World {
         })
     }
 
-    /// By the servers' own word: a supervisor that has just woken up tells what it saw before.
+    /// Queries the servers directly, because a supervisor that has just resumed reports stale observations.
     fn in_sync(&self) -> Result<bool> {
         let mut followed = 0;
         for server in self.lab.info()?.redis {
@@ -251,7 +251,7 @@ impl World {
                 continue;
             };
             wire.stream.set_read_timeout(Some(SILENCE_MAX))?;
-            // One that says nothing leads nobody.
+            // An unresponsive server does not count as a master.
             let Ok(role) = wire.ask("ROLE") else { continue };
             let is_master = matches!(role, Value::Array(role) if role.first() == Some(&text("master")));
             if is_master && !matches!(wire.ask(&format!("EXISTS {key}"))?, Value::ServerError(_)) {

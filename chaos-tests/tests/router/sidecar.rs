@@ -88,7 +88,7 @@ impl Sidecar {
         Ok(value.with_context(|| format!("no metric {name}"))?.parse()?)
     }
 
-    /// A line of what the system says of its memory, in KiB.
+    /// One of the kernel's memory figures for this process, in KiB.
     pub(crate) fn memory_kib(&self, what: &str) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.0.id()))?;
         let line = status

@@ -84,7 +84,7 @@ impl World {
         self.lab.status()?.primary.context("nobody leads")
     }
 
-    /// The primary's `server_id`, as a server would say it.
+    /// The primary's `server_id`, as a server would return it.
     pub(crate) fn primary_id(&self) -> Result<String> {
         let primary = self.primary()?;
         Ok(self.on_server(&primary, "SELECT @@server_id")?.trim().to_owned())
@@ -154,7 +154,7 @@ impl World {
         Ok(login)
     }
 
-    /// Tables and the like, made anew, and there on every server when this returns.
+    /// Recreates tables and other objects, and waits until every server has them.
     pub(crate) fn make(&self, statements: &[&str]) -> Result<()> {
         // A test before may have killed one.
         self.lab.wait_healthy(RECOVERY)?;
@@ -172,7 +172,8 @@ impl World {
         Ok(())
     }
 
-    /// Runs the statements directly and, with everything made anew, through the router; every packet must be the same.
+    /// Runs the statements directly and, after recreating the objects, through the router; every packet must be the
+    /// same.
     pub(crate) fn same(&self, capabilities: u64, make: &[&str], statements: &[&str]) -> Result<()> {
         let mut replies = Vec::new();
         for mut login in [self.around()?, self.through()?] {

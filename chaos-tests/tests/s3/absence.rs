@@ -1,4 +1,4 @@
-//! Gateways say that something is not there when they cannot look it up (docs/decisions/s3-retries.md).
+//! Gateways report an object or bucket as missing when its lookup fails (docs/decisions/s3-retries.md).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) const CASES: &[Case] = &[
 
 pub(crate) const ALONE: &[Alone] = &[("the_last_filer_and_the_last_gateway_are_reported", last_ones)];
 
-/// The router has heard the gateways' first answers by then.
+/// Long enough for the router to receive the gateways' first responses.
 const OUTAGE: Duration = Duration::from_secs(3);
 
 /// Between buckets, so that they are spread over the seconds in which gateways connect again.
@@ -48,7 +48,7 @@ struct Question<'a> {
 }
 
 impl Question<'_> {
-    /// The answer, if it denies what is there. A server's error denies nothing.
+    /// The response, if it wrongly reports existing data as missing. A server error does not count.
     async fn denial(&self, client: &Client) -> Result<Option<String>> {
         let (status, text) = client.query(self.key, self.query).await?;
         let denies = !status.is_server_error() && !text.contains(self.truth);
@@ -136,9 +136,10 @@ fn taken_back(world: &World) -> Result<()> {
     })
 }
 
-/// A gateway heard late that the bucket was made, forgot its versioning, and called its objects missing from then on.
+/// Regression: a gateway learned of the bucket's creation late, forgot its versioning, and then reported its objects as
+/// missing.
 ///
-/// Scenario: Buckets are made and told to keep versions while all filers have just started again: every gateway finds their objects.
+/// Scenario: Versioned buckets are created just after all filers have restarted: every gateway finds their objects.
 fn versions_stay(world: &World) -> Result<()> {
     // It takes a gateway that connects to its filer after a bucket was made there, which happens in every other round.
     const ROUNDS: usize = 5;
@@ -174,9 +175,10 @@ async fn version(client: &Client, key: &str) -> Result<String> {
     Ok(version.to_str()?.to_owned())
 }
 
-/// The masters forget those that die, and `doctor` found nothing.
+/// Regression: the masters forget dead servers, so `doctor` found nothing.
 ///
-/// Scenario: One of two filers dies, and one of two S3 gateways: the operator is told which, and that the next loss ends S3. It is still in the events afterwards.
+/// Scenario: One of two filers dies, and one of two S3 gateways: the findings name them and warn that the next loss
+/// stops S3. The events still show it afterwards.
 fn last_ones() -> Result<()> {
     let world = &World::up()?;
     whole(world)?;

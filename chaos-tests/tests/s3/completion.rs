@@ -127,7 +127,7 @@ fn metadata(world: &World, path: &str) -> Result<Value> {
     })
 }
 
-/// Asks the volume servers: gateways cache chunks, and `fs.verify` misses deletions.
+/// Queries the volume servers, because gateways cache chunks and `fs.verify` misses deletions.
 fn has_chunk(world: &World, chunk: &str) -> Result<bool> {
     for server in world.servers()?.volumes {
         let request = http()?.head(format!("http://{}/{chunk}", server.address));

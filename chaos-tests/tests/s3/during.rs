@@ -186,10 +186,11 @@ fn policy(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// On 4.48 each key has its filer. The router believed the error 500, since uploads of other keys succeeded. On 4.18 half of them
-/// went to the gateway that takes its locks from the dead filer.
+/// On 4.48 each key has its own filer. Regression: the router passed the 500 on, because uploads of other keys
+/// succeeded. On 4.18 half of them went to the gateway that takes its locks from the dead filer.
 ///
-/// Scenario: A SeaweedFS filer dies just before uploads in parts are completed, while other uploads go on: none fails, and no copy or delete either.
+/// Scenario: A SeaweedFS filer dies just before multipart uploads are completed, while other uploads continue: none
+/// fails, and no copy or delete either.
 fn completions(world: &World) -> Result<()> {
     let (client, filer) = (world.plain()?, world.servers()?.filers.swap_remove(0));
     world.run(async {

@@ -51,7 +51,7 @@ pub(crate) const CASES: &[Case] = &[
 
 pub(crate) const ALONE: &[Alone] = &[("s08_an_object_is_read_after_all_its_copies_have_moved", moved)];
 
-/// A client's patience.
+/// A client's timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 fn kill(server: &Server) -> Result<()> {
@@ -224,9 +224,11 @@ fn lost_and_back(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Gateways remember where a volume is, and some versions never ask again. This has its own lab, with little to copy.
+/// Gateways cache a volume's location, and some versions never refresh it. This test has its own lab, with little to
+/// copy.
 ///
-/// Scenario: Both SeaweedFS volume servers of an object are lost, one after the other, and their volumes are copied elsewhere: it can be read.
+/// Scenario: Both SeaweedFS volume servers of an object are lost, one after the other, and their volumes are copied
+/// elsewhere: it can be read.
 fn moved() -> Result<()> {
     let world = World::up()?;
     world.run(async {
@@ -267,9 +269,10 @@ async fn holders(master: &Server, volume: u64) -> Result<BTreeSet<String>> {
         .collect())
 }
 
-/// The number of copies is right then, so nothing but their content tells that one lacks what was written meanwhile.
+/// The number of copies is then correct, so only their content shows that one lacks the recent writes.
 ///
-/// Scenario: A SeaweedFS volume server comes back with old copies at the moment when another one is lost: it gets what was written without it.
+/// Scenario: A SeaweedFS volume server returns with stale copies just as another one is lost: it receives the writes
+/// that it missed.
 fn old_copies(world: &World) -> Result<()> {
     let servers = world.servers()?;
     let holders = async |volume| holders(&servers.masters[0], volume).await;
@@ -327,7 +330,8 @@ fn old_copies(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Scenario: A container with a SeaweedFS volume server and its parent is paused: its connections stand, and nobody answers.
+/// Scenario: A container with a SeaweedFS volume server and its agent is paused: its connections stay open but get no
+/// response.
 fn machine_hangs(world: &World) -> Result<()> {
     let volumes = world.servers()?.volumes;
     world.run(async {
@@ -342,9 +346,9 @@ fn machine_hangs(world: &World) -> Result<()> {
     whole(world)
 }
 
-/// Volumes were whole, and nothing was said while nobody could read.
+/// Regression: the volumes were complete, so nothing was reported although no client could read.
 ///
-/// Scenario: All S3 gateways hang, or all filers: the operator is told.
+/// Scenario: All S3 gateways hang, or all filers: a finding reports it.
 fn doors_hang(world: &World) -> Result<()> {
     let told = |code: &'static str| async move {
         until(code, async || Ok(world.troubles()?.iter().any(|told| told == code))).await

@@ -14,7 +14,7 @@ pub(crate) const CASES: &[Case] = &[
     ("the_cache_follows_changes_made_elsewhere", changed_elsewhere),
 ];
 
-/// Scenario: The whole SeaweedFS is away, and a model server looks for its models.
+/// Scenario: All of SeaweedFS is down, and a model server fetches its models.
 fn away(world: &World) -> Result<()> {
     let client = world.kept()?;
     let model: Vec<u8> = (0..3_000_000_u32).map(|nth| (nth % 241) as u8).collect();
@@ -43,7 +43,7 @@ fn away(world: &World) -> Result<()> {
         for _ in 0..3 {
             read(false).await?;
         }
-        // What nobody has read is not here, and that is no answer.
+        // An object that was never read is not cached, which does not mean that it is missing.
         drop(hanging);
         until("the store", async || {
             Ok(client.put("m/config", b"new".to_vec()).await.is_ok())

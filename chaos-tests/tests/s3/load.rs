@@ -20,7 +20,8 @@ const KEYS: usize = 20;
 /// In memory, in one piece, in a file of the router's, in several chunks of the store.
 const SIZES: [usize; 4] = [10, 9_000, 400_000, 9_000_000];
 
-/// Between the writes of a client while nobody waits for them. They are small ones then: repairs need the machine, too, and copy all of it.
+/// The interval between a client's writes while the test is not waiting for them. These writes are small, because
+/// repairs share the machine and copy all the data.
 const TICK: Duration = Duration::from_millis(250);
 
 /// How far the clients are, together.
@@ -31,7 +32,7 @@ struct Pace {
     wanted: AtomicUsize,
 }
 
-/// What one client was told.
+/// The outcomes of one client's requests.
 #[derive(Debug, Default)]
 struct Told {
     /// The last content that was confirmed of each key.
@@ -89,7 +90,7 @@ impl Load {
     }
 }
 
-/// A test that fails must not leave anybody who writes.
+/// A failing test must not leave writers running.
 impl Drop for Load {
     fn drop(&mut self) {
         self.pace.stop.store(true, Ordering::Relaxed);

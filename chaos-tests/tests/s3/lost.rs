@@ -9,9 +9,10 @@ use crate::world::{World, hang_parent, signal, until};
 
 pub(crate) const ALONE: &[Alone] = &[("lost_volumes_outlast_a_restart_of_all_supervisors", remembered)];
 
-/// `doctor` said that every guarantee holds, while objects could not be read.
+/// Regression: `doctor` reported no finding while objects could not be read.
 ///
-/// Scenario: Both SeaweedFS servers of a volume are lost, the masters elect, and all supervisors restart: they report the volume until a copy is back.
+/// Scenario: Both SeaweedFS servers of a volume are lost, the masters elect, and all supervisors restart: they report
+/// the volume until a copy is back.
 fn remembered() -> Result<()> {
     let world = World::up()?;
     let is_told = || Ok(world.troubles()?.iter().any(|code| code == "volumes.lost"));
@@ -34,7 +35,7 @@ fn remembered() -> Result<()> {
     })
 }
 
-/// A new leader hears of the servers one after the other, and the alert ended meanwhile.
+/// Servers register with a new leader one by one. Regression: the alert ended meanwhile.
 async fn through_an_election(world: &World) -> Result<()> {
     let (leader, before) = (leading(&world.servers()?, None).await?, world.topology().await?.leader);
     let _down = hang_parent(&leader)?;

@@ -1,17 +1,17 @@
-//! S3 through the router on a real SeaweedFS: requests that succeed, whoever dies meanwhile.
+//! S3 through the router on a real SeaweedFS: requests succeed, whichever server dies meanwhile.
 //!
 //! ```text
-//!   requests   what applications send, beside a gateway's own answers
+//!   requests   applications' requests, compared with a gateway's own responses
 //!   libraries  client libraries of four languages
-//!   during     an upload in parts, a load of a model and a change of policy meet a loss
+//!   during     a server is lost during a multipart upload, a model load or a policy change
 //!   failover   writers and readers while servers are killed and frozen: nothing confirmed is lost, nothing fails
 //!   restarts   gateways and filers are drained before a planned stop
-//!   hung       a server hangs with its parent, for longer than clients wait
+//!   hung       a server hangs with its agent, for longer than clients wait
 //!   lost       all copies of a volume are gone
 //!   slow       uploads and copies that take long, or are overtaken
-//!   absence    nothing is called missing that only cannot be looked up
-//!   strangers  with mutual TLS the HTTP ports neither tell nor delete anything
-//!   kept       a bucket that can be read while the store is away
+//!   absence    a failed lookup is never reported as a missing object
+//!   strangers  with mutual TLS, callers without a certificate can neither read nor delete
+//!   kept       a cached bucket can be read while the store is down
 //!   outage     the requests of SDKs are answered from the cache
 //!   integrity  corrupt copies and the cache
 //!   hazards    requests with which SeaweedFS destroys objects are refused
@@ -19,7 +19,7 @@
 //!   upgrade    from one release of SeaweedFS to another
 //!   pacing     the router against one gateway, with varied sizes and pacing
 //! ```
-//! One lab serves most tests, one after the other. Nothing here asserts a time.
+//! Most tests share one lab and run in sequence. No test asserts a duration.
 
 mod absence;
 #[path = "../shared/cases.rs"]
@@ -59,7 +59,7 @@ use world::World;
 type Case = (&'static str, fn(&World) -> Result<()>);
 
 fn main() -> ExitCode {
-    // Clients ask for one, although nothing here is encrypted.
+    // The HTTP clients need a crypto provider even without TLS.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let cases = Cases {
         quiet: &[

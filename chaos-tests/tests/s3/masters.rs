@@ -1,4 +1,4 @@
-//! The machine of the leading master hangs: its kernel keeps every connection open, and nobody answers.
+//! The machine of the leading master hangs: its kernel keeps every connection open, but nothing responds.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::load::Load;
 use crate::world::{World, hang, until, whole};
 
-/// As any other master says.
+/// The leading master, as reported by a master other than `without`.
 pub(crate) async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Result<Server> {
     let mut others = servers
         .masters
@@ -26,9 +26,10 @@ pub(crate) async fn leading(servers: &Seaweedfs, without: Option<&Server>) -> Re
     Ok(leader.clone())
 }
 
-/// The next leader heard of the volume servers one after the other. New objects got a single copy while all servers ran, and were lost with the next disk.
+/// Regression: the volume servers registered with the next leader one by one. New objects got a single copy although
+/// all servers ran, and were lost with the next disk.
 ///
-/// Scenario: The machine of SeaweedFS's leading master hangs for a while and goes on, and buckets keep their copies.
+/// Scenario: The machine of SeaweedFS's leading master hangs for a while and resumes, and buckets keep their copies.
 pub(crate) fn keeps_copies(world: &World) -> Result<()> {
     let servers = world.servers()?;
     world.must(&["storage", "policy", "plain", "--copies", "2", "--minimum", "1"])?;
@@ -43,7 +44,7 @@ pub(crate) fn keeps_copies(world: &World) -> Result<()> {
             Ok(world.troubles()?.iter().any(|told| told == "masters.hang"))
         })
         .await?;
-        // Longer than the time that is given to a new leader to hear of everybody.
+        // Longer than the time that all servers get to register with a new leader.
         sleep(Duration::from_secs(20)).await;
         drop(hanging);
         until("all volume servers at the new leader", async || {

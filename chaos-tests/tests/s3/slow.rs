@@ -35,9 +35,10 @@ const MIB: usize = 1 << 20;
 /// Conditions count in seconds: what is so far apart is in different ones.
 const LATER: Duration = Duration::from_secs(2);
 
-/// The router sent again what its spool held, and that was stored as the whole object.
+/// Regression: the router resent only the spooled part, which was stored as the whole object.
 ///
-/// Scenario: An upload of unknown length outgrows the router's spool, and somebody else writes the object meanwhile. No part of it is stored.
+/// Scenario: An upload of unknown length outgrows the router's spool, and another client writes the object meanwhile.
+/// No part of the upload is stored.
 fn overtaken(world: &World) -> Result<()> {
     let (router, client) = world.own_router("plain", |side| side.spool_mb = 1)?;
     let other = world.direct()?;
@@ -143,9 +144,11 @@ fn late_copy(world: &World) -> Result<()> {
     })
 }
 
-/// Its condition named the second in which it was sent, so it overwrote what another router confirmed in that second.
+/// Regression: its condition named the second in which it was sent, so it overwrote a write that another router
+/// confirmed in that second.
 ///
-/// Scenario: A small upload hangs at an S3 gateway, and somebody else writes the object at once. That stays.
+/// Scenario: A small upload hangs at an S3 gateway, and another client immediately writes the object. The later write
+/// stays.
 fn same_second(world: &World) -> Result<()> {
     let gateway = world.servers()?.gateways.swap_remove(0).address;
     let relay = world.run(async { Ok(TcpListener::bind("127.0.0.1:0").await?) })?;
@@ -219,7 +222,7 @@ fn late_upload(world: &World) -> Result<()> {
     })
 }
 
-/// Scenario: A client gives up a `DELETE` while an S3 gateway hangs, and writes the object anew. That stays.
+/// Scenario: A client abandons a `DELETE` while an S3 gateway hangs, and writes the object again. The new object stays.
 fn late_delete(world: &World) -> Result<()> {
     comes_late(world, "late/delete", |client| {
         client.request(Method::DELETE, "late/delete")
@@ -269,9 +272,10 @@ async fn stay_deleted(client: &Client, keys: &[String], hanging: Hanging) -> Res
     Ok(())
 }
 
-/// Whoever had got a lock so was told that somebody else had it.
+/// Regression: a client that had acquired a lock this way got the reply that another client held it.
 ///
-/// Scenario: An upload with `If-None-Match: *` is stored, and its gateway answers 500. The client is told that the outcome is unknown, not 412.
+/// Scenario: An upload with `If-None-Match: *` is stored, and its gateway returns 500. The client gets an unknown
+/// outcome, not 412.
 fn own_object(world: &World) -> Result<()> {
     let gateway = world.servers()?.gateways.swap_remove(0).address;
     let relay = world.run(async { Ok(TcpListener::bind("127.0.0.1:0").await?) })?;

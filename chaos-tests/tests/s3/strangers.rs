@@ -12,9 +12,10 @@ pub(crate) const ALONE: &[Alone] = &[
     ("content_is_encrypted_and_outlasts_a_new_certificate", content),
 ];
 
-/// Any pod could read every object at a filer, and delete a bucket's volumes at a master.
+/// Regression: any pod could read every object from a filer, and delete a bucket's volumes through a master.
 ///
-/// Scenario: SeaweedFS has mutual TLS. A caller without a certificate gets nothing at filers and masters; the router still asks the filers.
+/// Scenario: SeaweedFS has mutual TLS. Filers and masters serve no caller without a certificate; the router can still
+/// query the filers.
 fn strangers() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls"])?;
     let servers = world.servers()?;
@@ -51,7 +52,8 @@ fn stranger() -> Result<reqwest::Client> {
         .build()?)
 }
 
-/// Scenario: SeaweedFS encrypts content. Gateways and volume servers answer no stranger; uploads, parts and copies work, also after new certificates.
+/// Scenario: SeaweedFS encrypts content. Gateways and volume servers serve no caller without a certificate; uploads,
+/// multipart uploads and copies work, also after certificate renewal.
 fn content() -> Result<()> {
     let world = World::up_with(&["--seaweedfs-tls", "--encrypt-content"])?;
     let (before, client, http) = (world.servers()?, world.plain()?, stranger()?);

@@ -81,7 +81,7 @@ impl World {
         Ok(world)
     }
 
-    /// An error comes with what the supervisors say at that moment: the lab is gone when somebody reads it.
+    /// Adds the supervisors' current view to an error, because the lab is gone by the time the error is read.
     pub(crate) fn run<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
         self.runtime.block_on(work).map_err(|error| {
             let said = self
@@ -239,7 +239,7 @@ impl World {
             .collect()
     }
 
-    /// What the supervisors say: volume servers, volumes, and those of them that have all their copies.
+    /// The supervisors' counts of volume servers, volumes, and volumes that have all their copies.
     pub(crate) fn volumes(&self) -> Result<[u64; 3]> {
         let status = self.lab.run(&["--json", "status"])?.stdout;
         let status: serde_json::Value = serde_json::from_slice(&status)?;
@@ -324,7 +324,7 @@ pub(crate) fn hang(servers: &[Server]) -> Hanging {
     Hanging(hanging)
 }
 
-/// Everybody runs again, and the masters know it.
+/// Waits until all servers run again and the masters list them.
 pub(crate) fn whole(world: &World) -> Result<()> {
     world.run(until("all servers", async || {
         let all = world.servers()?;

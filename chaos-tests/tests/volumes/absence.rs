@@ -37,7 +37,7 @@ fn s02_a_fence_does_not_outlive_its_reason() -> Result<()> {
     store.settles(volume, &[a, b])
 }
 
-/// Scenario: A SeaweedFS volume server is back within its grace period: nothing is copied, and `explain` has said why.
+/// Scenario: A SeaweedFS volume server is back within its grace period: nothing is copied, and `explain` has shown why.
 #[test]
 fn s07_a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
@@ -91,7 +91,7 @@ fn restarts(choose: impl Fn([usize; 3]) -> Vec<usize>) -> Result<()> {
     no_steps(&store).map(drop)
 }
 
-/// Scenario: A SeaweedFS volume server dies and comes back again and again: each time its grace period begins anew.
+/// Scenario: A SeaweedFS volume server repeatedly dies and comes back: its grace period restarts each time.
 #[test]
 fn s32_a_flapping_server_costs_no_copy() -> Result<()> {
     restarts(|[a, ..]| vec![a])

@@ -94,9 +94,10 @@ fn s15_the_destination_dies_during_a_copy() -> Result<()> {
     Ok(())
 }
 
-/// The whole round was dropped: without a word, with the lock held, and with the marks that other steps had set.
+/// Regression: the whole round was silently dropped, leaving the lock held and other steps' marks set.
 ///
-/// Scenario: The server that gets a copy of a SeaweedFS volume hangs half way: that is told, and another one gets it.
+/// Scenario: The target server of a SeaweedFS volume copy hangs halfway: this is reported, and another server gets the
+/// copy.
 #[test]
 fn a_copy_to_a_server_that_hangs_is_given_up() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
@@ -133,7 +134,7 @@ fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
     store.group()?.signal(leader, Signal::KILL)?;
     until("the copy", || Ok(store.holders(volume)?.contains(&c)))?;
     ensure!(modified()? == begun, "a second copy was begun beside the first");
-    // Its server has deleted the files of that one, since nobody took the answer. It counted as a copy all the same.
+    // Regression: its server deleted that copy's files because the caller was gone, but it still counted as a copy.
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);
     Ok(())
@@ -178,12 +179,12 @@ fn s18_the_leading_master_dies_during_a_copy() -> Result<()> {
         .kill();
     store.settles(volume, &[b, c])?;
     ensure!(store.has(volume, &objects, &[c])?);
-    // The next leader hears of one server after the other, and none of that may have been taken for a surplus or a loss.
+    // Servers register with the next leader one by one, which must not be mistaken for a surplus or a loss.
     ensure!(store.steps()?.iter().all(|step| !step.contains("files are kept")));
     Ok(())
 }
 
-/// Scenario: Somebody holds the lock of `weed shell`: repairs wait and say so, and servers that hang are fenced all the same.
+/// Scenario: An operator holds the lock of `weed shell`: repairs wait and report it, and hung servers are still fenced.
 #[test]
 fn s19_repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
@@ -204,7 +205,7 @@ fn s19_repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A repair of SeaweedFS stands still until its lock is somebody else's: when it goes on, it puts nothing aside.
+/// Scenario: A repair of SeaweedFS stalls until another client holds its lock: when it resumes, it quarantines nothing.
 #[test]
 fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
@@ -269,9 +270,10 @@ fn s36_a_long_copy_holds_up_no_other_servers() -> Result<()> {
     Ok(())
 }
 
-/// After 1.5 s the copy was given up, and began anew after a rest. On a busy machine it never ended.
+/// Regression: the copy was abandoned after 1.5 s and restarted after a delay. On a busy machine it never finished.
 ///
-/// Scenario: The source of a copy of a SeaweedFS volume stalls until the supervisors miss it, and goes on. So does the copy.
+/// Scenario: The source of a SeaweedFS volume copy stalls until the supervisors miss it, and resumes. The copy
+/// continues.
 #[test]
 fn a_copy_outlasts_a_short_stall() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;

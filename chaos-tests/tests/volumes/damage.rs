@@ -70,7 +70,7 @@ fn of_too_many_copies_the_torn_one_goes() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A copy of a SeaweedFS volume is torn, and there is no further server: it is made anew in its place.
+/// Scenario: A copy of a SeaweedFS volume is torn, and there is no spare server: it is rebuilt in place.
 #[test]
 fn a_torn_copy_is_made_anew_where_no_other_server_is() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
@@ -156,9 +156,10 @@ fn s40_a_flipped_index_is_found_and_mended() -> Result<()> {
     Ok(())
 }
 
-/// The two damaged copies agreed, so the sound one was put aside, and its objects could be read nowhere.
+/// Regression: the two damaged copies agreed, so the intact one was quarantined and its objects became unreadable.
 ///
-/// Scenario: A copy of a SeaweedFS volume with a damaged index is copied before anybody knows, and then the sound one comes back.
+/// Scenario: A copy of a SeaweedFS volume with a damaged index is copied before the damage is detected, and then the
+/// intact one comes back.
 #[test]
 fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
@@ -172,9 +173,10 @@ fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
     Ok(())
 }
 
-/// The advice was to upload the object again. Later a repair left it unreadable until the next scrub.
+/// Regression: the advice was to upload the object again. Later, a repair left it unreadable until the next scrub.
 ///
-/// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and sound in one that was put aside: it is restored from there.
+/// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and intact in a quarantined one: it is restored
+/// from there.
 #[test]
 fn s40_a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
@@ -216,9 +218,11 @@ fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
     Ok((store, volume, [a, b, c]))
 }
 
-/// The files were deleted before the new copy began: a damaged source, or one that died meanwhile, took the objects along.
+/// Regression: the files were deleted before the new copy began, so objects were lost if the source was damaged or died
+/// meanwhile.
 ///
-/// Scenario: The next copy of a SeaweedFS volume goes to a server that has put one aside: that one is completed, and mends its damaged source.
+/// Scenario: The next copy of a SeaweedFS volume goes to a server that has a quarantined one: that one is completed,
+/// and repairs its damaged source.
 #[test]
 fn s40_a_copy_that_was_put_aside_is_used_again() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
@@ -237,7 +241,8 @@ fn s40_a_copy_that_was_put_aside_is_used_again() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A torn copy of a SeaweedFS volume was put aside, and has the last sound form of an object: that is saved before it is overwritten.
+/// Scenario: A quarantined torn copy of a SeaweedFS volume has the last intact version of an object: the object is
+/// saved before the copy is overwritten.
 #[test]
 fn s40_a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
@@ -253,9 +258,10 @@ fn s40_a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
     Ok(())
 }
 
-/// No scrub found it, and each repair failed on the object that the index had made up.
+/// Regression: no scrub found it, and each repair failed on the nonexistent object that the index listed.
 ///
-/// Scenario: A bit flips in the index of a SeaweedFS volume server that runs: it is mended before the server's next start, and holds up no repair.
+/// Scenario: A bit flips in the index of a running SeaweedFS volume server: it is repaired before the server's next
+/// start, and blocks no other repair.
 #[test]
 fn s40_an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;

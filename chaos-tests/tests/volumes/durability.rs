@@ -68,7 +68,8 @@ fn a_file_system_without_synchronous_files_is_reported() -> Result<()> {
     reports(&store, "servers.unsynced")
 }
 
-/// Scenario: A volume server with `--fsync-interval` crashes and loses an upload. The supervisors report the object without being asked.
+/// Scenario: A volume server with `--fsync-interval` crashes and loses an upload. The supervisors report the object
+/// automatically.
 #[test]
 fn objects_are_checked_after_an_unclean_start() -> Result<()> {
     let mut store = up(&Layout {

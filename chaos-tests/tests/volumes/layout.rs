@@ -22,7 +22,7 @@ fn s12_copies_in_one_rack_are_spread() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The disk of a SeaweedFS volume server is nearly full: it gets no copy, and that is said.
+/// Scenario: The disk of a SeaweedFS volume server is nearly full: it gets no copy, and this is reported.
 #[test]
 fn s21_no_copy_goes_to_a_full_disk() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
@@ -45,7 +45,8 @@ fn s21_no_copy_goes_to_a_full_disk() -> Result<()> {
     store.settles(volume, &[b, d])
 }
 
-/// Scenario: SeaweedFS's volume servers have hardly a free slot: it is said before a loss stops writes, and no volume is asked for.
+/// Scenario: SeaweedFS's volume servers have almost no free slots: this is reported before a loss stops writes, and no
+/// volume is requested.
 #[test]
 fn s22_used_slots_are_told_before_a_failure() -> Result<()> {
     let mut store = up(&Layout {
@@ -113,7 +114,8 @@ fn s26_a_change_of_replication_is_finished() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A disk of another SeaweedFS is put in, and two buckets have a volume of one number: it is said, and nothing is changed.
+/// Scenario: A disk from another SeaweedFS is installed, and two buckets have a volume with the same id: this is
+/// reported, and nothing is changed.
 #[test]
 fn s30_volumes_that_share_a_number_are_left_alone() -> Result<()> {
     let (mut store, volume, [a, _, c]) = with_a_volume()?;
@@ -133,12 +135,13 @@ fn s30_volumes_that_share_a_number_are_left_alone() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A SeaweedFS volume is erasure coded on three servers: it is left alone, and it is said that one loss would be its end.
+/// Scenario: A SeaweedFS volume is erasure coded on three servers: it is left alone, and a finding warns that one loss
+/// would destroy it.
 #[test]
 fn s35_shards_are_not_touched_and_their_risk_is_told() -> Result<()> {
     let (mut store, volume, [a, ..]) = with_a_volume::<3>()?;
     store.shell(&format!("ec.encode -volumeId {volume} -collection b -force"))?;
-    // The script spreads the shards that the masters have heard of by then, which may be none.
+    // The script spreads only the shards that the masters know by then, which may be none.
     until("14 shards on several servers", || {
         let servers = store.topology()?.servers;
         let counts: Vec<u32> = servers

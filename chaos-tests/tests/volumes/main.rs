@@ -1,19 +1,19 @@
-//! Copies of volumes on real SeaweedFS servers, each scenario with a cluster of its own.
+//! Copies of volumes on real SeaweedFS servers. Each scenario has its own cluster.
 //!
 //! ```text
-//!   absence   a server is away for a moment, or hangs
-//!   returns   it comes back with other objects than the rest
+//!   absence   a server is briefly down, or hangs
+//!   returns   it comes back with different objects than the other copies
 //!   damage    torn, corrupt and read-only copies
-//!   copying   somebody dies during a repair, or holds the lock
-//!   layout    placement, room, shards, and volumes that share a number
-//!   leftovers what a repair that was broken off leaves behind
+//!   copying   a process dies during a repair, or holds the lock
+//!   layout    placement, free space, shards, and volumes that share an id
+//!   leftovers the remains of an interrupted repair
 //!   space     many objects, and the files of unmounted copies
 //!   masters   volume ids, scripts and TLS
-//!   policies  buckets that go on with fewer copies, or do not
+//!   policies  buckets that continue with fewer copies, or do not
 //!   default_policy  S3 uploads while servers are down
 //!   quorum    the replicated record, and operations through the API
 //! ```
-//! Servers have no parent. `a` and `b` have the volume at first, `c` and `d` do not. Nothing here asserts a time.
+//! Servers have no agent. Initially `a` and `b` have the volume, and `c` and `d` do not. No test asserts a duration.
 
 mod absence;
 mod agents;
@@ -42,7 +42,7 @@ use serde_json::json;
 /// What every volume begins with, and the size of each.
 const FIRST: [u64; 3] = [1, 2, 3];
 const SMALL: usize = 9000;
-/// For as long as this it is watched that something does not happen. Supervisors look every second.
+/// How long a test watches to confirm that something does not happen. Supervisors poll every second.
 const WATCHED: Duration = Duration::from_secs(4);
 
 fn up(layout: &Layout<'_>) -> Result<Store> {
@@ -57,7 +57,7 @@ fn with_a_volume<const N: usize>() -> Result<(Store, u32, [usize; N])> {
     Ok((store, volume, servers))
 }
 
-/// Waits until `quorate storage` with these words says something.
+/// Waits until the output of `quorate storage` with these arguments contains `text`.
 fn says(store: &Store, words: &str, text: &str) -> Result<()> {
     until(text, || {
         let said = store.storage(words)?;

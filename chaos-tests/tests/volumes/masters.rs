@@ -31,7 +31,7 @@ fn s31_a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
 
 /// The lab and the manifests rely on `-resumeState`.
 ///
-/// Scenario: All three masters of SeaweedFS start anew before any volume server: they still know their volume ids.
+/// Scenario: All three masters of SeaweedFS restart before any volume server: they still know their volume ids.
 #[test]
 fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
     let mut store = up(&Layout {
@@ -45,7 +45,7 @@ fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
         .chain(&mut store.masters)
         .for_each(Server::kill);
     store.masters.iter_mut().try_for_each(Server::start)?;
-    // 4.48 has no warm-up after a start, and so does not say that it is new.
+    // 4.48 has no warm-up after a start, so a master does not report that it is new.
     until("a warning", || {
         let said = store.storage("check")?;
         Ok(said.contains("masters.new") || said.contains("servers.unheard"))
@@ -55,7 +55,8 @@ fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
     })
 }
 
-/// Scenario: A bucket has no writable volume. A master under an agent creates one, or as many as `master.toml` asks for.
+/// Scenario: A bucket has no writable volume. A master under an agent creates one, or as many as `master.toml`
+/// specifies.
 #[test]
 fn a_bucket_grows_by_one_volume_unless_configured() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3]))?;

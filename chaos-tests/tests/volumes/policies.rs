@@ -105,7 +105,8 @@ fn a_policy_holds_for_the_first_object() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: A bucket must have three copies, and one of three SeaweedFS volume servers dies: it is read, not written, and that is said.
+/// Scenario: A bucket must have three copies, and one of three SeaweedFS volume servers dies: the bucket stays readable
+/// but not writable, and this is reported.
 #[test]
 fn s04_a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 3")?;
@@ -157,7 +158,8 @@ fn s06_below_the_minimum_nothing_is_written() -> Result<()> {
     is_shut(&store, "010")
 }
 
-/// Scenario: One of two racks is lost while somebody edits the filers' rules: a bucket goes on within the other rack, and that rule stays.
+/// Scenario: One of two racks is lost while an operator edits the filers' rules: a bucket continues within the other
+/// rack, and the operator's rule stays.
 #[test]
 fn s27_s33_a_rack_is_lost_and_rules_of_others_stay() -> Result<()> {
     let mut store = with_policy(&[1, 1, 2], "--copies 2 --minimum 2")?;
@@ -246,9 +248,9 @@ fn a_policy_that_is_removed_leaves_no_rule() -> Result<()> {
     until("no rule", || Ok(!has_rule(&store)?))
 }
 
-/// It said that there is no policy.
+/// Regression: the command reported that there was no policy.
 ///
-/// Scenario: The removal of a bucket's policy was broken off, and its rule is left: the same command removes it.
+/// Scenario: The removal of a bucket's policy was interrupted, and its rule is left: the same command removes it.
 #[test]
 fn a_removal_that_was_broken_off_can_be_repeated() -> Result<()> {
     let store = up(&Layout {
@@ -262,9 +264,11 @@ fn a_removal_that_was_broken_off_can_be_repeated() -> Result<()> {
     Ok(())
 }
 
-/// Servers tell of a deleted bucket with their next heartbeat. One that died before that caused a critical alarm for a day.
+/// Servers report a deleted bucket with their next heartbeat. Regression: one that died before that caused a critical
+/// alarm for a day.
 ///
-/// Scenario: The last copy of a SeaweedFS bucket's volume goes with its server, after the other was deleted. That is a loss only while the bucket exists.
+/// Scenario: The last copy of a SeaweedFS bucket's volume is lost with its server, after the other was deleted. That is
+/// a loss only while the bucket exists.
 #[test]
 fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
     let mut store = up(&Layout {
@@ -289,9 +293,11 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
     until("its end", || Ok(!is_told()?))
 }
 
-/// It was waited for as after an election, so no rule was lowered, and the bucket took no writes until the process had ended.
+/// Regression: the supervisors waited for the server as after an election, so no rule was lowered, and the bucket
+/// accepted no writes until the process had exited.
 ///
-/// Scenario: One of three SeaweedFS volume servers is told to stop, and takes its time. A bucket that wants three copies goes on with two at once.
+/// Scenario: One of three SeaweedFS volume servers shuts down slowly. A bucket whose target is three copies immediately
+/// continues with two.
 #[test]
 fn s34_a_server_that_is_stopping_counts_as_gone() -> Result<()> {
     let mut store = up(&Layout {

@@ -48,7 +48,8 @@ fn s10_deletions_are_repeated_and_nothing_else_is_deleted() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The newest copies of a SeaweedFS volume are the smallest, since they were compacted: the large old one is put aside.
+/// Scenario: The newest copies of a SeaweedFS volume are the smallest, since they were compacted: the large old one is
+/// quarantined.
 #[test]
 fn s11_the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
@@ -68,7 +69,8 @@ fn s11_the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
     Ok(())
 }
 
-/// Scenario: The clock of a SeaweedFS volume server is five minutes ahead, so its old copy looks newest: it is put aside all the same.
+/// Scenario: The clock of a SeaweedFS volume server is five minutes ahead, so its old copy appears newest: it is still
+/// quarantined.
 #[test]
 fn s37_times_of_files_decide_nothing() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;

@@ -170,7 +170,7 @@ async fn serve(listener: TcpListener, socket: PathBuf, cut: CancellationToken) {
         let socket = socket.clone();
         connections.spawn(async move {
             if let Ok(mut server) = UnixStream::connect(socket).await {
-                // Either side may end it; there is nobody to tell.
+                // Either side may close the connection; the error is of no use here.
                 let _ = copy_bidirectional(&mut replica, &mut server).await;
             }
         });

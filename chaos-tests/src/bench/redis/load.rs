@@ -9,7 +9,7 @@ use super::peers::{Path, Stage};
 use crate::bench::process::{cpu_ns, ticks};
 use crate::bench::{Figure, Unit};
 
-/// How much is asked at a time, and how cheap it must be.
+/// A load's concurrency and its performance target.
 #[derive(Debug, Clone, Copy)]
 pub struct Load {
     /// Connections.

@@ -21,7 +21,7 @@ const VALUES: usize = 1000;
 const VALUE_BYTES: usize = 1_000_000;
 /// After each value: at most 100 MB a second, far below what a server delivers.
 const READ_PAUSE: Duration = Duration::from_millis(10);
-/// "Flat": the 32 values that the router asks for before it knows their size, and some more.
+/// The limit for "flat" memory use: the 32 values that the router requests before it knows their size, plus a margin.
 const GROWTH_MOST_MIB: f64 = 48.0;
 
 /// Both figures.

@@ -1,4 +1,4 @@
-//! How long a supervisor reads and plans for one look at a thousand simulated nodes.
+//! The time that a supervisor needs to parse and plan one poll of a thousand simulated nodes.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ use crate::bench::Figure;
 const NODES: usize = 1000;
 const MASTERS: usize = NODES / 2;
 const ROUNDS: usize = 40;
-/// Fields of a real `INFO` that nobody reads.
+/// The number of fields in a real `INFO` reply that Quorate ignores.
 const OTHER_FIELDS: usize = 110;
 const NOW_MS: u64 = 1_800_000_000_000;
 

@@ -1,6 +1,7 @@
-//! The least that is a MySQL client: it logs in, asks, and reads bytes without looking at rows.
+//! A minimal MySQL client: it logs in, sends queries, and reads the replies without parsing rows.
 //!
-//! Real drivers cost as much per row as the paths that are compared, and ten thousand of them more memory than all.
+//! A real driver costs as much per row as the paths under comparison, and ten thousand instances need more memory than
+//! all of them.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -62,7 +63,7 @@ impl Client {
         self.read_result(sql).map(drop)
     }
 
-    /// Sends a statement and reads its answer to the end; says how many bytes it had.
+    /// Sends a statement, reads the whole reply, and returns its size in bytes.
     pub(super) fn read_result(&mut self, sql: &str) -> Result<u64> {
         let mut command = vec![3];
         command.extend_from_slice(sql.as_bytes());
@@ -138,7 +139,7 @@ impl Scan {
     }
 }
 
-/// The 20 bytes that the greeting asks to mix with the password.
+/// The greeting's 20-byte authentication challenge.
 fn scramble(greeting: &[u8]) -> Option<Vec<u8>> {
     let version_end = greeting.iter().skip(1).position(|byte| *byte == 0)? + 2;
     let first = greeting.get(version_end + 4..version_end + 12)?;

@@ -59,7 +59,7 @@ pub fn cpu_per_query(stage: &mut Stage<'_>, plan: &Plan, say: impl Fn(&str)) -> 
     Ok(figures)
 }
 
-/// One round, begun anew a few times if a path broke in the middle of it.
+/// Runs one round, retrying it a few times if a path fails midway.
 fn patiently(stage: &mut Stage<'_>, key: Key, round: usize, seconds: u64, say: &impl Fn(&str)) -> Result<Round> {
     for _ in 1..TRIES {
         match one_round(stage, key, round, seconds) {

@@ -1,5 +1,5 @@
-//! Failovers under 64 connections of autocommit reads and writes: nobody may see an error, and nobody may wait much
-//! longer than the failover takes. The longest statement before the kill says how long one waits in such a load anyway.
+//! Failovers under 64 connections of autocommit reads and writes: no client may see an error or wait much longer than
+//! the failover takes. The slowest statement before the kill is the baseline.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +21,7 @@ use crate::workloads::SetWorkload;
 
 /// Connections, half of them reading.
 const CONNECTIONS: usize = 64;
-/// Writers that dial anew whenever their connection breaks: how long the failover takes without any help.
+/// Writers that reconnect whenever their connection breaks. They measure the failover's own duration.
 const PROBES: u64 = 2;
 const PROBE_WARM: u64 = 20;
 /// Statements that must flow before the kill and after it.
@@ -49,7 +49,7 @@ struct Seen {
     statements: AtomicU64,
     errors: AtomicU64,
     stop: AtomicBool,
-    /// The slowest statement since it was last asked for.
+    /// The slowest statement since this field was last read.
     longest: Mutex<Option<Duration>>,
     first_error: Mutex<Option<String>>,
 }

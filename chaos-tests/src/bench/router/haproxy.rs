@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail};
 const PROGRAMS: [&str; 3] = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy", "haproxy"];
 /// Connections at a time; two files each.
 pub(super) const CONNECTIONS_MAX: u32 = 9_800;
-/// Looks for a listening port.
+/// How many times to poll for a listening port.
 const LOOKS: u32 = 200;
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 

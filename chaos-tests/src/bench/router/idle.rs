@@ -19,8 +19,8 @@ const SESSIONS: u64 = 10_000;
 const OTHER_FILES: u64 = 400;
 /// Sessions opened before the count begins, so that what is allocated once is not counted.
 const WARM: usize = 50;
-/// Clients that log in at the same time: the door of a node greets a plain client only after a quarter of a second, in which a
-/// router would have begun to speak.
+/// Concurrent logins. The agent's proxy greets a plain client only after 250 ms, the time in which a router would send
+/// its first bytes.
 const OPENERS: usize = 64;
 /// Until what closing and opening left behind has been tidied.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -67,7 +67,7 @@ fn measure(stage: &Stage<'_>, path: &Path, pid: i32, sessions: usize) -> Result<
     Ok(after.saturating_sub(before) as f64 / sessions as f64)
 }
 
-/// Opens sessions, each of which has asked something once.
+/// Opens sessions and runs one query on each.
 fn open(path: &Path, account: &Account, count: usize) -> Result<Vec<Client>> {
     let one = |nth: usize| -> Result<Client> {
         let mut client = Client::log_in(path, account).with_context(|| format!("session {nth}"))?;
@@ -85,7 +85,7 @@ fn open(path: &Path, account: &Account, count: usize) -> Result<Vec<Client>> {
     })
 }
 
-/// Raises our own limit of files and says how many sessions a router can have under it: children inherit it.
+/// Raises this process's file limit, which children inherit, and returns how many sessions a router can hold under it.
 fn room() -> Result<usize> {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

@@ -8,7 +8,7 @@ use clap::ValueEnum;
 /// A way from a client to a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum PathName {
-    /// To the door of the primary's agent, which every other path passes too.
+    /// Straight to the proxy port of the primary's agent, which every other path also uses.
     Direct,
     /// Through HAProxy.
     Haproxy,

@@ -81,7 +81,7 @@ async fn medians_us(stage: &Stage, verb: &str) -> Result<BTreeMap<&'static str, 
     Ok(medians.collect())
 }
 
-/// An upload with a condition, as the router adds one. The gateway then looks the object up twice more.
+/// A conditional upload, as the router sends it. The condition costs the gateway two more lookups.
 async fn conditional_us(path: &Path) -> Result<f64> {
     let begun = Clock.now();
     let upload = path.client.upload("small/conditional", vec![1; SMALL]);

@@ -16,7 +16,7 @@ use crate::bench::{Figure, Unit};
 use crate::lab::Lab;
 use crate::s3::Client;
 
-/// Clients. Each waits for its answer, so a store that does not keep up gets fewer uploads than were asked for.
+/// The number of clients. Each waits for its response, so a slow store receives fewer uploads than the target rate.
 const WRITERS: u32 = 50;
 /// Each upload, in bytes.
 const SIZE: usize = 8192;

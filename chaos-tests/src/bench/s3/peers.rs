@@ -46,10 +46,10 @@ impl Stage {
             .context("no router")
     }
 
-    /// Starts whatever is installed; `say` is told what is not.
+    /// Starts the installed proxies, and reports the missing ones through `say`.
     ///
     /// # Errors
-    /// If something that is installed does not start.
+    /// If an installed one does not start.
     pub fn set(lab: &Lab, say: impl Fn(&str)) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-bench-").tempdir()?;
         let info = lab.info()?;

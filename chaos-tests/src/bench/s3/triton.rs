@@ -118,7 +118,7 @@ fn install() -> Result<Triton> {
         output(pip().arg(PACKAGE))?;
     }
     if !backend.join("numpy").exists() {
-        // Where the backend looks, whatever Python it finds.
+        // The backend searches this directory, whichever Python it uses.
         output(pip().arg("--target").arg(&backend).arg(NUMPY))?;
     }
     let version = asks("import sys; print('%d.%d' % sys.version_info[:2])")?;

@@ -39,7 +39,7 @@ enum Part {
     Outage,
     /// The same for servers without a parent, new addresses, and Redis alone.
     Unaided,
-    /// One look at a thousand simulated nodes.
+    /// One poll of a thousand simulated nodes.
     Scale,
 }
 

@@ -55,14 +55,14 @@ enum Part {
     Clients,
     /// Copies of a lost server are made again, beside `volume.fix.replication`.
     Repair,
-    /// Elections of the masters under stalls; only when asked for.
+    /// Elections of the masters under stalls; runs only if selected.
     Elections,
 }
 
 fn main() -> Result<ExitCode> {
     let arguments = Arguments::parse();
     let wants = |part| arguments.only.is_empty() || arguments.only.contains(&part);
-    // Clients ask for one, although nothing here is encrypted.
+    // The HTTP clients need a crypto provider even without TLS.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     arguments.program.run("s3.json", async |binary, report| {
         if wants(Part::Repair) {

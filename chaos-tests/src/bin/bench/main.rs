@@ -51,7 +51,8 @@ enum Part {
     Door,
     Idle,
     Size,
-    /// Failovers that nobody needs, while the machine is short of processors and disk. Only when asked for: it takes long.
+    /// Needless failovers while the machine is short of CPU and disk bandwidth. It is slow, so it runs only if
+    /// selected.
     Stalls,
 }
 
@@ -118,7 +119,8 @@ async fn doubles(binary: &Path, rounds: u64, report: &mut Report) -> Result<bool
     let lab = Lab::up_with(binary, &["--cluster", "main", "--cluster", "billing"])?;
     let shared = bench::double_kills([(&lab, "main"), (&lab, "billing")], rounds, 5001).await?;
     drop(lab);
-    // Two failovers share this machine's cores and disk, whoever decides them. This tells that cost from the quorum's.
+    // Two concurrent failovers compete for this machine's cores and disk in any case. This run separates that cost from
+    // the cost of a shared quorum.
     say("the same with a quorum for each cluster …");
     let labs = [Lab::up(binary)?, Lab::up(binary)?];
     let apart = bench::double_kills([(&labs[0], "lab"), (&labs[1], "lab")], rounds, 5001).await?;

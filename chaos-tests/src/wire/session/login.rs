@@ -1,4 +1,4 @@
-//! Logging in, also as somebody else.
+//! Logging in, and changing the user.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::wire::words::{caps, command};
 
 /// Beyond this a reply is not late but lost; above every hold of a router.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Most that this client says it takes.
+/// The maximum packet size that this client announces.
 const PACKET_MAX: u32 = 1 << 30;
 /// `utf8mb4_general_ci`
 const COLLATION: u8 = 45;

@@ -146,7 +146,7 @@ fn not_without_tls(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// The command line client, with everything that it can say about a result. It runs what the suite's first connection runs.
+/// The command line client, with its most detailed output. It runs the same statements as the suite's first connection.
 fn connector_c(world: &World) -> Result<()> {
     let suite = std::fs::read_to_string(suite())?;
     let statements: String = suite

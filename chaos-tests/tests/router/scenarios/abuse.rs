@@ -24,7 +24,7 @@ const ROUNDS: u64 = 200;
 fn s70_garbage(world: &World) -> Result<()> {
     let mut witness = world.session()?;
     let address = world.through()?.address;
-    // One that never says anything, and one that says a little, stay until the end.
+    // Two connections stay open until the end: one sends nothing, and one only a few bytes.
     let silent = TcpStream::connect(&address)?;
     let mut slow = TcpStream::connect(&address)?;
     for seed in 0..ROUNDS {
@@ -63,7 +63,7 @@ fn s70_garbage(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Asks for TLS.
+/// A packet that requests TLS.
 fn ssl_request() -> Vec<u8> {
     let mut packet = vec![32, 0, 0, 1];
     packet.extend_from_slice(&0x000f_aa04_u32.to_le_bytes());

@@ -90,7 +90,9 @@ fn s71_kinds(world: &World) -> Result<()> {
     admin.run("DROP USER `zwölf`@'%'").map(drop)
 }
 
-/// The client says latin1, so the bytes of `ö` in UTF-8 are `Ã¶` to a server.
+/// The client declares latin1, so a server reads the UTF-8 bytes of `ö` as `Ã
+///
+/// `.
 fn s71_names(world: &World) -> Result<()> {
     const LATIN1: u8 = 8;
     let mut admin = world.admin()?;
@@ -197,7 +199,7 @@ const LOSSES: &[(&[&str], &[&str], u16)] = &[
     ),
 ];
 
-/// Rights that are given and taken while nobody logs in are the same before and after.
+/// A privilege that is granted and revoked between two logins leaves the account looking unchanged.
 fn s71_passing(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s71q (id INT PRIMARY KEY)",

@@ -24,12 +24,12 @@ pub(super) const CASES: &[Case] = &[
 
 /// The account of the agents.
 pub(super) const AGENT: &str = "quorate_agent";
-/// Between two looks at a level.
+/// The poll interval.
 const LOOK: Duration = Duration::from_millis(10);
 /// Primaries that may be lost under one replay.
 const LOSSES_MAX: usize = 5;
 
-/// Looks until it gives something.
+/// Polls until `look` returns a value.
 pub(super) fn until<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     for _ in 0..RECOVERY.as_millis() / LOOK.as_millis() {
         if let Some(seen) = look()? {
@@ -40,7 +40,7 @@ pub(super) fn until<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) 
     bail!("{what}: not within {RECOVERY:?}")
 }
 
-/// Holds the locks of a statement on a server itself, whoever leads, until it is dropped.
+/// Holds a statement's locks directly on one server, whichever node is primary, until it is dropped.
 pub(super) fn holding(world: &World, node: &str, locking: &str) -> Result<Helper> {
     hold(world.client(node)?, node, locking)
 }
@@ -76,8 +76,8 @@ pub(super) fn closed(world: &World, nodes: &[String]) -> Result<Vec<Helper>> {
     nodes.iter().map(|node| outlasting(world, node, epochs)).collect()
 }
 
-/// Routers without the password of their own account, which they read at each login: they neither look how far a server is
-/// nor what is in its binlog, but through connections of the epoch that ends. Undone when this is dropped.
+/// Removes the password of the routers' own account, which they read at each login. They can then read a server's
+/// position and binlog only through connections of the ending epoch. Undone on drop.
 struct Blind {
     password: PathBuf,
     away: PathBuf,
@@ -109,7 +109,7 @@ pub(super) fn status(watcher: &mut Session, name: &str) -> Result<String> {
     value.with_context(|| format!("no `{name}` in the status"))
 }
 
-/// What `SHOW QUORATE SESSIONS` says of a session: what it does, its primary and its replica.
+/// A session's activity, primary and replica, from `SHOW QUORATE SESSIONS`.
 pub(super) fn seen(watcher: &mut Session, id: u32) -> Result<[String; 3]> {
     let rows = watcher.rows("SHOW QUORATE SESSIONS")?;
     let id = id.to_string();
@@ -216,7 +216,7 @@ fn early_read(world: &World) -> Result<()> {
     let replicas = world.replicas()?;
     let epoch = world.lab.status()?.epoch;
     let (mut reader, mut watcher) = (world.session()?, world.session()?);
-    // The next primary cannot write the row that begins its epoch, and this router cannot read how far anybody is.
+    // The next primary cannot write its epoch row, and this router cannot read any server's position.
     let held = closed(world, &replicas)?;
     let blind = Blind::begin(world)?;
     nemesis::kill_server(&world.lab, &world.primary()?)?;
@@ -252,7 +252,7 @@ fn early_session(world: &World) -> Result<()> {
     let epoch = world.lab.status()?.epoch;
     let former = world.primary()?;
     let (mut writer, mut watcher) = (world.session()?, world.session()?);
-    // The write is under way when its server dies, and nobody can look into the next one's binlog.
+    // The write is in flight when its server dies, and the next primary's binlog cannot be searched.
     let row = "SELECT v FROM compat.looked_up WHERE id = 1 FOR UPDATE";
     let held = holding(world, &former, row)?;
     writer.send(command::QUERY, b"UPDATE looked_up SET v = v + 1 WHERE id = 1")?;

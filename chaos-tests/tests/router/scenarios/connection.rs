@@ -1,4 +1,5 @@
-//! What only one connection knows, for who asks later: what it has counted and recorded, and its last id.
+//! State that exists on only one server connection and is queried later: its counters, its records and its last insert
+//! id.
 
 use std::thread;
 use std::time::Duration;
@@ -77,7 +78,7 @@ fn s59_measured(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// A server answers an insert with the id of its row, whoever has chosen it.
+/// A server's reply to an insert contains the row's id, whether the server or the client chose it.
 fn s59_last_ids(world: &World) -> Result<()> {
     let make = [
         "CREATE OR REPLACE TABLE s59i (id INT AUTO_INCREMENT PRIMARY KEY, v INT UNIQUE)",
@@ -90,7 +91,7 @@ fn s59_last_ids(world: &World) -> Result<()> {
         "INSERT INTO s59i (v) VALUES (31) RETURNING id",
         "INSERT INTO s59i (v) VALUES (1) ON DUPLICATE KEY UPDATE v = 100",
         "REPLACE INTO s59i VALUES (2, 2)",
-        // Its id is 53, which only looks as if it were named.
+        // Its generated id is 53, which merely coincides with a value in the statement.
         "INSERT INTO s59i (v) VALUES (53)",
         "SELECT LAST_INSERT_ID(77)",
         "UPDATE s59i SET v = LAST_INSERT_ID(v + 1000) WHERE id = 50",
@@ -152,7 +153,7 @@ fn s59_auto_is_null(world: &World) -> Result<()> {
     session.run("SET sql_auto_is_null = 0")?;
     let target = |session: &mut Session| explained(session, text, "target");
     ensure!(target(&mut session)?.starts_with("replica"));
-    // What the server's own configuration says counts for sessions that set nothing.
+    // The server's global setting applies to sessions that do not override it.
     let primary = world.primary()?;
     world.on_server(&primary, "SET GLOBAL sql_auto_is_null = 1")?;
     let mut there = String::new();

@@ -275,7 +275,7 @@ fn held_failover(world: &World) -> Result<()> {
         new_connection_reads().context("paused")?;
         ensure!(strict.refused(READ)?.code == 1053);
         expect(&mut default, READ, 1).context("paused")?;
-        // Without this replica nobody can be elected.
+        // Without this replica, no primary can be elected.
         nemesis::freeze(lab, &replicas[0])?;
         lab.must(&["resume"])?;
         ensure!(strict.refused(READ)?.code == 1053);

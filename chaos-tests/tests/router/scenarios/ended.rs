@@ -1,4 +1,4 @@
-//! What somebody kills at a server itself, as `pt-kill` does, ends as it would without a router, and is not started again.
+//! Work that is killed directly on a server, as by `pt-kill`, ends as it would without a router, and is not retried.
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::wire::{ServerError, command};

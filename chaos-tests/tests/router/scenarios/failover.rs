@@ -32,7 +32,7 @@ fn s70_blocked(world: &World) -> Result<()> {
     let mut session = world.session()?;
     let under_way = thread::spawn(move || session.run("INSERT INTO s70b (v) SELECT SLEEP(2)"));
     thread::sleep(Duration::from_millis(500));
-    // It may have acknowledged more than the other one has, so nobody leads without it.
+    // It may have acknowledged more than the other replica has, so no primary is elected without it.
     nemesis::freeze(&world.lab, &replicas[0])?;
     nemesis::freeze(&world.lab, &primary)?;
     let ended = under_way.join();
@@ -208,8 +208,8 @@ const POINTS: &[Point] = &[
         after: &["UPDATE s66 SET v = 2 WHERE id = #", "COMMIT"],
         kept: (Some("2"), Some("1")),
     },
-    // A definition commits what was before it also if it fails then, which no flag of its reply says: a replay would add
-    // once more.
+    // DDL commits the preceding transaction even if it then fails, which no flag in its reply shows. A replay would
+    // increment twice.
     Point {
         name: "after a definition that failed",
         before: &[
@@ -260,7 +260,7 @@ fn s66_points(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// What a client was told of its increments.
+/// The outcomes of one client's increments.
 #[derive(Debug, Default)]
 struct Told {
     done: u64,
@@ -268,7 +268,7 @@ struct Told {
     errors: Vec<String>,
 }
 
-/// Eight clients that count while the primary is killed twice; every count must be what its client was told.
+/// Eight clients increment counters while the primary is killed twice; every counter must match its client's outcomes.
 fn count(world: &World, table: &str, increment: fn(&mut Session, &str, u64) -> Result<()>) -> Result<()> {
     const CLIENTS: u64 = 8;
     world.make(&[
@@ -345,7 +345,7 @@ fn s66_implicit(world: &World) -> Result<()> {
     })
 }
 
-/// As object mappers do it: the key of a row is asked for first.
+/// As ORMs do, it fetches a row's key before the insert.
 fn s66_numbers(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE SEQUENCE s66q",

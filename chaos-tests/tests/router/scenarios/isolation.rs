@@ -1,4 +1,4 @@
-//! What `SET TRANSACTION` says holds for the transaction that it is for, whoever leads by then, and for no other one.
+//! `SET TRANSACTION` applies to exactly its own transaction, even if the primary changes before it.
 
 use std::thread;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[("what_set_transaction_says_survives_a_failover", survives)];
 
-/// The server makes its table of transactions anew only after nobody has looked at it for a tenth of a second.
+/// The server refreshes its table of transactions only after it has not been read for 100 ms.
 const MADE_ANEW: Duration = Duration::from_millis(150);
 
 const COUNT: &str = "SELECT COUNT(*) FROM isolated";

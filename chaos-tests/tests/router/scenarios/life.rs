@@ -135,7 +135,7 @@ fn packet(stream: &mut TcpStream) -> Result<Vec<u8>> {
     Ok(payload)
 }
 
-/// A session through the second router, as soon as it lets somebody in.
+/// Opens a session through the second router, as soon as it accepts logins.
 fn dial(world: &World) -> Result<Session> {
     let login = World::login(&world.router("r2")?.rw);
     let mut last = Ok(());

@@ -85,7 +85,7 @@ fn position(session: &mut Session, rows: usize) -> Result<String> {
     session.value("SHOW QUORATE TOKEN")
 }
 
-/// Servers tell the position of a write in different places of their replies, and of one in bulk nowhere.
+/// Servers report a write's position in different parts of their replies, and not at all for a bulk write.
 fn s50_kinds(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s50k (id INT PRIMARY KEY AUTO_INCREMENT, v INT)",
@@ -132,7 +132,7 @@ fn s50_kinds(world: &World) -> Result<()> {
 
 /// Keeps a replica from applying anything, while it goes on receiving and acknowledging.
 pub(super) fn hold_back(world: &World, node: &str) -> Result<Helper> {
-    // The lock lives as long as the client, and the client as long as it may still be told something.
+    // The lock lasts as long as the client, which runs until its stdin closes.
     let mut client = world.client(node)?;
     let mut child = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     let stdin = child.stdin.as_mut().context("no standard input")?;
@@ -254,7 +254,7 @@ fn s52_tokens(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Waits until `EXPLAIN ROUTE` of a read says `what` of an item.
+/// Waits until `item` in a read's `EXPLAIN ROUTE` shows `what`.
 pub(super) fn wait_for_route(session: &mut Session, item: &str, what: &str) -> Result<()> {
     let mut found = None;
     for _ in 0..1000 {
@@ -269,7 +269,7 @@ pub(super) fn wait_for_route(session: &mut Session, item: &str, what: &str) -> R
     anyhow::bail!("{item} is never {what}: {found:?}")
 }
 
-/// Of a long reply the client has the beginning, which says that a row is committed.
+/// The client has received only the start of a long reply, which acknowledges a commit.
 fn s52_told(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s52t (id INT PRIMARY KEY)"])?;
     // It learns of the row from the writer's reply, or not for long.
@@ -286,7 +286,7 @@ fn s52_told(world: &World) -> Result<()> {
     writer.send(command::QUERY, sql)?;
     let told = writer.packet()?;
     ensure!(told.first() == Some(&0), "{told:?}");
-    // However far behind the replicas are said to be, they are asked first.
+    // The hint makes the router try the replicas first, whatever their reported lag.
     let seen = reader.value("SELECT /* quorate max_lag_ms=60000 */ COUNT(*) FROM s52t")?;
     ensure!(seen == "1", "{seen} rows in the place of one");
     drop(held);
@@ -335,7 +335,7 @@ fn s59_about_the_last_statement(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Asks for what a read has left on its server, which no other read would be given now.
+/// Queries the state that a read has left on a server which is no longer eligible for other reads.
 fn s59_elsewhere(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s59e (id INT PRIMARY KEY, v VARCHAR(10))",
@@ -349,7 +349,7 @@ fn s59_elsewhere(world: &World) -> Result<()> {
     writer.run("INSERT INTO s59e VALUES (4, '4')")?;
     let finding = format!("replica {node}");
     wait_for_route(&mut session, &finding, "is not read")?;
-    // It is read because the statement says so; what asks for the rest of it says nothing.
+    // The hint sends this read to that node; the follow-up statements have no hint.
     let hint = format!("/* quorate route to node {node} causal=none */");
     let read = session.prepare(&format!(
         "SELECT {hint} SQL_CALC_FOUND_ROWS id FROM s59e WHERE v >= ? LIMIT 1"

@@ -65,7 +65,8 @@ fn s67_not_repeatable(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// The new primary has never heard of ids that were given to open transactions, and would give them out again in another order.
+/// The new primary does not know the ids that were assigned to open transactions, and would reassign them in another
+/// order.
 fn s67_ids(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67i (id INT AUTO_INCREMENT PRIMARY KEY, parent INT)"])?;
     let mut sessions = Vec::new();
@@ -114,7 +115,7 @@ pub(super) fn allow_programs(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// A server tells such an id as it tells one of its own.
+/// A server reports an id that the client supplied in the same way as a generated one.
 fn s67_named(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[
@@ -162,7 +163,7 @@ fn s67_trigger(world: &World) -> Result<()> {
     }
     world.fail_over()?;
     for (insert, mut session) in sessions {
-        // Or it is told to start again.
+        // Alternatively, the client gets an error that makes it restart the transaction.
         let ended = session.query("COMMIT")?;
         ensure!(
             ended.error().is_none_or(|error| error.code == 1213),
@@ -193,7 +194,7 @@ fn s67_last(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// As JDBC does it. The rows that were rolled back have ids that the new primary never heard of.
+/// As JDBC does it. The new primary does not know the ids of the rolled-back rows.
 fn s67_no_begin(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67b (id INT AUTO_INCREMENT PRIMARY KEY, v INT)"])?;
     let mut sessions = Vec::new();
@@ -323,7 +324,7 @@ fn s67_settings(world: &World) -> Result<()> {
             session.run(sql)?;
         }
         world.fail_over()?;
-        // Or it is told to start again.
+        // Alternatively, the client gets an error that makes it restart the transaction.
         if session.run("COMMIT").is_ok() {
             let found = session.value(&kept.replace("s67s", &format!("{own}.s67s")))?;
             ensure!(found == "a 1767268800", "{change}: {found}");

@@ -43,7 +43,7 @@ fn thaw_with_stream(world: &World, replicas: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Sends each statement so that it is committed and the primary dies before anybody is told.
+/// Sends each statement so that it is committed, but the primary dies before it replies.
 fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> Result<Vec<(Session, Reply)>> {
     world.lab.wait_healthy(RECOVERY)?;
     let (before, replicas) = (world.lab.status()?, world.replicas()?);
@@ -73,10 +73,10 @@ fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> R
         // The server twice: a thread may wake one that was looked at before it.
         Ok(is_at_rest(node.pid)? && is_at_rest(node.pid)? && is_at_rest(node.agent_pid)?)
     })?;
-    // The replicas receive it, and nobody hears them say so.
+    // The replicas receive the write, but their acknowledgements do not reach the primary.
     nemesis::freeze(&world.lab, primary)?;
     thaw_with_stream(world, &replicas)?;
-    // Asked again and again: on a slow machine the failover begins meanwhile, and ends sessions.
+    // Retried, because on a slow machine the failover begins meanwhile and ends sessions.
     let applied = format!("SELECT MASTER_GTID_WAIT('{}', 0.1)", position.trim());
     until("a replica has them", || {
         Ok(world.on_server(&replicas[0], &applied)?.trim() == "0")
@@ -109,7 +109,7 @@ fn s69_session(world: &World) -> Result<()> {
             counting,
             "INSERT INTO s69rv SELECT @n := @n + 1, 0, NULL FROM seq_1_to_3",
         ),
-        // As object mappers do it: no row means that somebody else was first.
+        // Optimistic locking, as in ORMs: no affected row means that another client was first.
         (
             Session::open(&login)?,
             "UPDATE s69rv SET v = v + 1 WHERE id = 1 AND v = 10",
@@ -132,7 +132,7 @@ fn s69_session(world: &World) -> Result<()> {
 
     let (mut counting, reply) = next()?;
     ensure!(told(&reply)?.0 == 3, "{reply:?}");
-    // Or it is told that the variable is lost.
+    // Alternatively, the client gets an error that the variable is lost.
     if let Ok(value) = counting.value("SELECT @n") {
         ensure!(value == "103", "@n = {value}");
     }
@@ -144,8 +144,8 @@ fn s69_session(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// A `SET` was taken for harmless and sent again; `SET STATEMENT` held the session on its server from then on, and what `RETURNING` gives was
-/// lost, as object mappers ask for it.
+/// Regression: a `SET` was considered harmless and sent again; `SET STATEMENT` pinned the session to its server; and
+/// the result of `RETURNING`, which ORMs use, was lost.
 fn s69_hidden(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[
@@ -184,7 +184,7 @@ fn s69_hidden(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Whoever gives up and tries again over another connection must not be overtaken by what it sent first.
+/// If a client gives up and retries on another connection, its first attempt must not overwrite the retry.
 fn s69_abandoned(world: &World) -> Result<()> {
     const CLIENTS: i32 = 8;
     world.make(&[

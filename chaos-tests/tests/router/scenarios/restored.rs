@@ -1,4 +1,4 @@
-//! A replica that has less than it had: nobody reads there what he must not see any more.
+//! A replica is restored to an older state: no client may read stale data from it.
 
 use std::path::Path;
 use std::process::Command;

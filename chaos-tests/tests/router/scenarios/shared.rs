@@ -1,4 +1,4 @@
-//! Sessions that take turns on one connection: each finds what it has set, as it meant it, and nobody else's.
+//! Sessions that share one server connection: each sees exactly its own settings.
 
 use anyhow::{Context as _, Result, ensure};
 use quorate_chaos::wire::{Session, caps, command};
@@ -24,7 +24,7 @@ fn sharing(world: &World, seen: impl FnOnce(&mut Turns<'_>) -> Result<()>) -> Re
     done
 }
 
-/// Somebody else who uses the connection in between.
+/// Another session that uses the connection in between.
 struct Turns<'a> {
     world: &'a World,
     other: Session,

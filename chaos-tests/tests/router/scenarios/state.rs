@@ -1,4 +1,4 @@
-//! What a session has set is there wherever it reads, and nowhere else.
+//! A session's settings apply on every server that it reads from, and to no other session.
 
 use std::thread;
 use std::time::Duration;
@@ -156,7 +156,7 @@ const DIRT: &[&str] = &[
     "SELECT GET_LOCK('dirt', 0)",
 ];
 
-/// Whether nothing of it is there.
+/// Checks that the session has none of that state.
 fn is_clean(session: &mut Session, user: &str, database: &str) -> Result<()> {
     // A server takes a moment to see that a client has gone.
     for _ in 0..500 {
@@ -254,7 +254,7 @@ fn reset_ends_reading(session: &mut Session) -> Result<()> {
     Ok(())
 }
 
-/// What `EXPLAIN ROUTE` says of a text.
+/// One item of a statement's `EXPLAIN ROUTE`.
 pub(super) fn explained(session: &mut Session, text: &str, item: &str) -> Result<String> {
     let rows = session.rows(&format!("EXPLAIN ROUTE {text}"))?;
     let row = rows.into_iter().find(|row| row[0].as_deref() == Some(item));
@@ -332,7 +332,7 @@ pub(super) fn pins(session: &mut Session) -> Result<Vec<String>> {
     Ok(rows.into_iter().filter_map(|mut row| row.swap_remove(0)).collect())
 }
 
-/// Statements, and the pin that is there after each; empty for none.
+/// Statements, each with the pin that is expected after it; empty for none.
 const PINNING: &[(&str, &str)] = &[
     ("SELECT GET_LOCK('pins a', 0)", "user lock"),
     ("SELECT GET_LOCK('pins a', 0)", "user lock"),

@@ -260,8 +260,8 @@ fn s61_bulk(world: &World) -> Result<()> {
     })
 }
 
-/// A server tells the columns of a prepared statement again only when they have changed since it told them; but the client may have
-/// heard of them from another one since.
+/// A server resends a prepared statement's columns only if they have changed since it last sent them. But the client
+/// may have received other columns from another server meanwhile.
 fn s61_changed_columns(world: &World) -> Result<()> {
     let text = |session: &mut Session, id: u32, place: &str| -> Result<()> {
         let reply = session.execute(id, &[]).with_context(|| place.to_owned())?;
@@ -295,7 +295,7 @@ fn s61_changed_columns(world: &World) -> Result<()> {
         text(&mut session, on_replica, "prepared anew on the primary")?;
         text(&mut session, on_replica, "there again")?;
         session.run("COMMIT")?;
-        // Back again: each server has told what the other one has not.
+        // Back on the replica: each server has sent columns that the other has not.
         text(&mut session, on_replica, "told by the replica")?;
         alter("ALTER TABLE s61c MODIFY v INT")?;
         text(&mut session, on_replica, "as at first on the replica")?;

@@ -17,7 +17,7 @@ pub(super) const CASES: &[Case] = &[
     ("s65_kill_of_who_waits_for_a_connection", s65_while_waiting),
 ];
 
-/// Between two looks at a level.
+/// The poll interval.
 const LOOK: Duration = Duration::from_millis(10);
 
 /// How a session that runs `SLEEP` ends when `stop` is called with its id.
@@ -40,7 +40,7 @@ fn interrupted(
         "SELECT COUNT(*) FROM information_schema.processlist WHERE user = '{USER}' AND info LIKE '%SLEEP(50)%'"
     );
     let nodes: Vec<_> = world.info()?.mariadb.into_iter().map(|node| node.id).collect();
-    // A server that is just coming back after another test has nobody who sleeps.
+    // A server that is still restarting after another test has no sleeping session.
     let sleeps = || {
         nodes
             .iter()
@@ -117,7 +117,7 @@ fn s65_expressions(world: &World) -> Result<()> {
             "{kill}: the session ended with its query"
         );
     }
-    // As servers say it, in a transaction too.
+    // The replies must match a server's, inside a transaction too.
     let mut replies = Vec::new();
     for login in [world.around()?, world.through()?] {
         let mut session = Session::open(&login)?;
@@ -204,7 +204,7 @@ fn until(what: &str, mut seen: impl FnMut() -> Result<bool>) -> Result<()> {
 
 fn s65_while_waiting(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s65w (id INT PRIMARY KEY)"])?;
-    // One connection for everybody, and nobody is sent away.
+    // All sessions share one connection, and none is rejected.
     let before = world.reconfigure(
         "r2",
         &[
@@ -224,7 +224,7 @@ fn s65_while_waiting(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// By the time the killer has a connection, the victim's server thread serves somebody else: here the killer itself.
+/// By the time the killer has a connection, the victim's server thread serves another session: here, the killer itself.
 fn killer_waits(world: &World) -> Result<()> {
     let login = World::login(&world.router("r2")?.rw);
     let (mut victim, mut killer, mut watcher) =

@@ -241,14 +241,14 @@ fn s55_never(world: &World) -> Result<()> {
         session.run("ROLLBACK")?;
     }
     ensure!(session.value(count)? == "0");
-    // What looks like a read is carried out where it may write.
+    // A statement that looks like a read but writes must run on the primary.
     ensure!(session.value("SELECT x FROM v55")? == "7");
     world.applied(&world.direct()?.value("SELECT @@gtid_binlog_pos")?)?;
     for node in world.info()?.mariadb {
         let rows = world.on_server(&node.id, "SELECT COUNT(*) FROM compat.s55d")?;
         ensure!(rows.trim() == "1", "{rows} rows on {}", node.id);
     }
-    // What a session says of itself holds where it may write, and not on replicas.
+    // A session's access mode applies on the primary, and not on replicas.
     session.run("SET SESSION TRANSACTION READ ONLY")?;
     let error = session.refused("INSERT INTO s55d VALUES (NULL)")?;
     ensure!(error.code == 1792, "{error}");
@@ -277,7 +277,7 @@ fn s55_once(world: &World) -> Result<()> {
             ensure!(session.rows(ids)?.len() >= 3, "{set}: the limit is left");
         }
     }
-    // What is said of the next transaction is for the next one, and not for one after some reads on replicas.
+    // `SET TRANSACTION` applies to the very next transaction, not to one that follows some reads on replicas.
     for between in ["DO 0", "SET @a = 1", "PREPARE once FROM 'SELECT 1'", "SAVEPOINT a"] {
         let mut session = world.session()?;
         session.run("SET TRANSACTION READ ONLY")?;

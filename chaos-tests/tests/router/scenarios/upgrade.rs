@@ -27,7 +27,7 @@ struct Load {
 }
 
 impl Load {
-    /// Writes rows and reads each back, over connections of `stay` rows, until told to stop; how many rows.
+    /// Writes rows and reads each back until it is stopped, reconnecting every `stay` rows. Returns the number of rows.
     fn work(&self, login: &Login, client: usize, stay: u64) -> Result<u64> {
         let mut rows = 0;
         while !self.stop.load(Ordering::Relaxed) {
@@ -79,7 +79,7 @@ fn s72_upgrade(world: &World) -> Result<()> {
         });
         (upgraded, rows.collect::<Result<Vec<_>>>())
     });
-    // What a client saw says more than that it then stood still.
+    // Report a client's error first: it is more informative than the resulting stall.
     let rows: u64 = rows?.iter().sum();
     upgraded?;
     let wanted = rows + UPGRADES as u64;
