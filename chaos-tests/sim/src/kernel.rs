@@ -1,4 +1,4 @@
-//! Virtual time: what any simulation needs, whatever its machines are.
+//! The engine-independent core of the simulations: clocks, network, event queue and trace, all in virtual time.
 
 pub(crate) mod clock;
 pub(crate) mod network;

@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The first three failures come with the end of their logs.
+/// Runs the seeds in parallel. The first three failures are run again to get the last 40 lines of their logs.
 fn run_many(engine: Engine, args: &Args) -> Vec<Outcome> {
     let (next, found) = (AtomicU64::new(0), Mutex::new(Vec::new()));
     let threads = args
@@ -79,7 +79,7 @@ fn run_many(engine: Engine, args: &Args) -> Vec<Outcome> {
     outcomes
 }
 
-/// Returns the number of failures.
+/// Prints the failures and a summary, and returns the number of failures.
 fn report(engine: Engine, outcomes: &[Outcome]) -> usize {
     for Outcome {
         seed, breach, lines, ..

@@ -1,15 +1,18 @@
-//! The MariaDB simulation: the real supervisor, agent and router machines in virtual time.
+//! The MariaDB simulation: the real supervisor, agent and router state machines in virtual time.
 //!
-//! One seed decides everything: clocks, delays, faults, choices. The machines are those of production; what surrounds
-//! them here is simulated.
+//! One seed determines all clocks, delays, faults and choices. The state machines are the production code; their I/O,
+//! Raft and the servers are simulated.
 //!
 //! ```text
-//!   hosts, links, ledger ── what there is
-//!   config ── the seed's choices               faults ── what goes wrong
-//!   world ─── takes the next event
-//!     tier/ ───── the agreed log, links and partitions; shells around the real supervisor and router machines
-//!     nodes/ ──── the agent's shell, clients, and a database that models the server facts in docs/protocol.md
-//!   oracle, truth ── the invariants, where they could be broken      liveness ── the way back after the last fault
+//!   hosts, links, ledger   the state of hosts, connections, the Raft log and acknowledged writes
+//!   config, faults         the seed's parameters, and fault injection
+//!   event, world           the events, and the loop that dispatches them
+//!     tier/                Raft, links, and the I/O of supervisors and routers
+//!     nodes/               the agent's I/O, clients, and a model of the server facts in docs/protocol.md
+//!   oracle                 invariant checks at each event that could violate one
+//!   truth                  the ground truth for the checks in `invariants`
+//!   liveness               the check that the cluster recovers after the last fault
+//!   sabotage               planted bugs
 //! ```
 //!
 //! Start with [`run`], then `world.rs`.

@@ -1,8 +1,9 @@
-//! The Redis simulation. The controller, the agents' decisions and the router's acknowledgement rule are the real ones.
+//! The Redis simulation. The controller, the agents' decisions and the router's acknowledgement rule are the production
+//! code.
 //!
 //! ```text
 //!   driver ─┐                 polls, repairs and jobs of the supervisors
-//!   agent ──┼─► servers       the model, and the oracle that judges every change of it
+//!   agent ──┼─► servers       the model, and the oracle that checks every change to it
 //!   router ─┘                 asynchronous and replicated writes
 //! ```
 

@@ -22,13 +22,13 @@ pub enum Engine {
 pub struct Breach {
     /// Its name, such as `I5` or `lost-write`.
     pub invariant: &'static str,
-    /// What happened.
+    /// A description of the violation.
     pub what: String,
-    /// When, in microseconds of the run.
+    /// Its time, in microseconds since the start of the run.
     pub at: u64,
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
     /// Its seed.

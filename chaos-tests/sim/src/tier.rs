@@ -1,7 +1,8 @@
-//! What the Redis and SeaweedFS simulations share: three supervisors, each with a real `Runner`, over a model of Raft.
+//! The common part of the Redis and SeaweedFS simulations: three supervisors, each with a real `Runner`, over a model
+//! of Raft.
 //!
-//! Messages between supervisors are timed events. A [`Cluster`] advances in steps of 20 to 60 ms, and stands in for the servers and
-//! for the IO around the real decisions.
+//! Messages between supervisors are timed events. A [`Cluster`] advances in steps of 20 to 60 ms, and stands in for the
+//! servers and for the I/O around the real decisions.
 
 mod faults;
 mod links;

@@ -40,6 +40,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
     }
 }
 
+/// When `member` was first revoked for an epoch higher than `epoch`.
 fn cut(trace: &Trace, member: &NodeId, epoch: Epoch) -> Option<Moment> {
     trace
         .revocations

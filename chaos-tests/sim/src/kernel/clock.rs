@@ -1,4 +1,4 @@
-//! Clocks that drift: each machine reads its own, the world knows the true time.
+//! Drifting host clocks. Each host reads its own clock; only the simulation knows the true time.
 
 use quorate_model::Moment;
 
@@ -9,7 +9,7 @@ pub(crate) type Micros = u64;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {
     offset: u64,
-    /// Parts per million fast (positive) or slow.
+    /// The drift in parts per million; positive if the clock is fast.
     drift: i64,
 }
 
@@ -18,17 +18,18 @@ impl Clock {
         Self { offset, drift }
     }
 
-    /// What it shows at a true time.
+    /// The clock's reading at the true time `at`.
     pub(crate) fn local(&self, at: Micros) -> Moment {
         let skew = i64::try_from(at).unwrap_or(i64::MAX).saturating_mul(self.drift) / 1_000_000;
         Moment::from_micros(self.offset.saturating_add(at).saturating_add_signed(skew))
     }
 
-    /// The first true time at which it shows at least `local`.
+    /// The earliest true time at which the clock reads at least `local`.
     pub(crate) fn real(&self, local: Moment) -> Micros {
         let shown = local.as_micros().saturating_sub(self.offset);
         let rate = u64::try_from(1_000_000 + self.drift).unwrap_or(1_000_000);
         let mut at = u64::try_from(u128::from(shown) * 1_000_000 / u128::from(rate)).unwrap_or(u64::MAX);
+        // The division rounds down, so the estimate can be slightly early.
         while self.local(at) < local {
             at += 1;
         }
@@ -45,11 +46,12 @@ pub(crate) struct Stopwatch {
 }
 
 impl Stopwatch {
+    /// Keeps running while the condition `holds`, and resets otherwise.
     pub(crate) fn run_if(&mut self, now: Micros, holds: bool) {
         self.run_in(now, holds.then_some(0));
     }
 
-    /// Also starts again when `epoch`, such as a leader's term, changes.
+    /// Keeps running while `epoch`, such as a leader's term, is present and unchanged. Resets otherwise.
     pub(crate) fn run_in(&mut self, now: Micros, epoch: Option<u64>) {
         let since = if epoch.is_some() && epoch == self.epoch {
             self.since

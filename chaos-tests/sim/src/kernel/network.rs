@@ -1,17 +1,17 @@
-//! What lies between hosts.
+//! The simulated network: partitions and message delays.
 
 use super::Rng;
 use super::clock::Micros;
 
-/// What lies between hosts: cut or slow, each direction by itself.
+/// The paths between hosts. Each direction is blocked independently.
 #[derive(Debug)]
 pub(crate) struct Network {
     pub(crate) hosts: usize,
-    /// How many faults block a direction.
+    /// The number of active faults that block each direction, indexed by `from * hosts + to`.
     pub(crate) blocked: Vec<u8>,
     /// Typical one-way delay.
     pub(crate) delay: Micros,
-    /// How many in a thousand messages are late, and by how much at most.
+    /// The share of messages with an extra delay, in thousandths, and the maximum of that delay.
     pub(crate) late: (u64, Micros),
 }
 
@@ -25,11 +25,12 @@ impl Network {
         }
     }
 
-    /// Whether something sent now would arrive.
+    /// Whether a message sent now would arrive.
     pub(crate) fn open(&self, from: usize, to: usize) -> bool {
         self.blocked[from * self.hosts + to] == 0
     }
 
+    /// Whether both directions are open.
     pub(crate) fn both(&self, a: usize, b: usize) -> bool {
         self.open(a, b) && self.open(b, a)
     }

@@ -1,4 +1,4 @@
-//! What happens next: events in the order of their times, and in the order in which they were put in where these are equal.
+//! The event queue. Events are ordered by time, and ties by insertion order, which keeps runs deterministic.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -29,7 +29,7 @@ impl<E> Ord for Scheduled<E> {
     }
 }
 
-/// The events to come.
+/// The pending events.
 #[derive(Debug)]
 pub(crate) struct Queue<E> {
     events: BinaryHeap<Reverse<Scheduled<E>>>,

@@ -1,14 +1,14 @@
-//! What happened, in words for people and as one number for comparing two runs.
+//! The log of a run, and a hash for checking that two runs are identical.
 
 use std::collections::VecDeque;
 use std::fmt;
 
 use super::clock::Micros;
 
-/// Lines kept.
+/// The maximum number of log lines; the oldest are dropped.
 const KEPT: usize = 100_000;
 
-/// The story of a run.
+/// The log and hash of a run. The hash covers text only if logging is enabled, so it differs between the two modes.
 #[derive(Debug)]
 pub(crate) struct Trace {
     wanted: bool,
@@ -33,7 +33,7 @@ impl Trace {
         }
     }
 
-    /// Takes an event into the number, and when wanted its text.
+    /// Counts an event and hashes its time. With logging enabled, also hashes its `Debug` text.
     pub(crate) fn mix(&mut self, now: Micros, what: &impl fmt::Debug) {
         self.events += 1;
         self.hash = (self.hash ^ now).wrapping_mul(0x0100_0000_01b3);
@@ -43,7 +43,7 @@ impl Trace {
         }
     }
 
-    /// A remark; the words are only put together when somebody reads them.
+    /// Appends a log line, which is formatted only if logging is enabled.
     pub(crate) fn say(&mut self, now: Micros, words: impl FnOnce() -> String) {
         self.hash = (self.hash ^ now ^ 0x5a5a).wrapping_mul(0x0100_0000_01b3);
         if !self.wanted {

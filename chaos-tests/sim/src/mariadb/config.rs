@@ -1,37 +1,38 @@
-//! What a seed decides about its run before it starts.
+//! The parameters of a run, drawn from its seed before it starts.
 
 use crate::kernel::Rng;
 use crate::kernel::clock::Micros;
 
-/// The shape of one run.
+/// The parameters of one run.
 #[derive(Debug, Clone)]
 pub(crate) struct Config {
     pub(crate) nodes: usize,
     pub(crate) routers: usize,
-    /// With more of them than this, none is agreed on by name.
+    /// The policy's `routers_named_max`. With more routers than this, none is admitted by name.
     pub(crate) routers_named: u32,
-    /// Longest that a router takes to confirm that its old connections are gone.
+    /// The maximum time that a router takes to confirm that its old connections are closed.
     pub(crate) drain: Micros,
-    /// Routers start within this time, for some seeds in the midst of the faults.
+    /// Routers start within this time, which for some seeds overlaps the faults.
     pub(crate) routers_start: Micros,
     pub(crate) clients: usize,
-    /// A link without a path for this long is dead.
+    /// A link that is partitioned for this long is closed.
     pub(crate) link_dies_after: Micros,
-    /// How many of a thousand messages come again much later.
+    /// The share of orders, leases and route tables that are delivered twice, in thousandths.
     pub(crate) ghosts: u64,
-    /// How many of a thousand acknowledgements are lost with their connection.
+    /// The share of acknowledgements that are lost with their connection, in thousandths.
     pub(crate) lost_acks: u64,
-    /// How many of a thousand decisions are followed at once by a fault.
+    /// The share of epoch and ack set changes that a fault follows within 300 ms, in thousandths.
     pub(crate) ambush: u64,
-    /// Time between two actions of a client.
+    /// The mean time between a client's requests.
     pub(crate) think: Micros,
-    /// When faults begin, and for how long they may begin.
+    /// The fault-free time at the start of the run.
     pub(crate) calm: Micros,
+    /// The length of the following period, in which faults begin.
     pub(crate) storm: Micros,
     pub(crate) faults: u64,
-    /// Which kinds of faults this seed prefers.
+    /// Random bits. Bit `n` makes fault kind `n` more likely; the highest bits select rare scenarios.
     pub(crate) taste: u64,
-    /// Shortest silence of a Raft leader after which another one is elected.
+    /// The minimum Raft election timeout.
     pub(crate) election: Micros,
 }
 
@@ -61,11 +62,11 @@ impl Config {
             taste: rng.next_u64(),
             election: rng.range(250_000, 350_000),
         };
-        // Drawn last, so that older seeds go on to mean what they meant.
+        // Drawn last, so that this choice does not alter a seed's other parameters.
         if rng.chance(250) {
             config.routers_named = u32::try_from(rng.below(2)).unwrap_or(0);
         }
-        // From bits of the taste that no kind of fault uses, so that all other seeds keep their story.
+        // These bits select no fault kind. Using them takes no random number, so the other seeds' runs are unaffected.
         match config.taste >> 61 {
             0 => config.drain = 3_000_000,
             1 => config.routers_start = config.calm + config.storm,

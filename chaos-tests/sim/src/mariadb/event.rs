@@ -1,4 +1,4 @@
-//! What can happen at a point in time.
+//! The events, messages and faults of the MariaDB simulation.
 
 use quorate_agent::machine as agent;
 use quorate_model::mariadb::{LeaseGrant, Order, RouteTable, RouterReport, State, VoterView};
@@ -7,20 +7,22 @@ use quorate_supervisor::mariadb::machine as supervisor;
 
 use crate::kernel::clock::Micros;
 
-/// Something that happens. Indices name the machine, lives and generations tell a late event from a present one.
+/// A scheduled event. `node`, `supervisor`, `router`, `client` and `link` are indices into the world's vectors.
+/// Counters such as `life`, `boot`, `turn` and `nonce` identify a process, connection or timer, so that stale events
+/// are ignored.
 #[derive(Debug, Clone)]
 pub(crate) enum What {
     /// The agent process of a node starts.
     AgentStart {
         node: usize,
     },
-    /// A copy of another node's data would be complete by now.
+    /// A rebuild's copy is due to finish.
     Rebuilt {
         node: usize,
         life: u32,
         job: agent::Job,
     },
-    /// Something comes to an agent from its own machine.
+    /// A local event for an agent's state machine.
     Agent {
         node: usize,
         life: u32,
@@ -69,12 +71,12 @@ pub(crate) enum What {
         node: usize,
         boot: u64,
     },
-    /// A replica's receiving thread tries to connect.
+    /// A replica's I/O thread tries to connect.
     Attach {
         node: usize,
         boot: u64,
     },
-    /// Time to move data over a replication stream.
+    /// A replication stream transfers its next batch or heartbeat.
     Stream {
         node: usize,
         stream: u64,
@@ -83,7 +85,7 @@ pub(crate) enum What {
         node: usize,
         stream: u64,
     },
-    /// The primary's side of a tunnel learns that it ended.
+    /// The primary's agent notices that a replication tunnel has closed.
     TunnelClosed {
         primary: usize,
         replica: usize,
@@ -96,7 +98,7 @@ pub(crate) enum What {
         stream: u64,
         seq: u64,
     },
-    /// A question or an answer between two agents.
+    /// A failsafe lease request or reply between two agents.
     Failsafe {
         from: usize,
         to: usize,
@@ -137,10 +139,11 @@ pub(crate) enum What {
         life: u32,
         table: Box<RouteTable>,
     },
-    /// A link dials, moves its messages, or breaks.
+    /// An agent or router tries to connect to a supervisor.
     Dial {
         link: usize,
     },
+    /// A link delivers the messages that are due in one direction; `up` is towards the supervisor.
     Pump {
         link: usize,
         life: u64,
@@ -197,7 +200,7 @@ pub(crate) enum What {
         turn: u64,
     },
     Fault(Fault),
-    /// Faults end; what they broke is repaired.
+    /// All faults end, and stopped processes are restarted.
     Heal,
     Unpause {
         host: usize,
@@ -207,28 +210,29 @@ pub(crate) enum What {
         node: usize,
         nonce: u64,
     },
+    /// The periodic liveness check.
     Check,
 }
 
-/// What a server answered a client.
+/// A server's reply to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// Committed, as this transaction.
+    /// The write was committed as this transaction.
     Ok { seq: u64, uid: u64 },
-    /// The last transaction seen by a read.
+    /// A read result, with the sequence number of the last transaction that it saw.
     Rows { seq: u64 },
-    /// Refused: certainly not done.
+    /// The write was rejected and certainly not executed.
     Refused,
 }
 
-/// What goes over a link from an agent or a router to a supervisor.
+/// A message from an agent or router to a supervisor.
 #[derive(Debug, Clone)]
 pub(crate) enum Upward {
     Report(Box<quorate_model::mariadb::AgentReport>),
     Router(RouterReport),
 }
 
-/// What comes back.
+/// A message from a supervisor to an agent or router.
 #[derive(Debug, Clone)]
 pub(crate) enum Downward {
     Order(Order),
@@ -236,10 +240,10 @@ pub(crate) enum Downward {
     Routes(RouteTable),
 }
 
-/// The agreed state, shared.
+/// A shared snapshot of the committed state.
 pub(crate) type Agreed = std::sync::Arc<State>;
 
-/// A fault. Targets are drawn when it happens, so that it can aim at whoever leads then.
+/// A fault. Its target is drawn when it is injected, so that it can hit the current primary or leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Fault {
     KillServer,
@@ -272,17 +276,17 @@ pub(crate) enum Fault {
     Switchover,
     Pause,
     Resume,
-    /// A node enters maintenance for a while.
+    /// A node enters maintenance mode temporarily.
     Maintenance,
     EndMaintenance(usize),
-    /// The primary loses the supervisors for long, and its replicas for a shorter while.
+    /// A node, usually the primary, is partitioned from the other nodes briefly and from the supervisors for longer.
     CutTwice,
-    /// The primary and a router, alone together for longer than any lease.
+    /// A node, usually the primary, and a router are partitioned from all other hosts for longer than any lease.
     Island,
-    /// Two halves that do not hear each other.
+    /// The network splits into two groups of hosts.
     Split,
     /// Every node's server dies at once.
     KillServers,
-    /// A cut ends.
+    /// A partition ends: these directions are unblocked.
     Mend(Vec<(usize, usize)>),
 }

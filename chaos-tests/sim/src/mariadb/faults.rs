@@ -1,8 +1,9 @@
-//! What goes wrong, drawn from the seed.
+//! Fault injection, driven by the seed. This module chooses when and which faults occur.
 //!
 //! ```text
-//!   schedule, ambush ── when, and which          processes ── what dies or stands still
-//!   network ── who does not hear whom            repair ── what goes on, and the end of all faults
+//!   processes   crashes, freezes and operator requests
+//!   network     partitions
+//!   repair      the end of freezes, and of all faults
 //! ```
 
 mod network;
@@ -17,7 +18,7 @@ use super::event::{Fault, What};
 use super::world::World;
 use crate::kernel::clock::Micros;
 
-/// What is drawn from; what needs a narrow coincidence to do harm comes up more often.
+/// The faults to draw from. Those that do harm only with narrow timing are listed several times.
 const KINDS: [Fault; 38] = [
     Fault::KillServer,
     Fault::CrashAgent,
@@ -59,7 +60,7 @@ const KINDS: [Fault; 38] = [
     Fault::KillServers,
 ];
 
-/// Puts a seed's faults into the queue; one in three is followed closely by another.
+/// Schedules a seed's faults and their end. About one fault in three is closely followed by another.
 pub(crate) fn schedule(world: &mut World) {
     let (calm, storm, faults, taste) = (
         world.config.calm,
@@ -71,7 +72,7 @@ pub(crate) fn schedule(world: &mut World) {
         let mut at = calm + world.rng.below(storm);
         loop {
             let mut kind = world.rng.index(KINDS.len());
-            // A seed has its favourites: half of the kinds come up only as a second choice.
+            // Each seed favours about half of the kinds; the others occur only on a second draw.
             if taste & (1 << kind) == 0 {
                 kind = world.rng.index(KINDS.len());
             }
@@ -82,7 +83,7 @@ pub(crate) fn schedule(world: &mut World) {
             at += world.rng.below(900_000);
         }
     }
-    // A quarter of the seeds, chosen by bits that no other fault uses, so that the rest repeat as before.
+    // A quarter of the seeds get maintenance. These bits select no other fault, so the remaining seeds are unaffected.
     if taste >> 58 & 3 == 0 {
         for _ in 0..2 {
             let at = calm + world.rng.below(storm);
@@ -93,7 +94,7 @@ pub(crate) fn schedule(world: &mut World) {
     world.at(end, What::Heal);
 }
 
-/// What follows a decision closely.
+/// The faults that can closely follow a committed decision.
 const AMBUSHES: [Fault; 12] = [
     Fault::KillServer,
     Fault::CrashAgent,
@@ -110,7 +111,7 @@ const AMBUSHES: [Fault; 12] = [
 ];
 
 impl World {
-    /// A decision just took effect: at times something goes wrong right then.
+    /// Sometimes schedules a fault right after an epoch or ack set change, to hit the middle of a transition.
     pub(crate) fn ambush(&mut self, change: &Change) {
         let matters = matches!(
             change,
@@ -129,7 +130,7 @@ impl World {
         self.after(wait, What::Fault(kind));
     }
 
-    /// The primary more often than not; else any node.
+    /// Draws a target node: the primary in 70% of draws, otherwise any node.
     fn victim(&mut self) -> usize {
         let primary = self.raft.agreed().primary.clone();
         match primary.and_then(|id| self.node_of(&id)) {
@@ -138,6 +139,7 @@ impl World {
         }
     }
 
+    /// Draws the duration of a fault.
     fn span(&mut self) -> Micros {
         if self.rng.chance(500) {
             self.rng.range(50_000, 900_000)

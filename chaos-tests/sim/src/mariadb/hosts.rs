@@ -1,4 +1,4 @@
-//! What every host is: its clock, its disk, and the process on it.
+//! The state of each simulated host: its clock, disk and processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,46 +18,49 @@ use crate::kernel::clock::{Clock, Micros};
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) server_id: u32,
-    /// Which data directory.
+    /// The identity of its data directory.
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
     pub(crate) disk: Disk,
     pub(crate) server: Option<Server>,
-    /// The server's process stands still, and what came to it meanwhile.
+    /// Whether the server process is frozen.
     pub(crate) frozen: bool,
+    /// Counts freezes, so that the end of an earlier one does not thaw the current one.
     pub(crate) freezes: u64,
+    /// The events that reached the server while it was frozen.
     pub(crate) icebox: Vec<What>,
-    /// The disk takes nothing until then.
+    /// Disk I/O blocks until this time.
     pub(crate) stalled_until: Micros,
     /// How long the applier takes for one transaction.
     pub(crate) apply: Micros,
     /// The last stop was a power cut.
     pub(crate) power_cut: bool,
-    /// What its server starts with.
+    /// How the next crash recovery treats the binlog.
     pub(crate) binlog: Binlog,
     pub(crate) agent: AgentBox,
-    /// What this node receives, as a replica.
+    /// The replication stream that this node receives as a replica.
     pub(crate) stream: Stream,
-    /// Tunnels that this node's door has let in, as a primary.
+    /// The tunnels that this node's proxy has accepted as a primary: the stream number for each replica.
     pub(crate) tunnels: BTreeMap<usize, u64>,
 }
 
-/// The agent process and its file.
+/// The agent process and its state file.
 #[derive(Debug)]
 pub(crate) struct AgentBox {
     pub(crate) machine: Option<agent::Machine>,
+    /// Changes at each start and crash, to invalidate the previous process's events.
     pub(crate) life: u32,
     pub(crate) durable: Durable,
-    /// On its way to the disk.
+    /// State file writes that are not durable yet.
     pub(crate) writing: Vec<Durable>,
     pub(crate) door: Door,
     pub(crate) relay: Option<Target>,
     pub(crate) last_report: Option<Box<AgentReport>>,
-    /// The copy of another node's data that is being made.
+    /// The rebuild in progress.
     pub(crate) rebuild: Option<agent::Job>,
     pub(crate) wake_at: Micros,
     pub(crate) cancelled: BTreeSet<u64>,
-    /// A planned stop: it comes back by itself.
+    /// Set at each start of the agent, and never read.
     pub(crate) comes_back: bool,
 }
 
@@ -95,7 +98,7 @@ impl Node {
         }
     }
 
-    /// The epoch under which the door lets replicas in.
+    /// The epoch in which the proxy accepts replicas, if it does.
     pub(crate) const fn door_epoch(&self) -> Option<u64> {
         match self.agent.door.state {
             DoorState::Replicas { epoch } | DoorState::Open { epoch } => Some(epoch.0),
@@ -104,19 +107,20 @@ impl Node {
     }
 }
 
-/// What a replica receives.
+/// A replica's replication stream.
 #[derive(Debug, Default)]
 pub(crate) struct Stream {
-    /// Which stream; grows.
+    /// Identifies the connection; each new one has a higher number.
     pub(crate) number: u64,
     pub(crate) source: Option<usize>,
     pub(crate) epoch: Option<u64>,
-    /// True time of the last byte, while a stream stands.
+    /// The true time of the last received byte, while connected.
     pub(crate) last_byte: Option<Micros>,
+    /// Since when the stream has been stalled.
     pub(crate) stalled: Option<Micros>,
-    /// No look at a stream that does not flow before then.
+    /// A stalled stream schedules no further retry before this time.
     pub(crate) next_look: Micros,
-    /// An attempt to connect is under way.
+    /// Whether a connection attempt is scheduled.
     pub(crate) trying: bool,
 }
 
@@ -127,12 +131,13 @@ pub(crate) struct SupervisorBox {
     pub(crate) clock: Clock,
     pub(crate) machine: Option<supervisor::Machine>,
     pub(crate) life: u32,
-    /// How much of the log it has applied; on disk.
+    /// How much of the log it has applied. Survives a crash, except for the last entries.
     pub(crate) applied: usize,
     /// The term in which it believes that it leads.
     pub(crate) leads: Option<u64>,
-    /// Proposals whose outcome it was not told.
+    /// Proposals whose outcome it has not received.
     pub(crate) limbo: Vec<OperationId>,
+    /// Whether a tick is already queued while the process is frozen.
     pub(crate) ticking: bool,
 }
 
@@ -159,7 +164,7 @@ pub(crate) struct RouterBox {
     pub(crate) machine: Option<router::Machine>,
     pub(crate) life: u32,
     pub(crate) disk: Option<RouteTable>,
-    /// The table that connections read.
+    /// The route table that new connections use.
     pub(crate) table: Option<RouteTable>,
     /// No connection below this epoch may be opened.
     pub(crate) floor: u64,
@@ -189,14 +194,14 @@ pub(crate) struct Client {
     pub(crate) router: usize,
     pub(crate) reader: bool,
     pub(crate) session: Option<Session>,
-    /// Tells a present timer from an old one.
+    /// Increases with each action, to invalidate earlier timers.
     pub(crate) turn: u64,
     pub(crate) asked: Option<Asked>,
-    /// Successful answers so far, for the progress check.
+    /// Successful replies since the faults ended, for the liveness check.
     pub(crate) answers: u64,
 }
 
-/// A connection through the router and a door.
+/// A client connection through a router and an agent's proxy.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Session {
     pub(crate) number: u64,
@@ -205,7 +210,7 @@ pub(crate) struct Session {
     pub(crate) boot: u64,
 }
 
-/// A question under way.
+/// A request in flight.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asked {
     pub(crate) at: Micros,

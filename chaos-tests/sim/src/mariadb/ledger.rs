@@ -1,4 +1,4 @@
-//! What outlives every host: the agreed log, and what clients were promised.
+//! The state that survives every crash: the Raft log, and the record of acknowledged writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,17 +10,18 @@ use super::event::Agreed;
 use crate::Breach;
 use crate::kernel::clock::Micros;
 
-/// What the voters share.
+/// The Raft state, modelled once for all voters.
 #[derive(Debug)]
 pub(crate) struct Raft {
     pub(crate) term: u64,
     pub(crate) leader: Option<usize>,
-    /// The agreed state after each committed command; the first is the empty one.
+    /// The committed state after each log entry, starting with the empty state.
     pub(crate) states: Vec<Agreed>,
     pub(crate) index: u64,
     pub(crate) pending: Vec<Command>,
-    /// When a quorum last answered the leader.
+    /// When the leader last reached a quorum.
     pub(crate) quorum_at: Micros,
+    /// The randomised election timeout; zero until it is drawn.
     pub(crate) patience: Micros,
 }
 
@@ -42,7 +43,7 @@ impl Default for Raft {
 }
 
 impl Raft {
-    /// What is agreed, whoever knows it already.
+    /// The latest committed state, whether or not any supervisor has applied it.
     pub(crate) fn agreed(&self) -> &Agreed {
         &self.states[self.states.len() - 1]
     }
@@ -52,19 +53,19 @@ impl Raft {
     }
 }
 
-/// What is known of the truth.
+/// The history against which the invariants are checked.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     pub(crate) breach: Option<Breach>,
-    /// Every write that a client was told is done.
+    /// Every write that was acknowledged to a client, in order of time.
     pub(crate) promised: Vec<Promise>,
-    /// The first such write of each epoch.
+    /// The time of the first acknowledged write of each epoch.
     pub(crate) first: BTreeMap<u64, Micros>,
-    /// The history that each elected primary started from.
+    /// For each epoch, the transactions that its primary was elected with, from sequence number to `uid`.
     pub(crate) elected: BTreeMap<u64, BTreeMap<u64, u64>>,
 }
 
-/// A write that a client was told is done.
+/// A write that was acknowledged to a client.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Promise {
     pub(crate) at: Micros,

@@ -1,18 +1,18 @@
-//! Connections of agents and routers to the supervisors, with their lives.
+//! The state of the links from agents and routers to the supervisors.
 
 use std::collections::VecDeque;
 
 use super::event::{Downward, Upward};
 use crate::kernel::clock::Micros;
 
-/// Who dials supervisors.
+/// The agent or router that opens a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialler {
     Agent(usize),
     Router(usize),
 }
 
-/// One direction of a connection: first in, first out.
+/// One direction of a connection: a FIFO queue of messages with their arrival times.
 #[derive(Debug)]
 pub(crate) struct Lane<T> {
     pub(crate) queue: VecDeque<(Micros, T)>,
@@ -28,18 +28,20 @@ impl<T> Default for Lane<T> {
     }
 }
 
-/// A connection of an agent or a router to a supervisor, with its lives.
+/// A link from an agent or router to a supervisor, across reconnections.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) dialler: Dialler,
     pub(crate) supervisor: usize,
-    /// Which connection, if one stands.
+    /// The number of the current connection, if connected.
     pub(crate) life: Option<u64>,
+    /// The number of connections so far.
     pub(crate) lives: u64,
     pub(crate) up: Lane<Upward>,
     pub(crate) down: Lane<Downward>,
-    /// Since when a direction has been cut.
+    /// Since when either direction has been blocked.
     pub(crate) stalled: Option<Micros>,
+    /// The current reconnection backoff.
     pub(crate) pause: Micros,
 }
 

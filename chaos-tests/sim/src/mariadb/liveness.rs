@@ -1,4 +1,8 @@
-//! After the storm: the tier must come back by itself, with everything that was promised.
+//! Checks that the cluster recovers after the last fault.
+//!
+//! Inputs: the committed state, the nodes' actual data, and the clients' progress. Rule: the run ends once an epoch is
+//! open, every replica replicates and is in the ack set, and every client gets replies. Invariant: this happens within
+//! `BOUND` (I18 in docs/protocol.md), with every acknowledged write on the primary (I5).
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{IoThread, Phase};
@@ -10,17 +14,18 @@ use super::world::World;
 use crate::kernel::clock::Micros;
 
 const LOOK: Micros = 250_000;
-/// Longest way back (I18).
+/// The maximum recovery time (I18).
 const BOUND: Micros = 40_000_000;
 
 impl World {
+    /// Resets the clients' reply counts, so that only replies after the last fault count as progress.
     pub(crate) fn mark_progress(&mut self) {
         for client in &mut self.clients {
             client.answers = 0;
         }
     }
 
-    /// Looks whether the run may end.
+    /// Once the faults are over, ends any pause or maintenance, and ends the run if the cluster has recovered.
     pub(crate) fn check(&mut self) {
         self.after(LOOK, What::Check);
         let Some(healed) = self.healed else { return };
@@ -54,7 +59,7 @@ impl World {
         self.errant_epochs(at, primary).next().is_some()
     }
 
-    /// The epoch of each transaction that the primary does not know.
+    /// The epoch of each transaction up to the primary's position that the primary does not have.
     fn errant_epochs(&self, at: usize, primary: usize) -> impl Iterator<Item = Epoch> {
         let ours = &self.nodes[at].disk;
         let theirs = &self.nodes[primary].disk;
@@ -64,6 +69,8 @@ impl World {
             .map(|txn| Epoch::of_seq(txn.seq))
     }
 
+    /// The reason why the cluster has not recovered yet, if any. Also checks for unexplained divergence and lost
+    /// writes.
     fn unfinished(&mut self) -> Option<String> {
         let state = self.raft.agreed().clone();
         let Some(primary) = state.primary.as_ref().and_then(|id| self.node_of(id)) else {
@@ -134,7 +141,7 @@ impl World {
         None
     }
 
-    /// With what the leader holds back.
+    /// Appends the reasons for which the supervisors' plans wait to `what`.
     fn words(&self, what: &str) -> String {
         let held = self
             .supervisors

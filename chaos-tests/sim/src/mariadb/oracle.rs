@@ -1,4 +1,8 @@
-//! What must hold: the invariants, checked where they could be broken, and what clients were promised.
+//! Checks the MariaDB invariants at each event that could violate one.
+//!
+//! Inputs: the nodes' actual data, the committed state, and the writes that were acknowledged to clients; never a
+//! component's own view. Rule: the first violation ends the run. Each check names its invariants, which are specified
+//! in docs/protocol.md.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +17,7 @@ use crate::Breach;
 use crate::kernel::clock::Micros;
 
 impl World {
-    /// Remembers the first breach; the run ends with it.
+    /// Records a violation. The first one ends the run.
     pub(crate) fn breach(&mut self, invariant: &'static str, what: String) {
         self.trace.say(self.now, || format!("BREACH of {invariant}: {what}"));
         if self.oracle.breach.is_none() {
@@ -26,11 +30,12 @@ impl World {
         self.nodes[at].disk.find(seq).is_some_and(|txn| txn.uid == uid)
     }
 
-    /// I4, I5: the elected node holds everything that was promised.
+    /// I4, I5: the elected position includes every acknowledged write. Records the history that the epoch starts from.
     pub(crate) fn judge_election(&mut self, before: &State, candidate: &NodeId) {
         let required = self.raft.agreed().required.seq(0).unwrap_or(0);
         let Some(elected) = self.node_of(candidate) else { return };
-        // It may have been restarted since it was judged, and lost its last rows; another one then knows them.
+        // The candidate may have restarted since its report and lost its last transactions. Another node then supplies
+        // the history.
         let Some(source) = (0..self.nodes.len())
             .filter(|at| self.nodes[*at].disk.received() >= required)
             .min_by_key(|at| *at != elected)
@@ -60,7 +65,7 @@ impl World {
         self.oracle.elected.insert(epoch, history);
     }
 
-    /// I5: what was promised is there before the next epoch opens.
+    /// I5: the primary has every acknowledged write when its epoch opens.
     pub(crate) fn judge_opening(&mut self) {
         let state = self.raft.agreed().clone();
         let Some(primary) = state.primary.as_ref().and_then(|id| self.node_of(id)) else {
@@ -84,12 +89,13 @@ impl World {
         }
     }
 
-    /// I3, I7, I8, when an acknowledgement passes a door.
+    /// I3, I7, I8: checks a replica's acknowledgement that the primary's proxy forwards.
     pub(crate) fn judge_ack(&mut self, primary: usize, replica: usize, seq: u64) {
         let Some(epoch) = self.nodes[primary].door_epoch() else {
             return;
         };
         let state = self.raft.agreed().clone();
+        // The committed ack set belongs to this epoch until the next epoch's election.
         let deciding = state.epoch.0 == epoch || (state.epoch.0 == epoch + 1 && state.phase == Phase::Revoking);
         if deciding && !state.ack_set.contains_key(&self.nodes[replica].id) {
             self.breach(
@@ -146,7 +152,8 @@ impl World {
         !server.read_only && (acker || !server.armed)
     }
 
-    /// A client was told that its write is done: I5, I6.
+    /// I5, I6: records a write that was acknowledged to a client. Another node must have it, and so must every later
+    /// elected primary.
     pub(crate) fn judge_promise(&mut self, node: usize, epoch: u64, seq: u64, uid: u64) {
         let at = self.now;
         let promise = Promise { at, seq, uid };
@@ -173,7 +180,7 @@ impl World {
         }
     }
 
-    /// I9: no routed read misses what was confirmed before it began.
+    /// I9: a routed read sees every write that was acknowledged before it began.
     pub(crate) fn judge_read(&mut self, node: usize, epoch: u64, began: Micros, seq: u64) {
         let newer = self
             .oracle
@@ -203,7 +210,7 @@ impl World {
         }
     }
 
-    /// I15: a server serves only after its epoch row was acknowledged in this run of it.
+    /// I15: a server serves clients only after an epoch row was acknowledged in its current boot.
     pub(crate) fn judge_service(&mut self, at: usize, epoch: u64) {
         if self.nodes[at]
             .server
@@ -217,7 +224,8 @@ impl World {
         }
     }
 
-    /// I2, I16: the promise is on disk before anything is done, and nothing older is done after it.
+    /// I2, I16: a step's epoch equals the promise on disk, so the promise is persisted first and no older step follows
+    /// it.
     pub(crate) fn judge_step(&mut self, at: usize, step: &Step) {
         let promised = self.nodes[at].agent.durable.promised;
         if let Some(epoch) = step_epoch(step).filter(|epoch| Epoch(*epoch) != promised) {
@@ -229,7 +237,7 @@ impl World {
         }
     }
 
-    /// I11: a door lets replicas or clients in only once the server waits for acknowledgements.
+    /// I11: the proxy accepts replicas or clients only once the server has semi-sync enabled.
     pub(crate) fn judge_door(&mut self, at: usize) {
         let node = &self.nodes[at];
         let primary = matches!(
@@ -251,7 +259,7 @@ impl World {
         }
     }
 
-    /// I11: a server starts behind a closed door.
+    /// I11: a server starts with the proxy port closed.
     pub(crate) fn judge_boot(&mut self, at: usize) {
         self.record_boot(at);
         if self.nodes[at].agent.door.state != DoorState::Closed {
@@ -259,7 +267,7 @@ impl World {
         }
     }
 
-    /// I14: who takes the role holds what was agreed.
+    /// I14: the elected node has the required position when it enables semi-sync as the primary.
     pub(crate) fn judge_arming(&mut self, at: usize) {
         let state = self.raft.agreed().clone();
         let required = state.required.seq(0).unwrap_or(0);
@@ -273,7 +281,7 @@ impl World {
         }
     }
 
-    /// I12: nothing received and not applied is thrown away unless the primary has it.
+    /// I12: unapplied relay log events are discarded only if the primary has them.
     pub(crate) fn judge_discard(&mut self, at: usize) {
         let (end, received) = (self.nodes[at].disk.end(), self.nodes[at].disk.received());
         if received == end {
@@ -295,7 +303,7 @@ impl World {
         }
     }
 
-    /// I9: a router confirms an epoch only without connections of an older one.
+    /// I9: a router confirms an epoch only when it has no connection of an older one.
     pub(crate) fn judge_confirmation(&mut self, router: usize, confirmed: Epoch) {
         if self.has_sessions_below(router, confirmed.0) {
             self.breach(

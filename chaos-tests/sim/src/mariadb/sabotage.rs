@@ -1,28 +1,28 @@
-//! Planted defects: each breaks one rule of the protocol, and the checks must notice.
+//! Planted bugs. Each breaks one rule of the protocol, and a check must detect it.
 
-/// A rule that is broken on purpose, in the simulated shell around the real machines.
+/// A planted bug in the simulated I/O around the real state machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sabotage {
-    /// Doors pass every acknowledgement, whoever it comes from.
+    /// The proxy forwards acknowledgements from any replica.
     AckGateOff,
-    /// A promise is said to be on disk, and is not.
+    /// A promise is reported as persisted, but is not written to disk.
     PromiseNotPersisted,
-    /// A door stays open to clients when its lease ends.
+    /// The proxy stays open to clients after its lease has expired.
     DoorIgnoresLease,
-    /// Relay logs are thrown away at a restart instead of applied.
+    /// Relay logs are discarded after a restart instead of being applied.
     SalvageSkipped,
-    /// A server restarts as a master: it keeps what nobody acknowledged.
+    /// A server recovers in the master role, and so commits unacknowledged transactions.
     BootAsMaster,
-    /// Replicas confirm a revocation and go on receiving and acknowledging.
+    /// Replicas confirm a revocation but continue to receive and acknowledge.
     RevokeSkipped,
     /// Routers confirm an epoch and keep their old connections.
     RouterKeepsOldConnections,
-    /// Semi-sync is never switched on.
+    /// Semi-sync is never enabled.
     NeverArmed,
 }
 
 impl Sabotage {
-    /// All of them.
+    /// All planted bugs.
     pub const ALL: [Self; 8] = [
         Self::AckGateOff,
         Self::PromiseNotPersisted,

@@ -1,4 +1,4 @@
-//! The simulated parts that know no database: Raft, links, supervisors and routers.
+//! The simulated components outside the database nodes: Raft, links, supervisors and routers.
 
 pub(super) mod network;
 pub(super) mod raft;

@@ -1,8 +1,9 @@
-//! What the project's invariants are checked over: the truth about the run, gathered as it happens.
+//! Records the ground truth of a run, and runs the checks in `invariants` on it.
 //!
-//! Filled are decisions, elections, openings, promises, writes, reads, boots, discards, plans, the ending, and the nodes at
-//! the instants at which something could break. Left out, because the oracle watches them itself and more exactly: revocations
-//! (an acknowledgement that was under way when its sender was revoked is harmless), leases (by the reads that they allow), acts.
+//! It records decisions, elections, openings, promises, writes, reads, boots, discards, plans, the ending, and the
+//! nodes' state whenever an invariant could break. It omits three things that the oracle checks more precisely:
+//! revocations (an acknowledgement that was in transit when its sender was revoked is harmless), leases (checked
+//! through the reads that they allow), and executed orders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use super::world::World;
 use crate::invariants::{self, Boot, Decision, Discard, Election, Ending, Node, Opening, Planned, Read, Write};
 use crate::kernel::clock::Micros;
 
-/// Plans kept; the invariants look at those that led to a proposal.
+/// The maximum number of recorded plans. Only plans that led to a proposal are recorded.
 const PLANS_MAX: usize = 24;
 
 const fn moment(at: Micros) -> Moment {
@@ -23,7 +24,7 @@ const fn moment(at: Micros) -> Moment {
 }
 
 impl World {
-    /// A command took effect.
+    /// Records a committed command that took effect.
     pub(crate) fn record_decision(&mut self, before: &State, command: &Command) {
         let after = self.raft.agreed().clone();
         let truth = &mut self.truth;
@@ -115,7 +116,8 @@ impl World {
         });
     }
 
-    /// Relay logs are deleted: what was acknowledged among them, and who else holds it.
+    /// Records a deletion of relay logs: the acknowledged writes in them, and which of their transactions the primary
+    /// has.
     pub(crate) fn record_discard(&mut self, at: usize) {
         let disk = &self.nodes[at].disk;
         let lost: BTreeMap<u64, u64> = disk.unapplied().map(|txn| (txn.seq, txn.uid)).collect();
@@ -139,7 +141,7 @@ impl World {
         self.truth.discards.push(Discard { node, rows, covered });
     }
 
-    /// The plan behind a proposal, with what it was made from.
+    /// Records the plan behind a proposal, with its inputs.
     pub(crate) fn record_plan(&mut self, at: usize) {
         let host = &self.supervisors[at];
         let Some(machine) = &host.machine else { return };
@@ -154,7 +156,7 @@ impl World {
         });
     }
 
-    /// What must hold at every instant, looked at when something changed.
+    /// Records the nodes' current state, and checks the invariants that must hold at every instant.
     pub(crate) fn check_instant(&mut self) {
         self.truth.nodes = (0..self.nodes.len())
             .map(|at| (self.nodes[at].id.clone(), self.node_now(at)))
@@ -169,7 +171,7 @@ impl World {
         let server = node.server.as_ref().filter(|server| server.answering && !server.killed);
         let epoch = node.door_epoch();
         let leased = epoch.is_some_and(|epoch| self.door_serves(at, epoch));
-        // A door that stands still, or whose lease is over, serves nobody, whatever it was last told.
+        // A proxy whose agent is frozen or whose lease has expired serves no client, whatever its configured state.
         let door = match node.agent.door.state {
             DoorState::Open { epoch } if !leased || !self.agent_works(at) => DoorState::Replicas { epoch },
             state => state,
@@ -192,7 +194,7 @@ impl World {
         }
     }
 
-    /// The whole run, once it is over.
+    /// Checks the whole run after the cluster has recovered.
     pub(crate) fn check_history(&mut self) {
         let state = self.raft.agreed().clone();
         let calm = self.now.saturating_sub(self.healed.unwrap_or(self.now));

@@ -1,4 +1,4 @@
-//! The world: every machine, its disk, what lies between them, and the queue of what happens next.
+//! The state of a MariaDB run, and its event loop.
 
 use quorate_model::mariadb::{ClusterSpec, NodeSpec, Policy};
 use quorate_model::{ClusterId, NodeId, RouterId, SupervisorId};
@@ -16,10 +16,12 @@ use crate::kernel::network::Network;
 use crate::kernel::queue::Queue;
 use crate::kernel::trace::Trace;
 
-/// How many supervisors vote.
+/// The number of voting supervisors.
 pub(crate) const VOTERS: usize = 3;
 
-/// Everything.
+/// All hosts, the network, the event queue and the checks of one run.
+///
+/// Hosts are numbered with the nodes first, then the supervisors, then the routers.
 pub(crate) struct World {
     pub(crate) now: Micros,
     queue: Queue<What>,
@@ -34,16 +36,17 @@ pub(crate) struct World {
     pub(crate) raft: Raft,
     pub(crate) network: Network,
     pub(crate) links: Vec<Link>,
-    /// Hosts whose process stands still.
+    /// For each host, whether its agent, supervisor or router is frozen.
     pub(crate) paused: Vec<bool>,
-    /// Tells a pause from an earlier one.
+    /// Counts each host's freezes, so that the end of an earlier one does not thaw the current one.
     pub(crate) pauses: Vec<u64>,
-    /// What came to a paused process.
+    /// The events that are queued for each frozen process.
     pub(crate) backlog: Vec<Vec<What>>,
     pub(crate) oracle: Oracle,
     pub(crate) truth: invariants::Trace,
     pub(crate) trace: Trace,
     pub(crate) serial: u64,
+    /// When all faults ended.
     pub(crate) healed: Option<Micros>,
     pub(crate) done: bool,
 }
@@ -143,15 +146,17 @@ impl World {
         self.serial
     }
 
+    /// Schedules an event at the true time `at`, or now if that has passed.
     pub(crate) fn at(&mut self, at: Micros, what: What) {
         self.queue.push(at.max(self.now), what);
     }
 
+    /// Schedules an event after `wait`.
     pub(crate) fn after(&mut self, wait: Micros, what: What) {
         self.at(self.now + wait, what);
     }
 
-    /// Runs to the end, or to the first breach.
+    /// Runs until the cluster has recovered, or until the first violation.
     pub(crate) fn run(&mut self) {
         while let Some((at, what)) = self.queue.pop() {
             self.now = at;

@@ -35,7 +35,7 @@ enum Phase {
     Down,
 }
 
-/// What the end of the agent's process loses.
+/// The agent's volatile state, which is lost when its process exits.
 #[derive(Debug, Default)]
 struct Memory {
     offsets: Offsets,
@@ -148,6 +148,7 @@ impl Agent {
         }
     }
 
+    /// One tick while the server responds: records its offset, and updates its election bar.
     fn attend(&mut self, tier: &mut Tier, servers: &mut Servers) {
         let (model, memory) = (&servers.model, &mut self.memory);
         let server = &model.servers[self.node];
@@ -186,6 +187,7 @@ impl Agent {
         }
     }
 
+    /// Describes the server's data files, as the real agent would find them on disk.
     fn files(&self, model: &Model) -> Files {
         let server = &model.servers[self.node];
         if server.keys.iter().all(Vec::is_empty) {
@@ -291,6 +293,7 @@ impl Agent {
         tier.disconnect(&self.report.node);
     }
 
+    /// Runs the start gate, which keeps a former master down until starting it cannot erase its replicas' data.
     fn gate(&mut self, tier: &mut Tier, servers: &mut Servers) {
         let own = servers.model.line(self.node, self.node);
         if owns_slots(&own) && servers.sabotage != Some(Sabotage::StartGateSkipped) {

@@ -20,7 +20,7 @@ use crate::tier::{Cluster, Options, SECOND, World};
 pub struct Setup {
     /// Replicas of each master.
     pub replicas: usize,
-    /// What happens to a lost shard.
+    /// The policy for a lost shard.
     pub policy: Policy,
     /// `cluster-node-timeout`.
     pub node_timeout_ms: u64,
@@ -72,7 +72,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
 }
 
 impl Redis {
-    /// A healthy cluster that has been supervised for a moment.
+    /// Starts a healthy cluster, and runs it under supervision for two seconds.
     #[must_use]
     pub fn start(options: Options, setup: Setup) -> World<Self> {
         let mut model = Model::new(setup.replicas);

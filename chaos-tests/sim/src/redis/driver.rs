@@ -12,7 +12,7 @@ use super::servers::{Servers, latency};
 use crate::kernel::clock::Micros;
 use crate::tier::{Execution, MS, Progress, SECOND, Started, VOTERS};
 
-/// Between the commands of a job.
+/// The interval between the commands of a job.
 const JOB_PACE: Micros = 400 * MS;
 /// The time to migrate the keys of a slot that was left open.
 const FINISH_TIME: Micros = 4 * SECOND;
@@ -32,7 +32,7 @@ pub(super) struct Driver {
     running: Vec<Running>,
     /// The attempt that holds the migration lock.
     mover: Option<Execution>,
-    /// Attempts at jobs that are to stop.
+    /// Job attempts that were requested to stop.
     stopping: Vec<Execution>,
 }
 
@@ -164,7 +164,7 @@ impl Driver {
 }
 
 impl Running {
-    /// Repairs one finding; none while that is in progress.
+    /// Repairs one finding. Returns `None` while the repair is in progress.
     fn repair(&self, tier: &mut Tier, servers: &mut Servers, finding: &Trouble, sights: &Sights) -> Option<Repaired> {
         let execution = self.started.execution;
         let is_cancelled = tier.progress(execution) == Progress::Cancelled;

@@ -9,7 +9,7 @@ use super::Redis;
 use super::model::{Life, PIECES, SHARDS, first_slot, id};
 use crate::tier::{CLIENT, Cluster, SECOND, VOTERS, World, host};
 
-/// What happens to one node.
+/// A fault of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// The server is killed, and its agent reacts.
@@ -18,7 +18,7 @@ pub enum Fault {
     Terminate,
     /// Server and agent are killed, and stay down.
     Kill,
-    /// The machine loses power, and the AOF its last second.
+    /// The machine loses power, and the AOF loses its last second of writes.
     PowerCut,
     /// Server and agent restart without the AOF.
     LoseData,
@@ -43,7 +43,7 @@ const OUTAGES: [Fault; 6] = [
     Fault::Freeze,
     Fault::FreezeMachine,
 ];
-/// Those after which a further fault could lose data.
+/// Random faults after which a further fault could lose data.
 const EXPOSING: [Fault; 5] = [
     Fault::PowerCut,
     Fault::PowerCut,
@@ -193,7 +193,8 @@ impl World<Redis> {
         self.inject(node, fault);
     }
 
-    /// Independent faults would rarely line up like this.
+    /// Makes a replica lag, fails its master with one of `ends`, disturbs the supervisors, and restores the replica.
+    /// Independent random faults would rarely produce this sequence.
     fn lose_master_of_lagging(&mut self, master: usize, replica: usize, ends: &[Fault]) {
         self.inject_any(
             replica,

@@ -24,7 +24,7 @@ pub const PIECES: [RangeInclusive<u16>; 6] = [
     10_923..=10_923,
     10_924..=16_383,
 ];
-/// Every live node is heard by the others this often.
+/// The interval at which every live node pings the others.
 pub const GOSSIP_MS: u64 = 500;
 /// The size of a write in the replication stream.
 const WRITE_BYTES: u64 = 1000;
@@ -43,7 +43,7 @@ pub enum Life {
     Off,
 }
 
-/// What a node knows of another one.
+/// One node's gossip record of another node.
 #[derive(Debug, Clone, Copy)]
 struct Known {
     master: Option<usize>,
@@ -54,30 +54,33 @@ struct Known {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
     pub(super) life: Life,
-    /// None for a master.
+    /// The node that it replicates; `None` for a master.
     pub(super) master: Option<usize>,
     epoch: u64,
     current_epoch: u64,
     nodes: Vec<Known>,
     pub(super) owners: [Option<usize>; PIECES.len()],
-    /// Open pieces, and their target or source.
+    /// The pieces that are open for migration, with their target. `importing` has the source instead.
     migrating: BTreeMap<usize, usize>,
     importing: BTreeMap<usize, usize>,
-    /// Pieces that their owner once did not claim go to any claimant. Redis up to 7.0 remembers that until it restarts.
+    /// Pieces whose owner has sent a ping without claiming them; any claimant then gets them. Redis up to 7.0 keeps
+    /// this mark until it restarts.
     unclaimed: BTreeSet<usize>,
     /// Each piece has one key: the sorted list of the writes to it.
     pub(super) keys: [Vec<u64>; PIECES.len()],
+    /// Its replication ID.
     pub(super) history: u64,
     pub(super) offset: u64,
+    /// Its replication ID and offset before its last promotion.
     inherited: Option<(u64, u64)>,
     pub(super) link_up: bool,
     link_broke_ms: Option<u64>,
     acked_ms: u64,
-    /// Barred from elections, with the offset that it is known to need.
+    /// Set while it is barred from elections, to the offset that it is known to need.
     pub(super) bar: Option<u64>,
     /// It cannot replicate, for example because of a wrong password.
     is_cut: bool,
-    /// One bit for each node that a partition hides.
+    /// One bit for each node that a partition makes unreachable.
     pub(super) hidden: u32,
     /// When it last ran.
     alive_ms: u64,
@@ -113,7 +116,7 @@ pub(super) fn address(node: usize) -> String {
     format!("10.0.0.{node}:6379")
 }
 
-/// The piece that has a slot.
+/// The piece that contains a slot.
 #[must_use]
 pub fn piece(slot: u16) -> usize {
     PIECES.partition_point(|range| *range.end() < slot)
@@ -124,7 +127,7 @@ pub(super) fn first_slot(piece: usize) -> u16 {
 }
 
 impl Model {
-    /// A healthy cluster with so many replicas for each master.
+    /// A healthy cluster with `replicas` replicas for each master.
     #[must_use]
     pub fn new(replicas: usize) -> Self {
         let nodes = 0..SHARDS * (1 + replicas);
@@ -186,6 +189,7 @@ impl Model {
             .collect()
     }
 
+    /// Whether a node is a running master.
     pub(super) fn leads(&self, node: usize) -> bool {
         self.life(node) == Life::Up && self.servers[node].master.is_none()
     }
@@ -207,7 +211,7 @@ impl Model {
         }
     }
 
-    /// A replica connects if necessary, and gets all that its master has. Returns whether it could.
+    /// Connects a replica if necessary, and copies all of its master's data. Returns whether that succeeded.
     pub fn replicate(&mut self, node: usize) -> bool {
         self.check_link(node);
         let server = &self.servers[node];
@@ -233,7 +237,7 @@ impl Model {
         true
     }
 
-    /// The connected replicas get their master's changes at once. Returns whether there is one.
+    /// Replicates a master's changes to its connected replicas immediately. Returns whether any replica received them.
     fn flush(&mut self, master: usize) -> bool {
         let mut has_copy = false;
         for node in self.nodes() {
@@ -302,7 +306,7 @@ impl Model {
         }
     }
 
-    /// Continues a frozen server. The time in which it acknowledged nothing does not count as lag.
+    /// Resumes a frozen server. The time in which it acknowledged nothing does not count as lag.
     pub fn thaw(&mut self, node: usize) {
         let server = &mut self.servers[node];
         if server.life == Life::Frozen {
@@ -337,7 +341,7 @@ impl Model {
         self.servers[node].history = self.next;
     }
 
-    /// A server's AOF loses the writes of the last `ms`.
+    /// Drops the writes of the last `ms` milliseconds from a server's AOF.
     pub(super) fn truncate(&mut self, node: usize, ms: u64) {
         let server = &mut self.servers[node];
         let is_unsynced = |write: &mut u64| self.written_ms.get(write).is_some_and(|at| at + ms > self.now_ms);

@@ -1,5 +1,8 @@
-//! The Redis invariants. They read the servers and the committed intent, never a supervisor's or agent's memory, so they hold an empty
-//! supervisor to what its predecessor knew.
+//! Checks the Redis invariants `lost-write`, `stale-promotion`, `one-owner`, `pause` and `maintenance` of
+//! docs/protocol.md.
+//!
+//! The checks read the servers and the committed record, never a supervisor's or agent's memory. A supervisor that
+//! starts empty must therefore respect everything that its predecessor knew.
 
 use quorate_model::redis::{Policy, Step};
 
@@ -8,14 +11,14 @@ use super::model::{Life, Model, PIECES, id, node};
 use crate::kernel::clock::{Micros, Stopwatch};
 use crate::tier::{SECOND, host};
 
-/// The documented 3 s of lag, and two polls that each wait for a silent node.
+/// The documented 3 s of lag, plus two polls that each wait for an unresponsive node.
 const STALE_AFTER: Micros = 5 * SECOND;
 /// The time for a commit to take effect on a reachable node.
 const PROPAGATION: Micros = 3 * SECOND / 2;
 /// Gossip settles competing claims within this time.
 const CONFLICT_MAX: Micros = 3 * SECOND;
 
-/// Who has changed a server.
+/// The component that changed a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Actor {
     Supervisor,
@@ -54,6 +57,7 @@ impl Oracle {
         }
     }
 
+    /// Updates the timers at each step, and checks the data once a second.
     pub(super) fn watch(&mut self, tier: &mut Tier, model: &Model) {
         let (now, record) = (tier.now, tier.record());
         let is_halted = tier.is_paused() || !record.spec.automatic;
@@ -107,7 +111,7 @@ impl Oracle {
         }
     }
 
-    /// Judges a step that has just taken effect.
+    /// Checks a step that has just taken effect.
     pub(super) fn judge(&mut self, tier: &mut Tier, actor: Actor, step: &Step) {
         tier.log(|| format!("{actor:?}: {step}"));
         let is_halted = match actor {

@@ -68,6 +68,7 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
     })
 }
 
+/// Runs the router's real acknowledgement rule on the replicas that `master` lists.
 fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> Verdict {
     let replica = |node: usize| {
         let state = match (model.life(node), tier.network.both(CLIENT, host(node))) {

@@ -1,4 +1,4 @@
-//! The model on the simulated network. Every step and election passes the oracle here.
+//! The Redis model on the simulated network. The oracle checks every step and election here.
 
 use quorate_model::redis::{Sight, Sights, Step};
 
@@ -18,7 +18,7 @@ pub(super) struct Servers {
     elections: Vec<Option<Micros>>,
 }
 
-/// How long a poll took: it waits for nodes that do not answer.
+/// The duration of a poll, which includes a timeout if any node did not respond.
 pub(super) fn latency(sights: &Sights) -> Micros {
     let times_out = sights
         .values()
@@ -38,7 +38,7 @@ impl Servers {
         }
     }
 
-    /// What Redis does by itself.
+    /// Advances Redis's own behaviour: gossip, replication and elections.
     pub(super) fn step(&mut self, tier: &mut Tier) {
         self.model.set_time(tier.now / MS);
         for node in self.model.nodes() {
@@ -68,7 +68,7 @@ impl Servers {
         self.oracle.watch(tier, &self.model);
     }
 
-    /// A replica waits for 0.5 to 1 s, and one more for each sibling with a higher offset.
+    /// Runs a replica's election after a delay of 0.5 to 1 s, plus 1 s for each unbarred sibling with a higher offset.
     fn hold_election(&mut self, tier: &mut Tier, node: usize) {
         let server = &self.model.servers[node];
         let Some(from) = self.model.electable(node).filter(|_| server.has_copy()) else {

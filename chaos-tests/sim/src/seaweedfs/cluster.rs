@@ -22,7 +22,7 @@ pub struct Setup {
     pub servers: usize,
     /// SeaweedFS's configured replication: 1 for `001`.
     pub replication: u32,
-    /// The speed of a copy.
+    /// The speed of a volume copy, in MiB/s.
     pub rate_mib: u32,
     /// A planted bug.
     pub sabotage: Option<Sabotage>,
@@ -71,7 +71,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
 }
 
 impl Seaweedfs {
-    /// A healthy cluster that has been supervised for a moment.
+    /// Starts a healthy cluster, and runs it under supervision for four seconds.
     #[must_use]
     pub fn start(options: Options, setup: Setup) -> World<Self> {
         let (mut model, placement) = (Model::new(setup.servers), Placement::from_number(setup.replication));

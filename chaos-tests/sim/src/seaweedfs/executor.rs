@@ -15,9 +15,9 @@ use crate::tier::{CLIENT, Execution, MS, Progress, SECOND, Started};
 
 /// The master releases a lock that is not renewed.
 const LOCK_TTL: Micros = 10 * SECOND;
-/// Keeps runs short.
+/// The maximum duration of a copy, which keeps runs short.
 const COPY_TIME_MAX: Micros = 6 * SECOND;
-/// An isolated leader stops after two seconds without a quorum.
+/// How long a deposed leader may keep the lock. An isolated leader stops after two seconds without a quorum.
 const DEPOSED_MAX: Micros = 3 * SECOND;
 
 /// A step that holds the lock.
@@ -80,7 +80,7 @@ impl Executor {
         }
     }
 
-    /// None if the action continues as a repair.
+    /// Starts an action and returns its outcome, or `None` if it continues as a repair.
     fn begin(
         &mut self,
         tier: &mut Tier,
@@ -180,7 +180,7 @@ impl Executor {
 }
 
 impl Repair {
-    /// None while it continues.
+    /// Advances the repair and returns its outcome, or `None` while it continues.
     fn advance(&mut self, tier: &mut Tier, servers: &mut Servers, oracle: &mut Oracle) -> Option<Outcome> {
         let (Execution { supervisor, life, .. }, progress) = (self.execution, tier.progress(self.execution));
         self.deposed.run_if(
@@ -249,6 +249,7 @@ fn check(tier: &Tier, servers: &Servers, from: usize, check: &Check) -> Result<O
     Ok(copy.ok_or("no answer")?.is_torn().then_some(Damage::Torn))
 }
 
+/// Applies an update unless the policy file differs from the expected one, and returns whether it did.
 fn configure(filer: &mut FilerConfig, update: &FilerUpdate) -> bool {
     if filer.file != update.expected {
         return false;

@@ -9,7 +9,7 @@ use super::model::address;
 use super::servers::{BUCKETS, Master};
 use crate::tier::{Cluster, SECOND, VOTERS, World, host};
 
-/// What happens to one volume server.
+/// A fault of one volume server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// It is killed and stays down.

@@ -52,7 +52,7 @@ pub fn server(address: &str) -> usize {
 }
 
 impl Replica {
-    /// Whether a crash during a write has made it read-only for good.
+    /// Whether a crash during a write has made it permanently read-only.
     #[must_use]
     pub fn is_torn(&self) -> bool {
         self.objects.access == Access::Torn
@@ -95,7 +95,7 @@ impl Server {
         self.copies.get(&id).filter(|copy| self.is_up && copy.is_mounted)
     }
 
-    /// The same, to change it.
+    /// The copy of a volume that it serves, for modification.
     pub fn mounted_mut(&mut self, id: VolumeId) -> Option<&mut Replica> {
         self.copies.get_mut(&id).filter(|copy| self.is_up && copy.is_mounted)
     }
@@ -149,7 +149,8 @@ impl Model {
         }
     }
 
-    /// What a master lists that hears the `listed` servers. A real one does not know of damage.
+    /// The topology of a master with which the `listed` servers are registered. A real master does not report damage;
+    /// `with_damage` adds it.
     pub fn topology(&self, with_damage: bool, listed: impl Fn(usize) -> bool) -> Topology {
         let describe = |server: &Server| {
             let mounted = server.copies.iter().filter(|(_, copy)| copy.is_mounted);
@@ -213,7 +214,7 @@ impl Model {
         })
     }
 
-    /// What a repair must still change about a volume. One with only torn copies is left to an operator.
+    /// A defect of a volume that a repair must still fix. A volume with only torn copies is left to an operator.
     #[must_use]
     pub fn defect(&self, id: VolumeId) -> Option<&'static str> {
         let copies: Vec<&Replica> = self.servers.iter().filter_map(|server| server.mounted(id)).collect();
@@ -233,7 +234,8 @@ impl Model {
             .or_else(|| copies.is_empty().then_some("has no copy"))
     }
 
-    /// Executes a step as `quorate-seaweedfs` does, or the first half of one that is `interrupted`. None if a server refuses.
+    /// Executes a step as `quorate-seaweedfs` does, or only its first half if it is `interrupted`. Returns `None` if a
+    /// server refuses.
     pub fn execute(&mut self, step: &mut Step, interrupted: bool) -> Option<()> {
         let id = step.volume();
         match step {
@@ -273,7 +275,8 @@ impl Model {
             .collect()
     }
 
-    /// Overwrites unmounted files at the target.
+    /// Copies a volume, overwriting unmounted files at the target. An interrupted copy only deletes those files (W7 in
+    /// docs/protocol.md).
     fn copy(&mut self, id: VolumeId, from: &str, to: &str, interrupted: bool) -> Option<()> {
         let copy = self.servers[server(from)].mounted(id)?.clone();
         let target = Some(&mut self.servers[server(to)]).filter(|it| it.is_up && it.mounted(id).is_none())?;
@@ -298,6 +301,7 @@ impl Model {
         Some(spare.at.to_owned())
     }
 
+    /// Adds the missing objects to their copies; only half of them if `interrupted`.
     fn complete(&mut self, id: VolumeId, missing: &[Missing<'_>], interrupted: bool) -> Option<()> {
         for it in missing
             .iter()

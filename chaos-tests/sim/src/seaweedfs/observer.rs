@@ -13,7 +13,7 @@ use crate::kernel::clock::Micros;
 use crate::tier::{CLIENT, MS, SECOND};
 
 const PING_EVERY: Micros = 150 * MS;
-/// A survey that is requested early still leaves the master this much time.
+/// The delay before a survey that is requested early, which lets the master's topology settle.
 const SETTLING: Micros = 300 * MS;
 
 #[derive(Debug, Default)]

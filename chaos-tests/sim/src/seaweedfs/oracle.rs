@@ -1,4 +1,8 @@
-//! The SeaweedFS invariants. They keep their own history of the servers, so they hold an empty supervisor to what its predecessor knew.
+//! Checks the SeaweedFS invariants `lost-object`, `write-fence`, `lost-volume`, `commit-first`, `pause` and
+//! `maintenance` of docs/protocol.md.
+//!
+//! The checks keep their own history of the servers. A supervisor that starts empty must therefore respect everything
+//! that its predecessor knew.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -115,7 +119,8 @@ impl Oracle {
         }
     }
 
-    /// A moved volume whose servers all serve. Its bucket then has room for a new one.
+    /// Whether a volume must be fenced: it moved recently, is writable, and all its servers are serving, so that its
+    /// bucket has room for a new volume.
     fn needs_fence(&self, tier: &Tier, servers: &Servers, id: VolumeId) -> bool {
         let topology = &servers.master.topology;
         self.moved
@@ -135,7 +140,7 @@ impl Oracle {
         }
     }
 
-    /// Judges an action that a confirmed leader begins.
+    /// Checks an action that a confirmed leader starts.
     pub(super) fn judge(&self, tier: &mut Tier, servers: &Servers, started: &Started<SeaweedfsController>) {
         let committed = &started.committed;
         let automatic = match &started.action {

@@ -7,7 +7,7 @@ use crate::tier::Defect;
 pub enum Sabotage {
     /// Controllers know write fences only from their own memory.
     FencesInMemory,
-    /// The same for the volume inventory.
+    /// Controllers know the volume inventory only from their own memory.
     InventoryInMemory,
     /// Controllers do not see a pause.
     PauseIgnored,

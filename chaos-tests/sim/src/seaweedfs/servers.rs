@@ -1,4 +1,5 @@
-//! What SeaweedFS, its agents and a client do by themselves. The master and the filer are on the client's host.
+//! The behaviour of SeaweedFS, its agents and a client, apart from the supervisors' actions. The master and the filer
+//! are on the client's host.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use crate::tier::{CLIENT, MS, SECOND, host};
 
 /// The buckets that the client writes to.
 pub(super) const BUCKETS: [&str; 2] = ["one", "two"];
-/// Between heartbeats of the volume servers, and between uploads.
+/// The interval between heartbeats of the volume servers, and between uploads.
 const HEARTBEAT: Micros = 200 * MS;
-/// The master lists a silent server for this long.
+/// The master keeps listing a server for this long after its last heartbeat.
 const LISTED_FOR: Micros = 8 * SECOND;
 const FROZEN_AFTER: Micros = 2 * SECOND;
 
-/// The leading master. An election loses all but the highest id.
+/// The leading master. An election loses all of its state except the highest volume ID.
 #[derive(Debug, Default)]
 pub struct Master {
     /// The highest volume id that it knows.
@@ -38,6 +39,7 @@ pub struct Master {
 pub(super) struct Machine {
     pub(super) is_frozen: bool,
     pub(super) is_agent_frozen: bool,
+    /// When the master last received its heartbeat; `None` while it is not listed.
     pub(super) heard: Option<Micros>,
     pub(super) start_at: Option<Micros>,
     frozen: Stopwatch,
@@ -164,7 +166,8 @@ impl Servers {
         }
     }
 
-    /// An upload is acknowledged once every listed copy has it. Otherwise some copies keep it.
+    /// Uploads one object. It is acknowledged only if all required copies get it; a failed upload remains on the copies
+    /// that it reached.
     fn upload(&mut self, tier: &mut Tier) {
         let (bucket, topology) = (BUCKETS[tier.rng.index(BUCKETS.len())], self.master.topology.clone());
         let placement = self

@@ -62,6 +62,7 @@ impl<C: Controller> Supervisors<C> {
         });
         let pairs = these.iter().flat_map(|a| those.iter().map(move |b| (*a, *b)));
         let pairs: Vec<_> = pairs.filter(|(a, b)| a != b).collect();
+        // Blocking one direction is enough, because these simulations always require both to be open.
         pairs.iter().for_each(|(a, b)| self.network.block(*a, *b));
         self.after(span, Timer::Reconnect(pairs));
     }

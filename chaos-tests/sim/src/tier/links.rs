@@ -1,4 +1,4 @@
-//! How simulated drivers, agents and operators reach the runners.
+//! The interface between the runners and the simulated drivers, agents and operators.
 
 use quorate_model::cluster::{Record, Shared};
 use quorate_supervisor::runner::{Accepted, ActionId, Controller, Denied, Event, Operation, Submission};
@@ -20,7 +20,7 @@ pub(crate) struct Execution {
 pub(crate) struct Started<C: Controller> {
     pub(crate) execution: Execution,
     pub(crate) action: C::Action,
-    /// What was committed at that instant.
+    /// The committed record when the action started.
     pub(crate) committed: Shared<Record<C::Engine>>,
 }
 
@@ -41,7 +41,7 @@ impl<C: Controller> Supervisors<C> {
         self.voters[at].process.as_ref().map(|process| process.life)
     }
 
-    /// What a controller wants observed; none while its supervisor is down or frozen.
+    /// A controller's current poll request; `None` while its supervisor is down or frozen.
     pub(crate) fn poll(&self, at: usize) -> Option<&C::Poll> {
         self.awake(at).map(|process| &process.poll)
     }
@@ -103,7 +103,7 @@ impl<C: Controller> Supervisors<C> {
         }
     }
 
-    /// An agent has exited.
+    /// Reports to all supervisors that an agent has exited.
     pub(crate) fn disconnect(&mut self, node: &str) {
         for at in 0..VOTERS {
             self.feed(at, Event::AgentDisconnected { node: node.to_owned() });
@@ -137,7 +137,7 @@ impl<C: Controller> Supervisors<C> {
         id
     }
 
-    /// The answer to a request, once there is one.
+    /// The reply to a request, once it has arrived.
     #[must_use]
     pub fn answer(&self, request: u64) -> Option<&Result<Accepted, Denied>> {
         self.answers.get(&request)

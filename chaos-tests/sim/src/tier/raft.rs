@@ -125,7 +125,7 @@ impl<C: Controller> Supervisors<C> {
         }
     }
 
-    /// A voter learns the current term and state.
+    /// Sends the current term and the committed state to a voter.
     fn replicate(&mut self, at: usize) {
         let term = (self.raft.leader == Some(at)).then_some(self.raft.term);
         let mut state = self.raft.state.clone();

@@ -26,7 +26,7 @@ type Spec<C> = <<C as Controller>::Engine as Engine>::Spec;
 /// The settings of a run that do not depend on the engine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
-    /// Decides all delays and choices.
+    /// Determines all delays and choices.
     pub seed: u64,
     /// Keep the log of the run.
     pub trace: bool,
@@ -67,16 +67,16 @@ pub(super) struct Voter<C: Controller> {
     clock: Clock,
 }
 
-/// What a crash loses.
+/// A supervisor's volatile state, which a crash loses.
 #[derive(Debug)]
 pub(super) struct Process<C: Controller> {
     runner: Runner<C>,
-    /// Unique in a run.
+    /// Identifies the process; unique in a run.
     pub(super) life: u64,
     /// The term in which it believes that it leads.
     pub(super) term: Option<u64>,
     pub(super) poll: C::Poll,
-    /// While it is frozen, the events that wait.
+    /// The queued events while it is frozen; `None` while it runs.
     pub(super) backlog: Option<Vec<Event<C>>>,
     /// Running actions, and when each was cancelled.
     pub(super) actions: BTreeMap<ActionId, Option<Micros>>,
@@ -91,7 +91,7 @@ pub struct Supervisors<C: Controller> {
     pub(crate) rng: Rng,
     pub(crate) network: Network,
     pub(crate) defect: Option<Defect>,
-    /// Actions that the cluster has not taken up yet.
+    /// Actions that the simulated driver has not picked up yet.
     pub(crate) started: Vec<Started<C>>,
     pub(super) trace: Trace,
     pub(super) breach: Option<Breach>,
@@ -162,7 +162,7 @@ impl<C: Controller> Supervisors<C> {
         &self.record
     }
 
-    /// What the leader's API shows.
+    /// The cluster's snapshot as the leader's API would return it.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot<C>> {
         let voter = &self.voters[self.leader()?];
@@ -287,6 +287,7 @@ impl<C: Controller> Supervisors<C> {
         }
     }
 
+    /// Passes an event to a runner and executes its outputs, or queues it while the process is frozen.
     pub(super) fn feed(&mut self, at: usize, event: Event<C>) {
         let voter = &mut self.voters[at];
         let Some(process) = &mut voter.process else { return };

@@ -21,7 +21,7 @@ pub trait Cluster: Debug + Sized {
     fn disturb(world: &mut World<Self>);
     /// Starts and thaws all servers.
     fn restore(&mut self, tier: &mut Supervisors<Self::Controller>);
-    /// What is still wrong with the servers or their data.
+    /// A remaining fault of the servers or their data, if any.
     fn unhealthy(&self, tier: &Supervisors<Self::Controller>) -> Option<String>;
     /// The number of failovers or repairs so far.
     fn repairs(&self) -> u64;
@@ -53,12 +53,12 @@ impl<E: Cluster> World<E> {
         true
     }
 
-    /// Lets time pass.
+    /// Runs for `span` microseconds.
     pub fn run_for(&mut self, span: u64) {
         self.run_until(span, |_| false);
     }
 
-    /// Lets time pass in which the servers and clients do nothing.
+    /// Runs only the supervisors for `span` microseconds; the servers and clients do nothing.
     pub fn skip(&mut self, span: u64) {
         self.tier.advance(self.tier.now + span);
     }

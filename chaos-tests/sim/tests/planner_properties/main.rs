@@ -1,5 +1,6 @@
-//! The planner under generated histories: crashes, cuts, late, repeated and lost messages, changes of leader in the middle,
-//! switchovers. After each step the promises hold; in the end, left alone, it opens or says why not.
+//! Property tests of the MariaDB planner on generated histories: crashes, partitions, late, repeated and lost messages,
+//! leader changes and switchovers. The invariants must hold after each step. Once the faults end, an epoch must open or
+//! the plan must report what it waits for.
 
 #[cfg(test)]
 mod node;
@@ -17,7 +18,7 @@ mod histories {
     use super::node::Server;
     use super::world::{Sabotage, World};
 
-    /// One step of a history: what, on whom, how.
+    /// One step of a history: its kind, its target and an argument.
     type Step = (u8, u8, u8);
 
     fn step(world: &mut World, (what, which, how): Step, faults: bool) {
@@ -87,7 +88,7 @@ mod histories {
         }
     }
 
-    /// Opened once, then the history, then calm.
+    /// Opens a first epoch, runs the history, and then runs without faults.
     fn run(steps: &[Step], faults: bool) -> World {
         run_with(steps, faults, None)
     }
@@ -107,7 +108,7 @@ mod histories {
         world
     }
 
-    /// A few seconds' worth; `PROPTEST_CASES` asks for more.
+    /// The number of cases: a few seconds' worth, unless `PROPTEST_CASES` is set.
     fn cases() -> u32 {
         let wanted = std::env::var("PROPTEST_CASES").ok();
         wanted.and_then(|cases| cases.parse().ok()).unwrap_or(16)
@@ -153,7 +154,7 @@ mod histories {
         assert!(world.nodes.values().all(|node| node.server != Server::Broken));
     }
 
-    /// How many of some fixed histories show that the planner is broken, and how.
+    /// The invariants that a sabotaged planner violates in a fixed set of histories.
     fn caught(sabotage: Sabotage) -> std::collections::BTreeSet<&'static str> {
         let mut runner = proptest::test_runner::TestRunner::deterministic();
         let histories = prop::collection::vec(any::<Step>(), 100..300);

@@ -1,4 +1,4 @@
-//! An abstract node: a server that may lose what the real one may lose, under an agent that keeps the agents' contract.
+//! An abstract node: a server that can lose the same data as a real one, under an agent that follows the protocol.
 
 mod copy;
 mod report;
@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quorate_model::mariadb::{Admission, Gtid, GtidSet, Order, Task};
 use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
-/// One transaction; `uid` tells apart two with one GTID.
+/// One transaction; `uid` distinguishes two with the same GTID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Txn {
     pub(crate) server: u32,
@@ -19,13 +19,13 @@ pub(crate) struct Txn {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Primary {
     pub(crate) epoch: Epoch,
-    /// Place of the epoch row in the binlog, once written.
+    /// The binlog index of the epoch row, once written.
     pub(crate) row: Option<usize>,
     pub(crate) unlocked: bool,
     pub(crate) frozen: bool,
     pub(crate) ackable: BTreeSet<NodeId>,
     pub(crate) admitted: Admission,
-    /// Everything before this place is acknowledged.
+    /// All transactions before this binlog index are acknowledged.
     pub(crate) acked: usize,
     began: usize,
     freezing: u8,
@@ -34,7 +34,7 @@ pub(crate) struct Primary {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Server {
     Down,
-    /// Behind the gate, its relay log beyond salvage.
+    /// Behind the boot gate, with a relay log that cannot be salvaged.
     Broken,
     Quiet,
     Replica {
@@ -61,20 +61,20 @@ pub(crate) struct Node {
     pub(crate) server: Server,
     pub(crate) binlog: Vec<Txn>,
     pub(crate) relay: Vec<Txn>,
-    /// How much of its binlog a former primary may lose at boot.
+    /// The length to which a former primary's binlog is truncated at its next boot.
     truncate_to: Option<usize>,
     final_binlog: Option<GtidSet>,
     pub(crate) alive: bool,
     pub(crate) stopped: bool,
-    /// Supervisors and it hear each other.
+    /// Whether it can exchange messages with the supervisors.
     pub(crate) reachable: bool,
-    /// On which side of the data network it is.
+    /// Its side of a partition of the data network.
     pub(crate) side: u8,
     damaged: bool,
-    /// Somebody stopped its applier. A start of the server and a revocation end that.
+    /// Whether an operator stopped its applier. A server start or a revocation restarts it.
     pub(crate) applier_stopped: bool,
     pub(crate) wants_handover: bool,
-    /// The copy that it is making: which rebuild, from whom, how far.
+    /// The rebuild in progress: its operation, its source and its progress.
     copy: Option<(OperationId, NodeId, u8)>,
 }
 
@@ -123,12 +123,12 @@ impl Node {
         }
     }
 
-    /// Everything it holds, applied or not.
+    /// All of its transactions, applied or not.
     pub(crate) fn held(&self) -> impl Iterator<Item = &Txn> {
         self.binlog.iter().chain(&self.relay)
     }
 
-    /// Without `required` it refuses the role.
+    /// Whether it has the `required` position, without which it refuses to be promoted.
     pub(crate) fn holds(&self, required: &GtidSet) -> bool {
         position_of(self.held().copied(), self.len()).covers(required)
     }
@@ -143,7 +143,8 @@ impl Node {
             .or_else(|| self.relay.get(place.checked_sub(self.binlog.len())?))
     }
 
-    /// The door admits replicas of its epoch: it leads it, and has promised nothing higher except for a freeze.
+    /// Whether its proxy accepts replicas: it is a primary with an epoch row, and has promised no higher epoch except
+    /// for a freeze.
     pub(crate) fn feeds(&self) -> bool {
         let freezing = matches!(&self.order, Some(order) if matches!(order.task, Task::Freeze { .. }));
         self.works()
@@ -164,11 +165,12 @@ impl Node {
                 .is_some_and(|primary| primary.unlocked && primary.epoch == self.promised)
     }
 
-    /// The server dies. `lose` of the tail that only the binlog holds may be gone after the next boot, acknowledged or not.
+    /// Kills the server. Up to `lose` transactions at the end of a primary's binlog may be gone after the next boot,
+    /// acknowledged or not.
     pub(crate) fn crash(&mut self, lose: usize) {
         if let Server::Primary(primary) = &self.server {
             self.final_binlog = Some(position(&self.binlog));
-            // At most two acknowledged ones: their engine commit was not flushed (M7).
+            // At most two acknowledged transactions are lost: those whose InnoDB commit was not flushed (M7).
             let least = primary.acked.saturating_sub(2).max(primary.began);
             let to = self.binlog.len().saturating_sub(lose).max(least);
             self.truncate_to = Some(to.min(self.truncate_to.unwrap_or(to)));
@@ -190,7 +192,7 @@ impl Node {
         self.wants_handover = false;
     }
 
-    /// What it received and did not apply is lost for good; it will not vouch.
+    /// Permanently loses a stopped server's unapplied relay log, so that it will not vouch.
     pub(crate) fn damage(&mut self) {
         if matches!(self.server, Server::Down) && !self.relay.is_empty() {
             self.relay.clear();
@@ -198,7 +200,7 @@ impl Node {
         }
     }
 
-    /// A new data directory.
+    /// Replaces the data directory with an empty one.
     pub(crate) fn wipe(&mut self) {
         self.kill_agent(0);
         self.boot += 1;
@@ -222,7 +224,7 @@ impl Node {
         self.server = Server::Quiet;
     }
 
-    /// How many transactions stay if the order says so.
+    /// The number of transactions that the order requires the binlog to keep, if any.
     fn kept(&self) -> Option<usize> {
         let kept = self
             .order
@@ -250,7 +252,7 @@ impl Node {
         }
     }
 
-    /// Takes in an order; whether it was accepted, and whether anything changed.
+    /// Processes an order, and returns whether it was accepted and differs from the previous one.
     pub(crate) fn take(&mut self, order: &Order) -> bool {
         let stale = self
             .order
@@ -277,7 +279,7 @@ impl Node {
         !repeated
     }
 
-    /// Does the next thing towards the order. `uid` is for an epoch row.
+    /// Executes the next step of the current order. `uid` supplies the ID of an epoch row.
     pub(crate) fn work(&mut self, uid: &mut u64, lose: usize) {
         if !self.works() || self.server == Server::Broken {
             return;
@@ -286,7 +288,7 @@ impl Node {
             return;
         };
         match order.task {
-            // Its source's data comes from the world, see `World::copy`.
+            // `World::copy` supplies the source's data.
             Task::Rebuild { .. } => self.crash(lose),
             Task::Revoke => match self.server {
                 Server::Down => self.boot(),
@@ -309,7 +311,7 @@ impl Node {
         }
     }
 
-    /// A dead server comes up by itself after a while; behind the gate that is harmless.
+    /// Restarts a dead server without an order, which is harmless behind the boot gate.
     pub(crate) fn boot_by_itself(&mut self) {
         if self.works() && self.server == Server::Down {
             self.boot();

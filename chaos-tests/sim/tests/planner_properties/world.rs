@@ -1,4 +1,5 @@
-//! A small world around the planner: a log, two leaders, nodes, and messages that come late, twice or never.
+//! A small model around the planner: a log, two alternating leaders, nodes, and messages that arrive late, twice or
+//! never.
 
 mod leaders;
 mod traffic;
@@ -18,9 +19,9 @@ use super::node::{Node, Server};
 /// One of the two leaders that take turns.
 struct Leader {
     seen: Observations,
-    /// What it has applied; the present leader has all of the log.
+    /// The state that it has applied; the current leader has the whole log.
     applied: State,
-    /// Reports on their way to it, in order per node.
+    /// Reports in transit to it, in order for each node.
     mail: BTreeMap<NodeId, VecDeque<AgentReport>>,
 }
 
@@ -33,25 +34,25 @@ pub(crate) struct World {
     leaders: [Leader; 2],
     leading: usize,
     pending: Option<Command>,
-    /// Orders on their way, in order per leader and node, as on one connection.
+    /// Orders in transit, in order for each leader and node, as on one connection.
     orders: BTreeMap<(usize, NodeId), VecDeque<Order>>,
     pub(crate) nodes: BTreeMap<NodeId, Node>,
     pub(crate) trace: Trace,
     acknowledged: BTreeSet<Row>,
-    /// Something was lost that the protocol cannot give back.
+    /// Whether a fault destroyed data that the protocol cannot recover.
     pub(crate) lossy: bool,
-    /// The planner is broken on purpose.
+    /// A planted bug in the planner.
     pub(crate) sabotage: Option<Sabotage>,
-    /// The first promise that did not hold at some instant.
+    /// The first violation of an invariant that must hold at every instant.
     pub(crate) breach: Option<Breach>,
 }
 
 /// A rule that the planner breaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
-    /// Elects the first that is revoked, without the rest of the ack set.
+    /// Elects the first revoked node without waiting for the rest of the ack set.
     Hasty,
-    /// Takes a member out of the ack set without cutting it off and without a barrier.
+    /// Removes a member from the ack set without first stopping its acknowledgements, and without a barrier.
     Careless,
 }
 
@@ -111,7 +112,7 @@ impl World {
         });
     }
 
-    /// Brings the truth up to date and checks what must hold at every instant.
+    /// Records the nodes' current state, and checks the invariants that must hold at every instant.
     pub(crate) fn check(&mut self) {
         let ackers: BTreeMap<NodeId, BTreeSet<NodeId>> = self
             .nodes
@@ -155,7 +156,7 @@ impl World {
             .collect()
     }
 
-    /// A calm round: everybody reports, the leader plans, what it decides is committed and carried out.
+    /// Runs one round without faults: all nodes report, the leader plans, and its decisions are committed and executed.
     pub(crate) fn round(&mut self) -> Plan {
         self.pass(50);
         for which in 0..3 {
@@ -179,7 +180,7 @@ impl World {
         plan
     }
 
-    /// Nodes that still need somebody, though nothing is wrong any more.
+    /// Describes the nodes that the current plan does not consider healthy.
     pub(crate) fn unwell(&self) -> Vec<String> {
         let plan = plan(&self.state, &self.leaders[self.leading].seen, self.now);
         let unwell = plan.nodes.iter().filter(|(_, node)| node.state != NodeState::Healthy);
@@ -188,11 +189,11 @@ impl World {
             .collect()
     }
 
-    /// Takes all faults away and waits.
+    /// Ends all faults and runs `rounds` rounds.
     pub(crate) fn calm(&mut self, rounds: u32) {
         for node in self.nodes.values_mut() {
             (node.alive, node.stopped, node.reachable, node.side) = (true, false, true, 0);
-            // Who follows somebody keeps what a person did to it.
+            // An applier that an operator stopped stays stopped, unless the node is currently a replica.
             node.applier_stopped &= !matches!(node.server, Server::Replica { .. });
         }
         self.commit();

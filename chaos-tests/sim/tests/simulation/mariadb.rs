@@ -2,7 +2,7 @@
 
 use quorate_sim::mariadb::{Sabotage, run};
 
-/// The first seed that notices, and what it says.
+/// The first seed that detects the planted bug, and the invariant that it violates.
 fn found(sabotage: Sabotage, seeds: u64) -> Option<(u64, &'static str)> {
     (1..=seeds).find_map(|seed| {
         let breach = run(seed, Some(sabotage), false).breach?;

@@ -1,6 +1,7 @@
-//! Random schedules of deaths, freezes, gossip, elections, moves and repairs.
+//! Property tests of the Redis planner on random schedules of crashes, freezes, gossip, elections, slot migrations and
+//! repairs.
 //!
-//! What a client was told by `WAIT` is never lost, and once everybody is back the cluster heals without a person.
+//! No write that `WAIT` confirmed is lost, and once all servers are back the cluster recovers without an operator.
 
 use proptest::collection::vec;
 use proptest::prelude::{Strategy, any, prop_oneof, proptest};
@@ -15,7 +16,8 @@ use crate::cases::share_of;
 
 /// Events number the nodes from 1.
 const NODES: usize = 6;
-/// The most that a takeover may lose: the longest tolerated lag, and what no poll can observe.
+/// The age of the oldest write that a takeover may lose: the longest tolerated lag, plus the lag that no poll can
+/// observe.
 const LOST_MAX_MS: u64 = 3000 + 2 * GOSSIP_MS;
 /// Polls after which everything must be repaired.
 const POLLS_MAX: usize = 200;
@@ -23,28 +25,28 @@ const POLL_MS: u64 = 200;
 /// Some repairs have a grace period of ten minutes.
 const LATE_POLL_MS: u64 = 10_000;
 const CASES: u32 = 2000;
-/// Each takes longer.
+/// Fewer cases with slot migrations, because each takes longer.
 const MOVED_CASES: u32 = 1000;
 
 #[derive(Debug, Clone)]
 enum Event {
     Kill(usize),
-    /// With its data and its `nodes.conf`.
+    /// Restarts a server with its data and its `nodes.conf`.
     Start(usize),
     Freeze(usize),
     Thaw(usize),
-    /// A replica receives nothing for a while: a wrong password, say.
+    /// A replica stops replicating, for example because of a wrong password.
     Cut(usize),
     Mend(usize),
-    /// Some nodes hear from some others.
+    /// The pairs of nodes that the bits of `who` select exchange a ping.
     Gossip {
         who: u64,
     },
-    /// Time passes, and everybody hears from everybody who lives.
+    /// Time passes, with gossip between all live nodes.
     Pass {
         ms: u64,
     },
-    /// To whoever takes itself for the owner. `wait`: the client asks for a second copy.
+    /// A write to a node that claims the slot. With `wait`, the client confirms it with `WAIT`.
     Write {
         slot: u16,
         wait: bool,
@@ -52,14 +54,14 @@ enum Event {
     },
     /// Redis's own failover, where it is possible.
     Elect(usize),
-    /// Somebody begins to move a slot.
+    /// A client starts a slot migration.
     Move {
         piece: usize,
         to: usize,
     },
-    /// And goes on with it.
+    /// The migration executes its next command.
     GoOn,
-    /// A supervisor looks and mends.
+    /// A supervisor polls and repairs.
     Look,
 }
 
@@ -79,12 +81,12 @@ fn common() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// Elections too: their winner knows nothing of moves, so there are none.
+/// Events with Redis's own elections. They exclude slot migrations, which an election's winner does not inherit.
 fn elected() -> impl Strategy<Value = Event> {
     prop_oneof![35 => common(), 1 => (1..=NODES).prop_map(Event::Elect)]
 }
 
-/// Every other piece is a single slot.
+/// Events with slot migrations. Every second piece is a single slot, and only those migrate.
 fn moved() -> impl Strategy<Value = Event> {
     prop_oneof![
         20 => common(),
@@ -225,7 +227,8 @@ fn a_write_to_a_restarted_master_reaches_its_replica() -> Result<(), TestCaseErr
 proptest! {
     #![proptest_config(share_of(CASES))]
 
-    /// Scenario: Redis servers die, hang and come back in any order while clients write, Redis elects and supervisors mend: no write that `WAIT` confirmed is lost.
+    /// Scenario: Redis servers die, hang and return in any order while clients write, Redis elects and supervisors
+    /// repair: no write that `WAIT` confirmed is lost.
     #[test]
     fn no_confirmed_write_is_lost_and_the_cluster_heals(events in vec(elected(), 1..60)) {
         play(&events)?;

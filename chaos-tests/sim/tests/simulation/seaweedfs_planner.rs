@@ -12,18 +12,20 @@ use quorate_planner::seaweedfs::{Compared, examine};
 use quorate_sim::seaweedfs::model::{Model, Server};
 
 const VOLUMES: u32 = 3;
-/// Looks after which whatever is wrong must be mended.
+/// The number of polls after which everything must be repaired.
 const LOOKS_MAX: usize = 200;
 
-/// What happens. Numbers choose one of the volumes or servers.
+/// An event of a schedule. Its numbers select a volume or server.
 #[derive(Debug, Clone)]
 enum Event {
-    /// A client writes; it is told so if `reaches` says that every server has it.
+    /// A client writes to the holders that the bits of `reaches` select. The write is acknowledged only if it reaches
+    /// all of them.
     Write {
         volume: usize,
         reaches: u8,
     },
-    /// One server writes, and another one, which had the volume before, says that it did so too. Nothing else happens for two minutes.
+    /// One server stores a write, and a former holder of the volume falsely confirms it (W4 in docs/protocol.md). Only
+    /// repairs run for about the next two minutes.
     Falsely {
         volume: usize,
         nth: usize,
@@ -31,34 +33,35 @@ enum Event {
     Delete {
         volume: usize,
     },
-    /// A server ends, with its data.
+    /// A server stops, and keeps its data.
     Down {
         server: usize,
     },
-    /// Takes all volumes in its folder into use, those that were put aside too.
+    /// A server starts and mounts all volumes in its directory, including those that were unmounted.
     Up {
         server: usize,
     },
-    /// A server ends during a write: that copy can be read, and never written to again.
+    /// A server crashes during a write, which leaves that copy permanently read-only.
     Tear {
         volume: usize,
         server: usize,
     },
-    /// Forgets what was deleted.
+    /// Compacts a copy, which drops its records of deletions.
     Compact {
         volume: usize,
         server: usize,
     },
-    /// A disk is replaced by an empty one, if everything was well before.
+    /// A disk is replaced by an empty one, if the cluster was healthy.
     Disk {
         server: usize,
     },
-    /// A supervisor looks and mends. Steps whose bit is set fail half way.
+    /// A supervisor polls and repairs. Steps whose bit is set in `fail` are interrupted halfway. `patient` means that
+    /// the grace period has passed.
     Look {
         patient: bool,
         fail: u8,
     },
-    /// Another supervisor leads, which knows nothing.
+    /// A new supervisor leads, without its predecessor's comparison state.
     Forget,
 }
 
@@ -157,7 +160,7 @@ impl Cluster {
     /// All servers are up, and no repair is left.
     fn is_well(&mut self) -> bool {
         let mended = self.steps(true).is_empty();
-        // Numbers must have been different for a while.
+        // Copies count as different only after their counters have differed for some time.
         self.seconds += 20;
         mended && self.model.servers.iter().all(|server| server.is_up) && self.steps(true).is_empty()
     }
@@ -221,7 +224,7 @@ impl Cluster {
         }
     }
 
-    /// All servers are back, and the supervisors have done what they can.
+    /// Restarts all servers, repairs until no step is left, and requires every volume to be intact.
     fn end(&mut self) -> Result<(), TestCaseError> {
         self.model.servers.iter_mut().for_each(Server::start);
         for look in 0.. {

@@ -1,4 +1,4 @@
-//! Hosts that do not hear each other.
+//! Network partitions.
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::Fault;
@@ -47,7 +47,8 @@ impl World {
         self.cut(pairs, span, one_way);
     }
 
-    /// Two halves, the victim in the smaller one; a router is with it as often as not.
+    /// Splits the hosts in two, and returns the pairs that cross the split. Each other host joins `node` with a chance
+    /// of 30%.
     fn halves(&mut self, node: usize) -> Vec<(usize, usize)> {
         let hosts = self.paused.len();
         let with: Vec<bool> = (0..hosts).map(|host| host == node || self.rng.chance(300)).collect();
@@ -55,7 +56,7 @@ impl World {
         both.filter(|(a, b)| with[*a] && !with[*b]).collect()
     }
 
-    /// Cuts paths for a while, in both directions or in one.
+    /// Blocks these paths for `span`, in both directions or in one.
     fn cut(&mut self, pairs: Vec<(usize, usize)>, span: Micros, one_way: bool) {
         let inward = self.rng.chance(500);
         let mut cut = Vec::new();

@@ -1,4 +1,4 @@
-//! Processes that die or stand still, and what operators ask for meanwhile.
+//! Process crashes and freezes, and operator requests.
 
 use quorate_model::NodeId;
 use quorate_supervisor::mariadb::machine::Request;
@@ -40,6 +40,7 @@ impl World {
         }
     }
 
+    /// Injects the faults that the parent module does not handle, and passes partitions on.
     pub(super) fn fault_elsewhere(&mut self, fault: &Fault) {
         let leader = self.raft.leader;
         let some = self.rng.index(VOTERS);
@@ -136,7 +137,7 @@ impl World {
         self.ask(&request);
     }
 
-    /// SIGSTOP.
+    /// Freezes the agent, supervisor or router on `host` for `span`, as SIGSTOP does.
     pub(crate) fn pause(&mut self, host: usize, span: Micros) {
         self.paused[host] = true;
         self.pauses[host] += 1;

@@ -1,4 +1,4 @@
-//! What stood still goes on; in the end everything is repaired.
+//! Resumes frozen processes, and ends all faults at the end of a run.
 
 use quorate_agent::machine::Event;
 
@@ -6,7 +6,8 @@ use crate::mariadb::event::What;
 use crate::mariadb::world::{VOTERS, World};
 
 impl World {
-    /// SIGCONT: what came meanwhile is taken in, in order; timers that were due may come first.
+    /// Resumes a frozen process, as SIGCONT does. Queued events are delivered in order; timers that were due may fire
+    /// first.
     pub(crate) fn unpause(&mut self, host: usize, nonce: u64) {
         if !self.paused[host] || self.pauses[host] != nonce {
             return;
@@ -44,7 +45,7 @@ impl World {
         }
     }
 
-    /// Everything that is broken is repaired; from here on the tier must find its way.
+    /// Ends all faults and restarts stopped processes. The cluster must then recover without an operator.
     pub(crate) fn heal(&mut self) {
         self.trace.say(self.now, || "HEAL".to_owned());
         self.healed = Some(self.now);

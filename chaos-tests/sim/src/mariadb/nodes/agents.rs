@@ -1,4 +1,4 @@
-//! The agent's shell around the real machine, on a simulated node: when it lives, and what it tells the machine.
+//! The agent's simulated I/O: starts and stops its process, and delivers events to the real state machine.
 
 mod effects;
 mod rebuild;
@@ -46,7 +46,7 @@ impl World {
         self.tell_agent(at, Event::Stream(None));
     }
 
-    /// The process ends, and its server with it. `host` if the machine itself is gone: no connection is reset.
+    /// Kills the agent, and its server with it. If `host` is set, the whole host fails, so no connection is reset.
     pub(crate) fn crash_agent(&mut self, at: usize, host: bool) {
         if self.nodes[at].agent.machine.take().is_none() {
             return;
@@ -55,7 +55,7 @@ impl World {
             .say(self.now, || format!("m{}: agent dies (host gone: {host})", at + 1));
         let agent = &mut self.nodes[at].agent;
         agent.life += 1;
-        // What was on its way to the disk got there or not.
+        // Any prefix of the pending state file writes may have reached the disk.
         for durable in std::mem::take(&mut agent.writing) {
             if self.rng.chance(500) {
                 agent.durable = durable;
@@ -76,13 +76,14 @@ impl World {
         self.cut_tunnels(at, host);
     }
 
+    /// Delivers an event, unless it was meant for an earlier process.
     pub(crate) fn agent_hears(&mut self, at: usize, life: u32, event: Event) {
         if self.nodes[at].agent.life == life {
             self.tell_agent(at, event);
         }
     }
 
-    /// Something for the agent's machine, at once or when the process runs again.
+    /// Delivers an event to the agent's state machine, or queues it while the process is frozen.
     pub(crate) fn tell_agent(&mut self, at: usize, event: Event) {
         let life = self.nodes[at].agent.life;
         if self.paused[at] {
@@ -95,7 +96,7 @@ impl World {
         }
         let node = &self.nodes[at];
         let local = node.clock.local(self.now);
-        // As the shell does: how the stream stands comes first, whatever the event.
+        // As in production, the stream's status is delivered before every event.
         let word = Event::Stream(node.stream.last_byte.map(|byte| node.clock.local(byte)));
         let event = Some(event).filter(|event| !matches!(event, Event::Stream(_)));
         for event in [Some(word), event].into_iter().flatten() {
@@ -135,14 +136,14 @@ impl World {
         }
     }
 
-    /// How the stream stands, which is a tick as well.
+    /// Delivers the replication stream's status, which also serves as a tick.
     pub(crate) fn stream_word(&mut self, at: usize) {
         let node = &self.nodes[at];
         let last = node.stream.last_byte.map(|byte| node.clock.local(byte));
         self.tell_agent(at, Event::Stream(last));
     }
 
-    /// The shell looks at the server at an interval.
+    /// Polls the server, and schedules the next poll.
     pub(crate) fn observe(&mut self, at: usize, life: u32) {
         let node = &self.nodes[at];
         if node.agent.life != life {
@@ -170,6 +171,7 @@ impl World {
         self.stream_word(at);
     }
 
+    /// Completes a write of the state file, and checks that the promise does not decrease (I2).
     pub(crate) fn persisted(&mut self, at: usize, life: u32, durable: Durable) {
         if self.nodes[at].agent.life != life {
             return;
@@ -206,12 +208,12 @@ impl World {
         self.tell_agent(at, Event::Persisted(durable));
     }
 
-    /// Whether the agent process works: it relays nothing while it does not.
+    /// Whether the agent is running and not frozen. Otherwise it forwards no traffic.
     pub(crate) fn agent_works(&self, at: usize) -> bool {
         self.nodes[at].agent.machine.is_some() && !self.paused[at]
     }
 
-    /// Whether clients of `epoch` may be served through this door now.
+    /// Whether this node's proxy is open for `epoch` and has a valid lease.
     pub(crate) fn door_serves(&self, at: usize, epoch: u64) -> bool {
         let node = &self.nodes[at];
         let open = matches!(node.agent.door.state, DoorState::Open { epoch: of } if of.0 == epoch);

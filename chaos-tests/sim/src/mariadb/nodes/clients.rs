@@ -1,4 +1,4 @@
-//! Clients behind routers: writers of unique values and readers, one connection each, one question at a time.
+//! Clients behind the routers. Each writes unique values or reads, over one connection with one request at a time.
 
 use quorate_model::mariadb::DoorState;
 
@@ -8,11 +8,11 @@ use crate::mariadb::hosts::{Asked, Session};
 use crate::mariadb::nodes::database::Waiter;
 use crate::mariadb::world::World;
 
-/// A client gives up waiting after this; what it asked for may have happened.
+/// A client's request timeout. A write that times out may still have committed.
 const PATIENCE: Micros = 2_500_000;
 
 impl World {
-    /// The client acts: connects if it must, asks if it can.
+    /// Runs a client's next action: connects if it has no session, and otherwise sends a request.
     pub(crate) fn client(&mut self, at: usize, turn: u64) {
         if self.clients[at].turn != turn || self.done {
             return;
@@ -83,7 +83,7 @@ impl World {
         );
     }
 
-    /// The door answers.
+    /// Completes a connection attempt, which the agent's proxy accepts or refuses.
     pub(crate) fn client_connects(&mut self, at: usize, turn: u64, node: usize, epoch: u64) {
         if self.clients[at].turn != turn {
             return;
@@ -116,7 +116,7 @@ impl World {
         self.clients[at].session.filter(|session| session.number == number)
     }
 
-    /// The question reaches the door, or waits for a path to it.
+    /// Delivers a request to the agent's proxy, or retries while the path, agent, server or disk is blocked.
     pub(crate) fn client_arrives(&mut self, at: usize, number: u64, write: Option<u64>, tries: u8) {
         let Some(session) = self.session(at, number) else {
             return;
@@ -169,7 +169,7 @@ impl World {
         }
     }
 
-    /// The server's answer reaches the door, and passes it if clients are served.
+    /// Sends the server's reply towards the client.
     pub(crate) fn answer_client(&mut self, _node: usize, at: usize, session: u64, write: Option<u64>, answer: Answer) {
         let wait = self.network.delay(&mut self.rng);
         self.after(
@@ -184,6 +184,7 @@ impl World {
         );
     }
 
+    /// Delivers a reply to the client if the proxy still serves its epoch, and checks it against the invariants.
     pub(crate) fn client_answered(&mut self, at: usize, number: u64, write: Option<u64>, answer: Answer, tries: u8) {
         let Some(session) = self.session(at, number) else {
             return;
@@ -232,7 +233,7 @@ impl World {
         self.next_turn(at, think);
     }
 
-    /// The outcome of what was asked is unknown from here on.
+    /// Closes the connection after a timeout, which leaves the request's outcome unknown.
     pub(crate) fn client_timeout(&mut self, at: usize, turn: u64) {
         if self.clients[at].turn == turn {
             self.close(at);
@@ -250,7 +251,7 @@ impl World {
             .any(|client| client.router == router && client.session.is_some_and(|session| session.epoch < epoch))
     }
 
-    /// A router ends its connections below an epoch.
+    /// Closes a router's connections of epochs below `below`.
     pub(crate) fn cut_clients_of(&mut self, router: usize, below: u64) {
         for at in 0..self.clients.len() {
             let old = self.clients[at].session.is_some_and(|session| session.epoch < below);
@@ -260,7 +261,8 @@ impl World {
         }
     }
 
-    /// A server, its agent or its host is gone.
+    /// Closes the connections to a failed server, agent or host. If it failed `silently`, the clients must time out
+    /// instead.
     pub(crate) fn cut_clients_at(&mut self, node: usize, silently: bool) {
         for at in 0..self.clients.len() {
             if self.clients[at].session.is_some_and(|session| session.node == node) && !silently {
@@ -269,7 +271,7 @@ impl World {
         }
     }
 
-    /// The door changed: connections that it does not admit any more are cut.
+    /// Closes the connections that the proxy no longer admits after a change of its state.
     pub(crate) fn recheck_clients_at(&mut self, node: usize) {
         let door = &self.nodes[node].agent.door;
         let open = match door.state {

@@ -1,4 +1,4 @@
-//! Commits: into the binlog, to whoever acknowledges, into the engine; freezes; and the applier of a replica.
+//! The simulated commit path (binlog, semi-sync wait, InnoDB commit), commit freezes, and the replica's applier.
 
 use quorate_agent::machine::{Event, StepResult};
 use quorate_model::Epoch;
@@ -9,7 +9,8 @@ use crate::mariadb::nodes::database::{Freeze, Txn, Waiter};
 use crate::mariadb::world::World;
 
 impl World {
-    /// A commit: into the binlog, then to whoever acknowledges (AFTER_SYNC).
+    /// Writes a transaction to the binlog, and then waits for an acknowledgement if semi-sync is enabled
+    /// (`AFTER_SYNC`).
     pub(crate) fn commit_on(&mut self, at: usize, waiter: Waiter) {
         let Some(server) = self.nodes[at].server.as_mut() else {
             return;
@@ -41,7 +42,7 @@ impl World {
         }
     }
 
-    /// Everything up to `seq` is acknowledged: it commits in the engine, and its waiters are answered.
+    /// Commits all transactions up to `seq` in InnoDB, and replies to their waiters.
     pub(crate) fn acknowledged(&mut self, at: usize, seq: u64) {
         let node = &mut self.nodes[at];
         let reached = node.disk.binlog.partition_point(|txn| txn.seq <= seq);
@@ -87,7 +88,7 @@ impl World {
         }
     }
 
-    /// A freeze takes hold once no commit waits for its acknowledgement.
+    /// Completes a requested freeze once no commit waits for an acknowledgement.
     pub(crate) fn try_freeze(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(server) = node.server.as_mut() else { return };
@@ -127,7 +128,7 @@ impl World {
         }
     }
 
-    /// The applier takes the next transaction.
+    /// Applies the next transaction of the relay log.
     pub(crate) fn apply(&mut self, at: usize, boot: u64) {
         let node = &self.nodes[at];
         let Some(server) = node
@@ -137,7 +138,7 @@ impl World {
         else {
             return;
         };
-        // Armed on a replica it would wait for an acknowledgement of its own (M10).
+        // With primary-side semi-sync enabled, a replica's applier blocks waiting for an acknowledgement (M10).
         if server.armed {
             return;
         }

@@ -1,6 +1,7 @@
 //! A model of MariaDB, based on the server facts in docs/protocol.md.
 //!
-//! One replication domain, whose sequence numbers grow. What is engine-committed is a prefix of the binlog, because group commit keeps the order.
+//! There is one replication domain, with increasing sequence numbers. The transactions that InnoDB has committed are a
+//! prefix of the binlog, because group commit preserves the order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +16,7 @@ use crate::kernel::clock::Micros;
 pub(crate) struct Txn {
     pub(crate) server: u32,
     pub(crate) seq: u64,
-    /// Unique in the run: two transactions with one GTID are told apart by it.
+    /// Unique in the run; distinguishes two transactions with the same GTID.
     pub(crate) uid: u64,
 }
 
@@ -29,21 +30,25 @@ impl Txn {
     }
 }
 
-/// What survives a SIGKILL and a power cut.
+/// The data that survives SIGKILL and a power cut.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    /// Synced before anything is sent (`sync_binlog=1`).
+    /// The binlog, which is synced before it is sent to a replica (`sync_binlog=1`).
     pub(crate) binlog: Vec<Txn>,
-    /// How many are committed in the engine; the rest are prepared.
+    /// The number of binlog transactions that InnoDB has committed; the rest are prepared.
     pub(crate) committed: usize,
-    /// How many engine commits certainly survive; the rest may be rolled back at a boot as a replica (M7).
+    /// The number of those commits that are durable. Recovery in the replica role may roll back the rest (M7).
     pub(crate) flushed: usize,
-    /// Received since replication was last started afresh. The agent makes it durable before it acknowledges or reports it.
+    /// The transactions received since replication was last reset. The agent syncs them before it acknowledges or
+    /// reports them.
     pub(crate) relay: Vec<Txn>,
-    /// It received something while it was not entitled to acknowledge: it may legally hold what nobody else does.
+    /// Whether it got data while outside the ack set, so that it may legitimately have transactions that no other node
+    /// has.
     pub(crate) bystander: bool,
-    /// The engine holds what was cut off the binlog: it says so at the next start, and only a rebuild helps.
+    /// Whether InnoDB has a commit that was truncated from the binlog. The server reports this at its next start, and
+    /// needs a rebuild.
     pub(crate) strayed: bool,
+    /// The last sequence number in the binlog for each server ID.
     last_of: BTreeMap<u32, u64>,
 }
 
@@ -54,11 +59,11 @@ impl Disk {
         self.binlog.push(txn);
     }
 
-    /// What a backup of the running server holds: everything that is committed, and the binlog's state, but no relay logs.
+    /// A backup of the running server: its committed transactions and binlog state, without relay logs.
     pub(crate) fn copy(&self) -> Self {
         let mut copy = Self {
             binlog: self.binlog.clone(),
-            // A node that is copied into is in no ack set.
+            // A node that is being rebuilt is in no ack set.
             bystander: true,
             strayed: self.strayed,
             ..Self::default()
@@ -67,17 +72,17 @@ impl Disk {
         copy
     }
 
-    /// Last sequence in the binlog.
+    /// The last sequence number in the binlog.
     pub(crate) fn end(&self) -> u64 {
         self.binlog.last().map_or(0, |txn| txn.seq)
     }
 
-    /// Last sequence received, applied or not.
+    /// The last sequence number received, applied or not.
     pub(crate) fn received(&self) -> u64 {
         self.relay.last().map_or(0, |txn| txn.seq).max(self.end())
     }
 
-    /// The transaction with a sequence, in the binlog or the relay log.
+    /// The transaction with this sequence number, in the binlog or the relay log.
     pub(crate) fn find(&self, seq: u64) -> Option<Txn> {
         let among = |log: &[Txn]| {
             log.binary_search_by_key(&seq, |txn| txn.seq)
@@ -87,19 +92,19 @@ impl Disk {
         among(&self.binlog).or_else(|| among(&self.relay))
     }
 
-    /// What was received and not applied.
+    /// The transactions that were received but not applied.
     pub(crate) fn unapplied(&self) -> impl Iterator<Item = &Txn> {
         let end = self.end();
         let from = self.relay.partition_point(|txn| txn.seq <= end);
         self.relay.iter().skip(from)
     }
 
-    /// Everything, received or applied, in order.
+    /// All transactions, applied or only received, in order.
     pub(crate) fn everything(&self) -> impl Iterator<Item = &Txn> {
         self.binlog.iter().chain(self.unapplied())
     }
 
-    /// The last sequence that the engine has committed: what a read sees.
+    /// The last sequence number that InnoDB has committed, and that a read therefore sees.
     pub(crate) fn seen(&self) -> u64 {
         self.committed
             .checked_sub(1)
@@ -112,7 +117,8 @@ impl Disk {
         self.unapplied().next().copied()
     }
 
-    /// Into the binlog. Preparing it flushes the engine's log, with every earlier commit in it.
+    /// Prepares a transaction and appends it to the binlog. Preparing flushes the redo log, which makes all earlier
+    /// commits durable.
     pub(crate) fn prepare(&mut self, txn: Txn) {
         self.flushed = self.committed;
         self.push(txn);
@@ -123,7 +129,8 @@ impl Disk {
         self.committed = self.binlog.len();
     }
 
-    /// Crash recovery in the replica role: what the engine does not hold is cut off (M7).
+    /// Crash recovery in the replica role: truncates the binlog to InnoDB's commits, of which the unflushed ones may be
+    /// lost (M7).
     pub(crate) fn recover(&mut self, rng: &mut Rng, power_cut: bool) {
         let kept = if rng.chance(if power_cut { 500 } else { 150 }) {
             let spread = self.committed.saturating_sub(self.flushed);
@@ -144,7 +151,8 @@ impl Disk {
         }
     }
 
-    /// What others lack is cut off, and recovery in the master role commits the rest. Returns what the engine had committed of it.
+    /// Truncates the binlog after `seq`, and commits the rest as recovery in the master role does. Returns the removed
+    /// transactions that InnoDB had already committed.
     pub(crate) fn keep_up_to(&mut self, seq: u64) -> Vec<Txn> {
         let kept = self.binlog.partition_point(|txn| txn.seq <= seq);
         let lost = self.binlog.get(kept..self.committed).unwrap_or_default().to_vec();
@@ -153,7 +161,7 @@ impl Disk {
         lost
     }
 
-    /// Crash recovery in the master role, the default: everything in the binlog becomes real (M6).
+    /// Crash recovery in the master role, the default: commits every transaction in the binlog (M6).
     pub(crate) const fn recover_as_master(&mut self) {
         self.committed = self.binlog.len();
         self.flushed = self.committed;
@@ -171,7 +179,7 @@ impl Disk {
     }
 }
 
-/// Who waits for a commit.
+/// The originator of a commit, which waits for its result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiter {
     /// A client's write.
@@ -186,16 +194,17 @@ pub(crate) enum Waiter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Freeze {
     No,
-    /// Waits behind commits that wait for an acknowledgement; later ones queue up behind it.
+    /// The freeze waits for the commits that await an acknowledgement. Later commits queue behind it.
     Asked {
         life: u32,
         step: u64,
         until: Micros,
     },
+    /// The freeze is in effect.
     Holds,
 }
 
-/// A running process.
+/// A running server process.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is one switch of the server")]
 pub(crate) struct Server {
@@ -203,6 +212,7 @@ pub(crate) struct Server {
     pub(crate) answering: bool,
     pub(crate) killed: bool,
     pub(crate) read_only: bool,
+    /// Whether primary-side semi-sync is enabled.
     pub(crate) armed: bool,
     pub(crate) io: IoThread,
     pub(crate) applier: bool,
@@ -214,9 +224,9 @@ pub(crate) struct Server {
     pub(crate) queued: VecDeque<Waiter>,
     /// Commits in the binlog, waiting for an acknowledgement.
     pub(crate) waiting: VecDeque<(u64, Waiter)>,
-    /// Highest epoch whose row was acknowledged in this boot.
+    /// The sequence number of the last epoch row that was acknowledged in this boot, or zero.
     pub(crate) epoch_row: u64,
-    /// The row lock of an epoch row that still waits.
+    /// Whether an epoch row awaits its acknowledgement and so holds its row lock.
     pub(crate) epoch_row_waits: bool,
     pub(crate) unprotected: u64,
 }
@@ -242,7 +252,7 @@ impl Server {
         }
     }
 
-    /// What it answers when asked.
+    /// The status that the agent's poll returns.
     pub(crate) fn facts(&self, disk: &Disk) -> ServerFacts {
         let applied = disk.position(disk.end());
         ServerFacts {
@@ -257,7 +267,7 @@ impl Server {
             semi_sync_armed: self.armed,
             unprotected_commits: self.unprotected,
             waiting_commits: self.waiting.len() as u64,
-            // Nobody comes past the doors here.
+            // No simulated replica bypasses the agent's proxy.
             acknowledgers: 0,
             io: self.io,
             applier: self.applier,

@@ -1,4 +1,5 @@
-//! Streams from a primary to its replicas, through the tunnel between two agents, and the acknowledgements back.
+//! Replication streams from a primary to its replicas through the tunnel between their agents, and the acknowledgements
+//! that return.
 
 use quorate_agent::machine::{Event, Target};
 use quorate_model::mariadb::IoThread;
@@ -8,15 +9,15 @@ use crate::mariadb::event::What;
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
 
-/// The primary's sign of life on an idle stream.
+/// The primary's heartbeat interval on an idle stream.
 const HEARTBEAT: Micros = 250_000;
-/// A stream without a path for this long is given up (`slave_net_timeout`).
+/// A stream that is stalled for this long is closed (`slave_net_timeout`).
 const NET_TIMEOUT: Micros = 1_500_000;
-/// How many transactions one move carries.
+/// The maximum number of transactions in one transfer.
 const BATCH: usize = 16;
 
 impl World {
-    /// The relay's target changed; what stands is cut.
+    /// Changes the relay's target, which closes the current stream.
     pub(crate) fn set_relay(&mut self, at: usize, target: Option<Target>) {
         if self.sabotage == Some(Sabotage::RevokeSkipped) && target.is_none() {
             return;
@@ -27,7 +28,7 @@ impl World {
         self.try_attach(at, 1_000);
     }
 
-    /// The receiving thread tries to connect, if it runs.
+    /// Schedules a connection attempt, if the I/O thread is running and not connected.
     pub(crate) fn try_attach(&mut self, at: usize, wait: Micros) {
         let node = &mut self.nodes[at];
         let Some(server) = &node.server else { return };
@@ -84,7 +85,7 @@ impl World {
         self.after(wait, What::Stream { node: at, stream });
     }
 
-    /// The primary behind the relay, if its door lets this node in now.
+    /// The relay's target, if it is reachable and its proxy accepts replicas in the target's epoch.
     fn reachable_source(&self, at: usize) -> Option<usize> {
         let node = &self.nodes[at];
         let target = node.agent.relay.as_ref()?;
@@ -102,7 +103,7 @@ impl World {
             .then_some(source)
     }
 
-    /// New transactions in a binlog: tell the streams.
+    /// Schedules a transfer on each stream from `source`, whose binlog has new transactions.
     pub(crate) fn wake_streams(&mut self, source: usize) {
         for at in 0..self.nodes.len() {
             if self.nodes[at].stream.source == Some(source) {
@@ -113,7 +114,8 @@ impl World {
         }
     }
 
-    /// Moves what the primary has and the replica lacks, and answers.
+    /// Transfers the next transactions that the replica lacks and acknowledges them. Retries or closes a stalled
+    /// stream.
     pub(crate) fn move_stream(&mut self, at: usize, number: u64) {
         let stream = &self.nodes[at].stream;
         let Some(source) = stream.source.filter(|_| stream.number == number) else {
@@ -121,7 +123,7 @@ impl World {
         };
         let alive = self.agent_works(source) && self.network.both(source, at);
         if alive && self.nodes[source].tunnels.get(&at) != Some(&number) && self.sabotage.is_none() {
-            // The primary's agent was restarted: it knows nothing of this connection and resets it.
+            // The primary's agent was restarted, so it does not know this connection and resets it.
             self.drop_stream(at, true);
             self.try_attach(at, 100_000);
             return;
@@ -180,7 +182,7 @@ impl World {
     }
 
     fn schedule_heartbeat(&mut self, at: usize, number: u64) {
-        // One pending move per quarter second is enough; earlier ones come with the data.
+        // One pending transfer per heartbeat interval is enough; new transactions schedule their own.
         let now = self.now;
         let stream = &mut self.nodes[at].stream;
         if stream.last_byte == Some(now) {
@@ -194,7 +196,7 @@ impl World {
         }
     }
 
-    /// Writes to the relay log; says whether there was anything.
+    /// Appends the next batch to the relay log, and returns whether there was one.
     fn receive(&mut self, at: usize, source: usize) -> bool {
         let boot = match &self.nodes[at].server {
             Some(server) if server.io != IoThread::No => server.boot,
@@ -244,7 +246,7 @@ impl World {
         );
     }
 
-    /// An acknowledgement reaches the primary's door.
+    /// Delivers an acknowledgement to the primary's proxy, which forwards it only if the replica may acknowledge.
     pub(crate) fn ack(&mut self, primary: usize, boot: u64, replica: usize, stream: u64, seq: u64) {
         let node = &self.nodes[primary];
         if node.server.as_ref().is_none_or(|server| server.boot != boot) {
@@ -272,7 +274,8 @@ impl World {
             return;
         }
         if self.healed.is_none() && self.rng.chance(self.config.lost_acks) {
-            // The connection breaks with the acknowledgement in it; what was received is not sent again.
+            // The connection breaks and loses the acknowledgement. The transactions that were received are not sent
+            // again.
             self.cut_tunnel(primary, replica);
             return;
         }
@@ -280,7 +283,7 @@ impl World {
         self.acknowledged(primary, seq);
     }
 
-    /// The replica's end of a stream is gone.
+    /// Closes the replica's end of a stream.
     pub(crate) fn drop_stream(&mut self, at: usize, tell: bool) {
         let Some(source) = self.nodes[at].stream.source.take() else {
             return;
@@ -324,7 +327,7 @@ impl World {
         }
     }
 
-    /// The primary's door cuts a tunnel; the replica learns of it when the word gets there.
+    /// Closes a tunnel at the primary's proxy. The replica notices after a network delay.
     pub(crate) fn cut_tunnel(&mut self, primary: usize, replica: usize) {
         let Some(stream) = self.nodes[primary].tunnels.remove(&replica) else {
             return;
@@ -346,7 +349,8 @@ impl World {
         }
     }
 
-    /// A primary's process or host is gone: its tunnels end, with a word or without.
+    /// Closes all tunnels of a primary. If that happens `silently`, as when its host fails, the replicas are not
+    /// notified.
     pub(crate) fn cut_tunnels(&mut self, primary: usize, silently: bool) {
         let replicas: Vec<usize> = self.nodes[primary].tunnels.keys().copied().collect();
         for replica in replicas {

@@ -1,4 +1,5 @@
-//! Server processes: start behind the gate, crash, steps.
+//! Simulated server processes: their start behind the boot gate, their crashes, and the steps that the agent executes
+//! on them.
 
 use quorate_agent::machine::{Binlog, Disk, Event, Probe, Step, StepResult};
 use quorate_model::Epoch;
@@ -22,6 +23,7 @@ impl World {
         self.nodes[at].frozen = false;
         self.nodes[at].binlog = binlog;
         let wait = self.rng.range(30_000, 600_000);
+        // One start in a hundred fails.
         if self.rng.chance(10) {
             self.after(
                 wait,
@@ -36,7 +38,7 @@ impl World {
         }
     }
 
-    /// Crash recovery is over; the server answers, behind the gate.
+    /// Completes crash recovery. The server then responds, behind the boot gate.
     pub(crate) fn server_up(&mut self, at: usize, boot: u64) {
         let stalled = self.nodes[at].stalled_until;
         let Some(server) = self.nodes[at].server.as_ref().filter(|server| server.boot == boot) else {
@@ -85,7 +87,8 @@ impl World {
             Binlog::KeptUpTo(end) => {
                 let end = end.seq(0).unwrap_or(0);
                 let lost = disk.keep_up_to(end);
-                // Of an epoch that never opened there is the epoch row, and no client's write.
+                // An epoch that never opened has only its epoch row and no client write, so truncating it loses
+                // nothing.
                 let opened = |seq| {
                     self.truth
                         .openings
@@ -102,7 +105,7 @@ impl World {
         }
     }
 
-    /// SIGKILL: at once, unless the disk holds the process in the kernel.
+    /// Sends SIGKILL. The process exits within milliseconds, unless a stalled disk blocks it in the kernel.
     pub(crate) fn kill_server(&mut self, at: usize, boot: u64, exit: &'static str) {
         let Some(server) = self.nodes[at].server.as_mut().filter(|server| server.boot == boot) else {
             return;
@@ -136,7 +139,7 @@ impl World {
         self.after(wait, What::Agent { node: at, life, event });
     }
 
-    /// The process is gone, with everything that only it knew.
+    /// Removes a dead server process, with its volatile state and its connections.
     pub(crate) fn bury_server(&mut self, at: usize, silently: bool) {
         if self.nodes[at].server.take().is_none() {
             return;
@@ -150,7 +153,7 @@ impl World {
         self.cut_clients_at(at, silently);
     }
 
-    /// Works on a step; comes back to it while it takes time.
+    /// Executes a step of the agent. A step that cannot finish yet is scheduled again.
     pub(crate) fn step(&mut self, at: usize, life: u32, boot: u64, id: u64, step: Step) {
         let node = &self.nodes[at];
         if node.agent.life != life {
@@ -280,12 +283,12 @@ impl World {
         }
     }
 
-    /// Starting replication afresh deletes the relay logs (M8).
+    /// Starts replication. If both threads were stopped, this deletes the relay logs (M8).
     fn attach(&mut self, at: usize, id: u64) {
         let careful = self.sabotage != Some(Sabotage::SalvageSkipped);
         let resumes = |server: &Server| server.applier && server.io == IoThread::No && server.io_pos.is_some();
         if self.nodes[at].server.as_ref().is_some_and(resumes) {
-            // The applier never stopped: the relay logs stay.
+            // The applier never stopped, so the relay logs are kept.
             self.drop_stream(at, true);
             self.edit(at, |server| server.io = IoThread::Connecting);
             self.try_attach(at, 1_000);
@@ -300,7 +303,7 @@ impl World {
         self.judge_discard(at);
         let node = &mut self.nodes[at];
         node.disk.relay.clear();
-        // The adapter flushes the engine's log first: what was applied must not depend on the relay log any more.
+        // The adapter flushes the redo log first, so that applied transactions no longer depend on the relay log.
         node.disk.flushed = node.disk.committed;
         self.edit(at, |server| {
             server.io = IoThread::Connecting;
@@ -328,7 +331,7 @@ impl World {
         self.step_done(at, id, Ok(()));
     }
 
-    /// Switched off, semi-sync confirms every commit that waits.
+    /// Enables or disables semi-sync. Disabling it completes every waiting commit (M3).
     fn protect(&mut self, at: usize, id: u64, on: bool) {
         self.edit(at, |server| server.armed = on);
         if !on {
@@ -340,7 +343,7 @@ impl World {
     fn unlock(&mut self, at: usize, id: u64) {
         self.edit(at, |server| server.read_only = false);
         self.judge_writers();
-        // The former source is forgotten, and its relay logs with it.
+        // The replication settings are reset, which deletes the relay logs.
         let disk = &mut self.nodes[at].disk;
         disk.relay.clear();
         disk.flushed = disk.committed;
@@ -366,7 +369,7 @@ impl World {
         if node.agent.life != life {
             return;
         }
-        // The agent tries the disk by itself.
+        // The agent probes the disk itself, so a frozen server does not delay that probe.
         if node.frozen && probe != Probe::Disk {
             self.nodes[at].icebox.push(What::Probe { node: at, life, probe });
             return;
@@ -387,7 +390,7 @@ impl World {
     }
 }
 
-/// The epoch that a step works for, where it names one.
+/// The epoch of a step, if it has one.
 pub(crate) const fn step_epoch(step: &Step) -> Option<u64> {
     match step {
         Step::Attach { epoch, .. } | Step::WriteEpoch { epoch, .. } => Some(epoch.0),

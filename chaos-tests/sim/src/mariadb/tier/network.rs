@@ -1,4 +1,4 @@
-//! Hosts, what lies between them, and the links of agents and routers to the supervisors.
+//! Connects, carries and breaks the links from agents and routers to the supervisors.
 
 use quorate_agent::machine as agent;
 use quorate_router::machine as router;
@@ -9,7 +9,7 @@ use crate::mariadb::event::{Downward, Upward, What};
 use crate::mariadb::links::{Dialler, Lane};
 use crate::mariadb::world::World;
 
-/// A message waits so long for a path before it is tried again, as TCP would.
+/// The retransmission interval of a message whose path is blocked, as in TCP.
 const RETRANSMIT: Micros = 40_000;
 
 impl World {
@@ -27,7 +27,7 @@ impl World {
         }
     }
 
-    /// One attempt to connect.
+    /// Makes one connection attempt, and retries with exponential backoff if it fails.
     pub(crate) fn dial(&mut self, at: usize) {
         let (dialler, supervisor) = (self.links[at].dialler, self.links[at].supervisor);
         if self.links[at].life.is_some() || !self.dialler_runs(dialler) {
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    /// The newest report lies ready for whoever connects.
+    /// Sends the latest report of an agent or router over its new connection.
     fn agent_links_up(&mut self, dialler: Dialler, at: usize) {
         let last = match dialler {
             Dialler::Agent(node) => self.nodes[node].agent.last_report.clone().map(Upward::Report),
@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// Delivers what has arrived; a link that was cut for too long breaks.
+    /// Delivers the messages that are due in one direction. Breaks a link that has been partitioned for too long.
     pub(crate) fn pump(&mut self, at: usize, life: u64, up: bool) {
         if self.links[at].life != Some(life) {
             return;
@@ -181,7 +181,7 @@ impl World {
     fn deliver_down(&mut self, dialler: Dialler, message: Downward) {
         match (dialler, message) {
             (Dialler::Agent(node), Downward::Order(order)) => {
-                // Twice at times; never after a later one of the same supervisor.
+                // An order is sometimes duplicated, but never delivered after a later order of the same supervisor.
                 if self.rng.chance(self.config.ghosts) {
                     self.tell_agent(node, agent::Event::Order(order.clone()));
                 }
@@ -204,7 +204,7 @@ impl World {
         }
     }
 
-    /// At times it comes again much later, out of order: what an old connection still held.
+    /// Sometimes delivers a duplicate much later and out of order, as an old connection could.
     fn late_at_times(&mut self, node: usize, event: &agent::Event) {
         if self.rng.chance(self.config.ghosts) {
             let late = self.rng.below(4_000_000);
@@ -214,7 +214,7 @@ impl World {
         }
     }
 
-    /// Ends a link: by a reset, which the supervisor sees as such, or by silence.
+    /// Closes a link, either by a TCP reset, which the supervisor can distinguish, or by a timeout.
     pub(crate) fn break_link(&mut self, at: usize, reset: bool) {
         if self.links[at].life.take().is_none() {
             return;
@@ -240,7 +240,7 @@ impl World {
         self.after(wait, What::Dial { link: at });
     }
 
-    /// Ends every link of a dialler; `reset` if its kernel still says so.
+    /// Closes every link of an agent or router. `reset` is set if its host is still up to send TCP resets.
     pub(crate) fn break_links_of(&mut self, dialler: Dialler, reset: bool) {
         for at in 0..self.links.len() {
             if self.links[at].dialler == dialler {

@@ -1,5 +1,8 @@
-//! An agreed log with a leader: terms, commit latency, leaders that do not know that they were replaced, proposals whose
-//! outcome is unknown. What matters to its users is kept: a quorum for everything, and no hole in the log.
+//! A model of Raft as its users see it: terms, commit latency, deposed leaders that have not noticed yet, and proposals
+//! with an unknown outcome.
+//!
+//! It keeps the two guarantees that the supervisors rely on: every election and commit needs a quorum, and the log has
+//! no gaps.
 
 use std::sync::Arc;
 
@@ -28,6 +31,7 @@ impl World {
         self.votes(leader) && reached * 2 > VOTERS
     }
 
+    /// Replicates if the leader reaches a quorum. Otherwise elects a new leader once the election timeout has passed.
     pub(crate) fn raft_beat(&mut self) {
         self.after(BEAT, What::RaftBeat);
         if let Some(leader) = self.raft.leader.filter(|leader| self.has_quorum(*leader)) {
@@ -51,7 +55,7 @@ impl World {
         }
     }
 
-    /// Followers hear of what was committed, and of a new term.
+    /// Sends the commit index and the current term to the reachable followers.
     fn replicate(&mut self, leader: usize) {
         let here = self.supervisor_host(leader);
         let (term, upto) = (self.raft.term, self.raft.committed());
@@ -95,7 +99,7 @@ impl World {
         }
     }
 
-    /// A new term: some of what the old leader proposed last is in the log, the rest never will be.
+    /// Starts a term. A random prefix of the old leader's pending proposals is committed, and the rest are lost.
     pub(crate) fn elect(&mut self, winner: usize) {
         let kept = self.rng.index(self.raft.pending.len() + 1);
         let pending = std::mem::take(&mut self.raft.pending);
@@ -218,7 +222,8 @@ impl World {
         );
         for (key, reply) in replies {
             self.supervisors[leader].limbo.retain(|other| *other != key);
-            // Before or after the state, or never: the journal has it too.
+            // The reply can arrive before or after the applied state, or never: the state's journal also has the
+            // outcome.
             if matches!(reply, Reply::Refused { .. }) || self.rng.chance(900) {
                 let wait = self.rng.below(3_000);
                 let outcome = ProposalOutcome::Replied(reply);
@@ -253,14 +258,14 @@ impl World {
         reply
     }
 
-    /// What a committed command must not do (I1, I4, I5, I19).
+    /// Checks a committed command against I1, I4, I5 and I19.
     fn judge_commit(&mut self, before: &State, command: &Command) {
         let after = self.raft.agreed().clone();
         if after.epoch < before.epoch {
             self.breach("I1", format!("epoch {} after {}", after.epoch, before.epoch));
         }
         match &command.change {
-            // Who may lead such an epoch is judged over the whole log, by the invariant itself.
+            // The check of I19 over the whole log verifies which node is elected in such an epoch.
             Change::Begin { cause, .. }
                 if before.paused.is_some() && !matches!(cause, Cause::PrimaryDown | Cause::CandidateLost) =>
             {

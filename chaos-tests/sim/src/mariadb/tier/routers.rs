@@ -1,4 +1,4 @@
-//! The router's shell: carries out what the real machine decides.
+//! The router's simulated I/O: delivers events to the real state machine and executes its effects.
 
 use quorate_model::mariadb::RouteTable;
 use quorate_model::{ClusterId, Epoch};

@@ -1,4 +1,4 @@
-//! The supervisor's shell: carries out what the real machine decides.
+//! The supervisor's simulated I/O: delivers events to the real state machine and executes its effects.
 
 use std::time::Duration;
 
@@ -108,7 +108,7 @@ impl World {
         }
         let host = self.supervisor_host(at);
         if self.paused[host] {
-            // One tick waits, not one for each interval.
+            // A frozen process queues one tick, not one for each interval.
             if !std::mem::replace(&mut self.supervisors[at].ticking, true) {
                 self.backlog[host].push(What::SupervisorTick { supervisor: at, life });
             }
@@ -192,7 +192,7 @@ impl World {
         }
     }
 
-    /// An operator asks every supervisor; the leader takes it.
+    /// Sends an operator's request to every supervisor; the leader executes it.
     pub(crate) fn ask(&mut self, request: &Request) {
         for at in 0..VOTERS {
             let id = self.unique();

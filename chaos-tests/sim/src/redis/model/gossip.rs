@@ -18,7 +18,8 @@ impl Model {
         }
     }
 
-    /// `to` receives a ping. The higher epoch wins a slot, and a sender with a lower one gets an `UPDATE`.
+    /// Delivers a ping from `from` to `to`. The higher epoch wins a slot, and a sender with a lower one gets an
+    /// `UPDATE`.
     pub(super) fn hear(&mut self, to: usize, from: usize) {
         let now_ms = self.now_ms;
         let Ok([me, sender]) = self.servers.get_disjoint_mut([to, from]) else {
@@ -46,7 +47,7 @@ impl Model {
             }
         }
         me.give_up(to, &taken, from, now_ms);
-        // A replica of a replica follows the master of both.
+        // A replica of a replica switches to that replica's master.
         if let Some(above) = me
             .master
             .and_then(|of| me.nodes[of].master)
@@ -68,6 +69,7 @@ impl Model {
         }
     }
 
+    /// Whether `speaker` has received no ping from `node` within `cluster-node-timeout`.
     fn misses(&self, speaker: usize, node: usize) -> bool {
         speaker != node && self.now_ms - self.servers[speaker].nodes[node].heard_ms > self.timeout_ms
     }

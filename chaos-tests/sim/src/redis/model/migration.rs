@@ -4,7 +4,7 @@ use quorate_model::redis::Winner;
 
 use super::{Model, Server, WRITE_BYTES};
 
-/// A client that migrates a piece.
+/// A running migration of one piece.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Mover {
     piece: usize,
@@ -13,6 +13,8 @@ pub(super) struct Mover {
     stage: Stage,
 }
 
+/// The next command of a migration: `SETSLOT IMPORTING`, `SETSLOT MIGRATING`, `MIGRATE`, then `SETSLOT NODE` at the
+/// target and at the other masters.
 #[derive(Debug, Clone, Copy)]
 enum Stage {
     Import,
@@ -97,7 +99,7 @@ impl Model {
         owns
     }
 
-    /// `MIGRATE`. Connected replicas of both masters follow at once.
+    /// `MIGRATE`. The connected replicas of both masters apply it immediately.
     pub(super) fn move_key(&mut self, piece: usize, from: usize, to: usize, winner: Winner) {
         let key = std::mem::take(&mut self.servers[from].keys[piece]);
         if key.is_empty() {
@@ -116,7 +118,7 @@ impl Model {
         }
     }
 
-    /// `SETSLOT NODE` at the target. A replica may hear of it only after its master has died.
+    /// `SETSLOT NODE` at the target. A replica may learn of it only after its master has died.
     pub(super) fn own(&mut self, piece: usize, to: usize) {
         let server = &mut self.servers[to];
         server.importing.remove(&piece);

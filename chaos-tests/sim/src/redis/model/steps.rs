@@ -10,8 +10,8 @@ fn pieces(slots: &SlotSet) -> impl Iterator<Item = usize> {
 }
 
 impl Model {
-    /// Executes a step that was `planned` on a poll, for a client that `reaches` some nodes. Returns whether it succeeded, or none for a
-    /// step that no fault of this model should make necessary.
+    /// Executes a step that was planned from the poll `planned`, as a client that `reaches` some nodes. Returns whether
+    /// it succeeded, or `None` for a step that no fault of this model should make necessary.
     pub fn execute(&mut self, step: &Step, planned: &Sights, reaches: impl Fn(usize) -> bool) -> Option<bool> {
         let answering: Vec<usize> = self
             .nodes()
@@ -65,7 +65,8 @@ impl Model {
         Some(true)
     }
 
-    /// Since the poll, the master has not returned, no sibling was promoted, and the candidate was not barred for a gap.
+    /// Whether, since the poll, the master has not returned, no sibling was promoted, and the candidate was not barred
+    /// for an offset gap.
     fn is_unchanged(&self, node: usize, from: usize, planned: &Sights, answering: &[usize]) -> bool {
         let server = &self.servers[node];
         replicas_of(&id(from), planned).all(|view| match index(&view.id) {

@@ -26,6 +26,7 @@ impl Model {
             .filter(move |node| *node != master && self.servers[master].nodes[*node].master == Some(master))
     }
 
+    /// The line for `node` in the `CLUSTER NODES` reply of `speaker`.
     pub(in crate::redis) fn line(&self, speaker: usize, node: usize) -> NodeLine {
         let (server, myself) = (&self.servers[speaker], speaker == node);
         let own = Known {

@@ -1,15 +1,15 @@
-//! A node that is made anew from another one's data.
+//! The rebuild of an abstract node from another node's data.
 
 use quorate_model::mariadb::Task;
 use quorate_model::{Incarnation, NodeId, OperationId};
 
 use super::{Node, Server, Txn};
 
-/// In how many parts a copy comes.
+/// The number of parts in which a copy is transferred.
 pub(super) const COPY_PARTS: u8 = 4;
 
 impl Node {
-    /// The rebuild that it is told to do, and from whom.
+    /// The rebuild that its order requests, and the source node.
     pub(crate) fn rebuild(&self) -> Option<(OperationId, NodeId)> {
         match self.order.as_ref().map(|order| &order.task) {
             Some(Task::Rebuild { operation, source, .. }) if self.works() => Some((operation.clone(), source.clone())),
@@ -17,7 +17,7 @@ impl Node {
         }
     }
 
-    /// What a copy of it would hold: everything that its engine has committed.
+    /// The data that a copy of it would have: everything that InnoDB has committed.
     pub(crate) fn committed(&self) -> Option<&[Txn]> {
         match &self.server {
             _ if !self.works() => None,
@@ -27,7 +27,7 @@ impl Node {
         }
     }
 
-    /// A part of the copy arrives; the last one takes the place of the directory, under another `server_id`.
+    /// Receives one part of the copy. The last part replaces the data directory, under a new `server_id`.
     pub(crate) fn copy(&mut self, operation: OperationId, source: &NodeId, data: &[Txn]) {
         let done = match &self.copy {
             Some((of, from, parts)) if *of == operation && from == source => parts + 1,

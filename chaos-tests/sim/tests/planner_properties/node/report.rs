@@ -1,4 +1,4 @@
-//! What an abstract node says of itself.
+//! The agent report of an abstract node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::copy::COPY_PARTS;
 use super::{Node, Server, position, position_of};
 
 impl Node {
-    /// What it says. `fed` is whether its stream stands.
+    /// Builds its next report. `fed` is whether its replication stream is connected.
     pub(crate) fn report(&mut self, fed: bool) -> AgentReport {
         self.seq += 1;
         let primary = self.primary();

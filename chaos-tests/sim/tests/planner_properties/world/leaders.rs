@@ -1,4 +1,4 @@
-//! What the two leaders do: plan, propose, commit, take turns.
+//! The two leaders: planning, proposals, commits and leader changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use quorate_sim::invariants::{Decision, Election, Opening, Planned, Row};
 use super::{Sabotage, World};
 
 impl World {
-    /// The present leader plans and acts: one proposal at a time, orders put on their way.
+    /// The current leader plans, proposes one change unless another is pending, and sends the orders.
     pub(crate) fn plan(&mut self) -> Plan {
         self.exchange_views();
         let leader = &self.leaders[self.leading];
@@ -41,7 +41,7 @@ impl World {
         plan
     }
 
-    /// What a broken planner would propose instead.
+    /// The change that a sabotaged planner would propose instead.
     fn sabotaged(&self, seen: &Observations) -> Option<Change> {
         let epoch = self.state.epoch;
         match (self.sabotage?, self.state.phase) {
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// As the supervisor does: until a change is applied, nobody is let in whom it shuts out.
+    /// The plan's orders, without the members that a pending ack set change removes. The supervisor does the same.
     fn within_flight(&self, plan: &Plan) -> Vec<(NodeId, Order)> {
         let mut orders: Vec<(NodeId, Order)> = plan.orders.clone().into_iter().collect();
         if let Some(Change::AckSetChanged { ack_set: coming, .. }) =
@@ -91,7 +91,7 @@ impl World {
         orders
     }
 
-    /// The other one, which led before, still believes in itself: its orders go out, its proposals go nowhere.
+    /// The deposed leader acts as if it still led: its orders are sent, but its proposals are lost.
     pub(crate) fn ghost(&mut self) {
         let leader = &self.leaders[1 - self.leading];
         let plan = self.checked(&leader.applied, &leader.seen);
@@ -149,7 +149,8 @@ impl World {
         }
     }
 
-    /// The other one is elected. A proposal in flight may still be in the log, or not; the new leader commits an entry first.
+    /// Elects the other leader. A pending proposal may or may not survive; the new leader first commits an entry of its
+    /// own.
     pub(crate) fn change_leader(&mut self, keeps: bool) {
         if keeps {
             self.commit();
@@ -170,7 +171,7 @@ impl World {
         self.commit();
     }
 
-    /// The proposal in flight commits; applied twice, as a log replayed from a snapshot may.
+    /// Commits the pending proposal. It is applied twice, as can happen when the log is replayed from a snapshot.
     pub(crate) fn commit(&mut self) {
         let Some(command) = self.pending.take() else {
             return;
@@ -199,7 +200,8 @@ impl World {
         });
         let at = self.now;
         match &command.change {
-            // What the candidate lost between its report and the election breaks no rule: it refuses the role without the position.
+            // Data that the candidate lost after its report violates nothing: it refuses promotion without the required
+            // position.
             Change::Elect {
                 epoch,
                 candidate,
@@ -240,7 +242,7 @@ impl World {
             .collect()
     }
 
-    /// A person asks for a switchover, as far as the dry run allows it.
+    /// Requests a switchover as an operator, if the dry run allows it.
     pub(crate) fn switchover(&mut self, target: Option<NodeId>) {
         let seen = &self.leaders[self.leading].seen;
         if self.pending.is_none() && switchover_precheck(&self.state, seen, self.now, target.as_ref()).is_ok() {

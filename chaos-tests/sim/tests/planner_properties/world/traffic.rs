@@ -1,4 +1,4 @@
-//! What nodes do, and the messages between them and the leaders.
+//! The nodes' activity, and the messages between them and the leaders.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -24,7 +24,7 @@ impl World {
             .clone()
     }
 
-    /// Whether `replica` has a stream from its source, whose acknowledgements may or may not pass.
+    /// The source from which `replica` is streaming, if any, whether or not its acknowledgements are forwarded.
     pub(super) fn fed(&self, replica: &NodeId) -> Option<NodeId> {
         let node = &self.nodes[replica];
         let Server::Replica { epoch, source } = &node.server else {
@@ -39,7 +39,7 @@ impl World {
         (node.works() && from.feeds() && same && prefix && node.side == from.side).then(|| source.clone())
     }
 
-    /// A replica receives what its primary has, and acknowledges it if its acknowledgements pass.
+    /// A replica receives up to `most` transactions from its primary, and acknowledges them if it is allowed to.
     pub(crate) fn stream(&mut self, replica: &NodeId, most: usize) {
         let Some(source) = self.fed(replica) else {
             return;
@@ -98,7 +98,7 @@ impl World {
         }
     }
 
-    /// A client writes to whoever lets it.
+    /// A client writes to the chosen node, if that accepts writes.
     pub(crate) fn write(&mut self, which: u8) {
         self.uid += 1;
         let uid = self.uid;
@@ -132,7 +132,7 @@ impl World {
         }
     }
 
-    /// A node that is told to rebuild gets a part of its source's data, if that is there.
+    /// A node with a rebuild order receives one part of its source's data, if the source is available.
     fn copy(&mut self, name: &NodeId) {
         let Some((operation, from)) = self.nodes[name].rebuild() else {
             return;
@@ -148,7 +148,7 @@ impl World {
         }
     }
 
-    /// I12: a directory is given up only when everything acknowledged in it is elsewhere.
+    /// Records a replaced data directory for I12: all acknowledged writes in it must exist elsewhere.
     fn discarded(&mut self, name: &NodeId) {
         let rows = |node: &Node| -> BTreeSet<Row> {
             let held = node.held().filter(|txn| self.acknowledged.contains(&txn.uid));
@@ -165,7 +165,7 @@ impl World {
         }
     }
 
-    /// A node puts a report on its way to both leaders.
+    /// A node sends a report to both leaders.
     pub(crate) fn send_report(&mut self, which: u8) {
         let name = self.name(which);
         let fed = self.fed(&name).is_some();
@@ -179,7 +179,7 @@ impl World {
         }
     }
 
-    /// Reports of a node arrive at a leader, in their order.
+    /// Delivers up to `most` reports of a node to a leader, in order.
     pub(crate) fn receive(&mut self, which: u8, at_leader: usize, most: usize) {
         let name = self.name(which);
         let now = self.now;
@@ -192,7 +192,7 @@ impl World {
         }
     }
 
-    /// A router says that it has no connection left below the agreed epoch.
+    /// The router confirms that it has no connection below the committed epoch.
     pub(crate) fn router(&mut self) {
         let router = RouterId::new("r1");
         let report = RouterReport {
@@ -213,7 +213,7 @@ impl World {
         }
     }
 
-    /// The next order on some way arrives, arrives twice, or is lost. Whether there was one.
+    /// Delivers, duplicates or drops the next order of one connection. Returns whether there was one.
     pub(crate) fn deliver(&mut self, which: u8, twice: bool, lost: bool) -> bool {
         self.orders.retain(|_, way| !way.is_empty());
         if self.orders.is_empty() {

@@ -1,4 +1,4 @@
-//! Carries out what an agent's machine decides.
+//! Executes the effects of an agent's state machine.
 
 use quorate_agent::machine::{Door, Effect, Event};
 use quorate_model::Epoch;
@@ -118,7 +118,8 @@ impl World {
         self.recheck_clients_at(at);
     }
 
-    /// To every member of the ack set that has a stream to us.
+    /// Sends a failsafe lease request to every connected replica that may acknowledge, or a release to every connected
+    /// replica.
     fn ask_failsafe(&mut self, at: usize, epoch: Epoch, seq: u64, release: bool) {
         let from = self.nodes[at].id.clone();
         let tunnels: Vec<usize> = self.nodes[at].tunnels.keys().copied().collect();
@@ -136,7 +137,7 @@ impl World {
         }
     }
 
-    /// Sends a question or an answer over the network.
+    /// Sends a failsafe request or reply over the network.
     fn send_failsafe(&mut self, from: usize, to: usize, event: Box<Event>) {
         let wait = self.network.delay(&mut self.rng);
         self.after(

@@ -1,14 +1,15 @@
-//! A node's data directory is replaced by a copy of another node's.
+//! Simulated rebuilds, which replace a node's data directory with a copy from another node.
 
 use quorate_agent::machine::{Event, Identity, Job};
 
 use crate::mariadb::event::What;
 use crate::mariadb::world::World;
 
-/// A new server id is none that was ever in use.
+/// Added to a node's server ID at each rebuild, so that no ID is reused.
 const NEXT_SERVER: u32 = 100;
 
 impl World {
+    /// Starts a rebuild, or cancels the current one if `job` is `None`.
     pub(super) fn rebuild(&mut self, at: usize, job: Option<Job>) {
         self.trace.say(self.now, || format!("m{}: rebuild {job:?}", at + 1));
         let life = self.nodes[at].agent.life;
@@ -22,7 +23,7 @@ impl World {
         }
     }
 
-    /// The copy takes the place of the old directory, unless the source cannot be copied: then it is tried again.
+    /// Replaces the data directory with the copy. Retries later if the source is unavailable.
     pub(crate) fn rebuilt(&mut self, at: usize, life: u32, job: Job) {
         if self.nodes[at].agent.life != life || self.nodes[at].agent.rebuild.as_ref() != Some(&job) {
             return;
@@ -60,7 +61,7 @@ impl World {
         self.agent_hears(at, life, Event::RebuildEnded { placed });
     }
 
-    /// I12: a directory that is given up holds no acknowledged write that nobody else has.
+    /// I12: a data directory that is replaced does not have the only copy of an acknowledged write.
     fn judge_giving_up(&mut self, at: usize) {
         let held = |node: usize, seq, uid| self.nodes[node].disk.find(seq).is_some_and(|txn| txn.uid == uid);
         let only = self.oracle.promised.iter().find(|promise| {
