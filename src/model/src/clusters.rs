@@ -1,4 +1,4 @@
-//! Everything that one group of supervisors has agreed on: a state for each cluster.
+//! The replicated state of a tier, and the dispatch of each committed command to its cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -22,9 +22,9 @@ pub struct Tier {
     pub index: u64,
     /// The MariaDB clusters. Each is shared until it changes.
     pub clusters: BTreeMap<ClusterId, ClusterState>,
-    /// What was removed; none of these ids is ever used again.
+    /// Tombstones of removed MariaDB clusters. Their ids are never reused.
     pub removed: BTreeMap<ClusterId, Removed>,
-    /// The maps of Redis Clusters, by their names.
+    /// The node maps of Redis clusters, by cluster name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub redis: BTreeMap<ClusterId, SharedMap>,
     /// The committed [format](crate::FORMAT) from 3 on; 0 before. Older builds refuse a snapshot with this field or the following ones.
@@ -62,7 +62,7 @@ pub enum ClusterState {
 }
 
 impl ClusterState {
-    /// The epoch that was begun last.
+    /// The current epoch.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
         match self {
@@ -82,7 +82,7 @@ impl ClusterState {
         }
     }
 
-    /// What the first command of a new cluster makes, if it can begin one.
+    /// Creates a cluster's initial state if `change` is a declaration.
     fn begin(change: &Change, format: u32) -> Option<Self> {
         match change {
             Change::PolicyChanged { .. } => Some(Self::Mariadb(Arc::new(State {
@@ -94,7 +94,7 @@ impl ClusterState {
     }
 }
 
-/// What is left of a cluster.
+/// The tombstone of a removed cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removed {
     /// Its last epoch.
@@ -103,16 +103,16 @@ pub struct Removed {
     pub key: OperationId,
     /// That command's log index.
     pub index: u64,
-    /// Who asked.
+    /// The operator who removed it.
     pub by: String,
-    /// Why.
+    /// The operator's reason.
     pub why: String,
-    /// When.
+    /// When it was removed.
     pub at: UnixMillis,
 }
 
 impl Tier {
-    /// Applies a committed command to its cluster. Only a declaration begins a new one.
+    /// Applies a committed command to its cluster. Only a declaration creates a cluster.
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
         if let Some(first) = self.events.back().filter(|event| event.key == command.key) {
@@ -242,7 +242,7 @@ impl Tier {
         committed.or_else(|| is_understood.then(Arc::default))
     }
 
-    /// The state of a supervisor from before there were several clusters.
+    /// Converts the single-cluster state that early releases stored.
     #[must_use]
     pub fn of_one(state: State) -> Self {
         let (id, index) = (state.spec.as_ref().map(|spec| spec.cluster.clone()), state.index);
@@ -255,6 +255,7 @@ impl Tier {
         }
     }
 
+    /// The command's cluster. Commands from single-cluster releases name none, and go to the declared or only cluster.
     fn cluster_of(&self, command: &Command) -> ClusterId {
         let named = Some(&command.cluster).filter(|id| !id.as_str().is_empty());
         let declared = match &command.change {
@@ -265,8 +266,8 @@ impl Tier {
         named.or(declared).or(only).cloned().unwrap_or_default()
     }
 
-    /// A new leader has committed its first entry. From here on its orders carry a higher index than its predecessor's, so that a late one
-    /// of those bounces even when nothing else was committed in between (invariants I3, I16).
+    /// Records a new leader's first committed entry. Its orders then carry a higher index than its predecessor's, so
+    /// agents reject a delayed order even if nothing else was committed in between (I3 and I16 in docs/protocol.md).
     pub fn lead(&mut self, index: u64) {
         self.index = index;
         self.clusters.values_mut().for_each(|cluster| cluster.lead(index));

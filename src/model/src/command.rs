@@ -1,4 +1,4 @@
-//! What is committed.
+//! The commands of the Raft log and their replies.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,31 +17,31 @@ use crate::{ClusterId, Epoch, Incarnation, NodeId, OperationId, RouterId, UnixMi
 pub struct Command {
     /// Idempotency key.
     pub key: OperationId,
-    /// The cluster that it is about. Commands of the first version name none: there was one.
+    /// The target cluster. Empty in commands from single-cluster releases.
     #[serde(default)]
     pub cluster: ClusterId,
     /// Wall time of the proposal, for audit only.
     pub at: UnixMillis,
-    /// Who asked for it: `planner` or an operator's name.
+    /// The requester: `planner` or an operator's name.
     pub by: String,
-    /// What changes.
+    /// The state change.
     pub change: Change,
-    /// Stands for what a later version adds, in builds for `make test-upgrade`.
+    /// Simulates a field added by a later release, in builds for `make test-upgrade`.
     #[cfg(feature = "next")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub news: Option<String>,
 }
 
-/// What changes.
+/// A change of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "type")]
 pub enum Change {
-    /// The declared cluster and policy, as the leader was configured.
+    /// Declares the cluster's nodes and policy.
     PolicyChanged {
         /// The declaration.
         spec: ClusterSpec,
     },
-    /// A node's data directory became known, or was replaced.
+    /// Registers a node's first or replacement data directory.
     NodeRegistered {
         /// The node.
         node: NodeId,
@@ -54,24 +54,24 @@ pub enum Change {
     Begin {
         /// The new epoch.
         epoch: Epoch,
-        /// Why.
+        /// Why the epoch begins.
         cause: Cause,
-        /// What was seen.
+        /// The observations that justify it.
         evidence: Vec<Evidence>,
     },
     /// The primary of the epoch is chosen.
     Elect {
         /// The epoch.
         epoch: Epoch,
-        /// Who.
+        /// The elected node.
         candidate: NodeId,
-        /// What it holds: nothing acknowledged lies beyond.
+        /// The position that the candidate must hold. It includes every acknowledged write.
         required: GtidSet,
-        /// Who may acknowledge under it.
+        /// The ack set of the new epoch.
         ack_set: BTreeMap<NodeId, Incarnation>,
-        /// The positions that prove it.
+        /// The node positions that prove the election safe.
         positions: BTreeMap<NodeId, GtidSet>,
-        /// What was seen.
+        /// The observations that justify it.
         evidence: Vec<Evidence>,
     },
     /// The epoch is open for clients.
@@ -80,7 +80,7 @@ pub enum Change {
         epoch: Epoch,
         /// GTID of its first transaction, the epoch row.
         barrier: Gtid,
-        /// What was seen, the read fence included.
+        /// The observations that justify it, including the read fence.
         evidence: Vec<Evidence>,
     },
     /// The ack set of the epoch changes.
@@ -89,73 +89,75 @@ pub enum Change {
         epoch: Epoch,
         /// The new set.
         ack_set: BTreeMap<NodeId, Incarnation>,
-        /// Why.
+        /// The observations that justify it.
         evidence: Vec<Evidence>,
     },
-    /// Whether commits wait for an acknowledgement while the ack set is empty: they do again before a replica joins it.
+    /// Sets whether commits wait for an acknowledgement while the ack set is empty. They must wait again before a
+    /// replica joins it.
     Protection {
         /// The epoch.
         epoch: Epoch,
-        /// They wait.
+        /// Whether commits wait.
         on: bool,
-        /// Why.
+        /// The observations that justify it.
         evidence: Vec<Evidence>,
     },
-    /// A node's data directory is given up and made anew from another node's. Repeated for the same directory it names another source.
+    /// Starts replacing a node's data directory with a copy from another node. Repeating it for the same directory
+    /// updates the source and options.
     RebuildBegan {
         /// The node.
         node: NodeId,
-        /// The directory that is given up; a command that names another one than the registered is refused.
+        /// The directory to replace. The command is refused unless this is the registered one.
         incarnation: Incarnation,
         /// The node that the copy comes from; none lets the planner choose.
         source: Option<NodeId>,
-        /// Commits may go on without protection meanwhile, if nobody else can acknowledge.
+        /// Commits may continue unprotected during the rebuild if no other replica can acknowledge.
         #[serde(default)]
         unprotected: bool,
-        /// The node is lost for good, and with it acknowledged writes that only it may have had.
+        /// The node is permanently lost, and the operator accepts losing acknowledged writes that only it had.
         #[serde(default)]
         accept_loss: bool,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A rebuild that has not replaced anything yet is called off.
+    /// Cancels a rebuild that has not replaced the directory yet.
     RebuildCancelled {
         /// The node.
         node: NodeId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// Which routers doors may admit from now on. Each that is named must confirm every epoch.
+    /// Sets the routers that agents may admit. Each named router must confirm every epoch.
     RoutersAdmitted {
         /// The routers.
         routers: Admission,
     },
-    /// One more router may be admitted. Only in logs from before there was [`Change::RoutersAdmitted`].
+    /// Admits one router. Only in logs that predate [`Change::RoutersAdmitted`].
     RouterAdmitted {
         /// The router.
         router: RouterId,
     },
-    /// A router is forgotten. Only in such logs.
+    /// Removes one router. Only in logs that predate `RoutersAdmitted`.
     RouterRemoved {
         /// The router.
         router: RouterId,
     },
-    /// Every supervisor understands this [format](crate::FORMAT): from now on it is written.
+    /// Enables a log [format](crate::FORMAT) that every supervisor supports.
     FormatRaised {
         /// The format.
         format: u32,
     },
-    /// No automatic action from now on.
+    /// Suspends automatic action.
     Paused {
-        /// Why.
+        /// The operator's reason.
         why: String,
-        /// When it ends by itself, if it does.
+        /// When the pause expires, if it does.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         until: Option<UnixMillis>,
     },
-    /// Automatic action again.
+    /// Resumes automatic action.
     Resumed {
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A MariaDB node enters or leaves maintenance.
@@ -169,40 +171,40 @@ pub enum Change {
     },
     /// The cluster is no longer supervised, and its id is never used again.
     Removed {
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
-    /// The map of a Redis Cluster changes. The command's `cluster` is that one's name.
+    /// The node map of a Redis cluster changes. The command's `cluster` is its name.
     RedisMapped {
-        /// What changes in it.
+        /// The update.
         update: MapUpdate,
     },
     /// The record of a Redis cluster changes. The command's `cluster` is its name.
     Redis {
-        /// What changes in it.
+        /// The change.
         change: Box<RecordChange<Redis>>,
         /// The operator's reason.
         why: Option<String>,
     },
     /// The record of a SeaweedFS cluster changes. The command's `cluster` is its name.
     Seaweedfs {
-        /// What changes in it.
+        /// The change.
         change: Box<RecordChange<Seaweedfs>>,
         /// The operator's reason.
         why: Option<String>,
     },
     /// The backup record changes.
     Backup {
-        /// What changes in it.
+        /// The change.
         change: Box<RecordChange<Backup>>,
         /// The operator's reason.
         why: Option<String>,
     },
     /// An audit entry without effect.
     Noted {
-        /// What was done.
+        /// The action to record.
         what: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
@@ -215,19 +217,19 @@ pub enum Cause {
     Bootstrap,
     /// The primary's server ended or was restarted.
     PrimaryDown,
-    /// Nothing heard of the primary.
+    /// The primary's agent stopped reporting.
     PrimarySilent,
-    /// The primary lives but no replica can acknowledge.
+    /// The primary is running, but no replica can acknowledge its commits.
     ReplicationCut,
-    /// The primary's disk takes no writes.
+    /// The primary's disk accepts no writes.
     DiskStalled,
-    /// The elected candidate was lost before it opened, or did not get ready while another could.
+    /// The elected candidate failed before it opened, or was not ready while another node was.
     CandidateLost,
-    /// Asked for by an operator or by a planned stop.
+    /// A planned change of primary, requested by an operator or the planner.
     Switchover {
-        /// Who shall take over; none means the best.
+        /// The new primary; none selects the best candidate.
         target: Option<NodeId>,
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
@@ -252,7 +254,7 @@ impl fmt::Display for Cause {
     }
 }
 
-/// The answer to a committed command.
+/// The result of applying a committed command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "reply")]
 pub enum Reply {
@@ -263,12 +265,12 @@ pub enum Reply {
     },
     /// It was applied before under the same key.
     Repeated {
-        /// The first one's log index.
+        /// The log index of the original command.
         index: u64,
     },
     /// It had no effect.
     Refused {
-        /// Why.
+        /// The reason.
         why: Refusal,
     },
 }
@@ -279,12 +281,12 @@ pub enum Reply {
 pub enum Refusal {
     /// It belongs to another epoch.
     StaleEpoch {
-        /// The agreed epoch.
+        /// The current epoch.
         current: Epoch,
     },
     /// The phase does not allow it.
     WrongPhase {
-        /// For people.
+        /// A message for operators.
         why: String,
     },
     /// It names a node that is not declared.
@@ -297,12 +299,12 @@ pub enum Refusal {
         /// The cluster.
         cluster: ClusterId,
     },
-    /// The cluster was removed; another one needs an id of its own.
+    /// The cluster was removed, and its id cannot be reused.
     Removed {
         /// The cluster.
         cluster: ClusterId,
     },
-    /// Already so.
+    /// The state already matches the command.
     NoChange,
 }
 

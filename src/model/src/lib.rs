@@ -1,9 +1,10 @@
-//! What the words mean.
+//! Quorate's data types and replicated state machine.
 //!
-//! Everything here is data: what is wanted ([`ClusterSpec`](mariadb::ClusterSpec)), what was seen ([`Observations`](mariadb::Observations)), what was
-//! agreed ([`Tier`], a [`State`](mariadb::State) for each cluster, changed only by [`Command`]s that Raft has committed), what shall be done ([`Plan`](mariadb::Plan),
-//! [`Order`](mariadb::Order), [`RouteTable`](mariadb::RouteTable)). There is no IO, no clock, no randomness and no hash order in this crate, so that
-//! the planner, the simulation and the replicated state machine give the same answer everywhere.
+//! The main types are the desired configuration ([`ClusterSpec`](mariadb::ClusterSpec)), the observed state
+//! ([`Observations`](mariadb::Observations)), the replicated state ([`Tier`], with a [`State`](mariadb::State) for each
+//! MariaDB cluster, changed by committed [`Command`]s) and the planner's output ([`Plan`](mariadb::Plan),
+//! [`Order`](mariadb::Order), [`RouteTable`](mariadb::RouteTable)). The crate has no I/O, clock, randomness or hash
+//! ordering, so the planner, the simulation and the state machine are deterministic.
 //!
 //! ```text
 //!   ClusterSpec ─┐
@@ -13,8 +14,8 @@
 //!      └──────── State::apply ◄──── Command (Raft)
 //! ```
 //!
-//! `tier/` has what all engines share, `mariadb/`, `redis/` and `seaweedfs/` each engine's own types. `command.rs` is the format of the log, and
-//! `clusters.rs` hands each command to its cluster.
+//! `tier/` has the types common to all engines; `mariadb/`, `redis/` and `seaweedfs/` have each engine's own.
+//! `command.rs` defines the log format, and `clusters.rs` dispatches each command to its cluster.
 //!
 //! Start with [`State`](mariadb::State), then [`Order`](mariadb::Order) and [`AgentReport`](mariadb::AgentReport).
 

@@ -1,4 +1,4 @@
-//! MariaDB: the declaration, the agreed state, reports, orders and routes of a primary and its replicas.
+//! MariaDB types: the cluster spec, replicated state, agent reports, orders and routes.
 
 pub(crate) mod admission;
 pub(crate) mod ailment;

@@ -1,16 +1,16 @@
-//! What supervisors tell each other about Redis and SeaweedFS: nothing is done that only one of them sees.
+//! Votes on Redis and SeaweedFS repairs, so that no repair depends on one supervisor's observation alone.
 
 use serde::{Deserialize, Serialize};
 
 use crate::SupervisorId;
 
-/// What one supervisor would do now, in the steps `S` of an engine.
+/// The repair steps `S` that one supervisor proposes now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opinion<S> {
-    /// Who says so.
+    /// The voting supervisor.
     pub voter: SupervisorId,
     /// The cluster's name in the supervisors' configuration.
     pub cluster: String,
-    /// The steps that are due there.
+    /// The steps that it considers due.
     pub steps: Vec<S>,
 }

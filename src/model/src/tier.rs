@@ -1,4 +1,4 @@
-//! What all engines share: ids, time, epochs, findings and the format number. Nothing here names an engine.
+//! Types common to all engines: ids, time, epochs, findings and the log format number.
 
 pub(crate) mod disk;
 pub(crate) mod epoch;

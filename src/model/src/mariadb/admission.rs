@@ -1,4 +1,4 @@
-//! Which routers the doors of a cluster let in.
+//! The set of routers that a cluster's agents admit.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,16 +7,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::RouterId;
 
-/// The routers that a door lets in. Written as a list of names, or as `"any"`.
+/// The routers that an agent's proxy admits. Serialised as a list of names, or as `"any"`.
 ///
-/// Whoever is let in may still read from a primary that is lost. So a successor waits until each named router has confirmed its
-/// epoch, or until the old primary's lease has ended. Of routers without names only the lease says that they are gone.
+/// An admitted router may still read from a deposed primary. The new primary therefore waits until each named router
+/// has confirmed its epoch, or until the old lease has expired. With `"any"`, router confirmations cannot shorten that
+/// wait.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Admission {
-    /// Whoever has a certificate for a router of this cluster.
+    /// Any router with a certificate for this cluster.
     Any,
-    /// These.
+    /// Only the listed routers.
     #[serde(untagged)]
     Named(BTreeSet<RouterId>),
 }
@@ -34,7 +35,7 @@ impl<const N: usize> From<[RouterId; N]> for Admission {
 }
 
 impl Admission {
-    /// Whether this router is let in.
+    /// Whether this router is admitted.
     #[must_use]
     pub fn admits(&self, router: &RouterId) -> bool {
         match self {
@@ -43,7 +44,7 @@ impl Admission {
         }
     }
 
-    /// Whether everybody who is let in here is let in there as well.
+    /// Whether `other` admits every router that `self` admits.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         match (self, other) {
@@ -53,7 +54,7 @@ impl Admission {
         }
     }
 
-    /// Who is let in by both.
+    /// The routers that both admit.
     #[must_use]
     pub fn and(&self, other: &Self) -> Self {
         match (self, other) {

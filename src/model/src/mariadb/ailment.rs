@@ -1,4 +1,4 @@
-//! What keeps a node from going on by itself, as several reports in a row show it.
+//! Tracks faults that persist across consecutive reports of a node.
 
 use std::time::Duration;
 
@@ -7,38 +7,39 @@ use serde::{Deserialize, Serialize};
 use crate::Moment;
 use crate::mariadb::{AgentReport, ExitReason, GtidSet, IoThread, Progress, ServerFacts, ServerState, StuckReason};
 
-/// Replication that stopped is taken up again every few seconds, and then shows no error for a moment. Only a longer calm ends it.
+/// Agents restart stopped replication every few seconds, which briefly clears the error. A fault ends only after it has
+/// been absent for this long.
 const RETRY_GAP: Duration = Duration::from_secs(5);
 
-/// A trouble that lasts. It ends when the node moves on.
+/// A fault that persists across reports. It ends when the node's applied position changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ailment {
-    /// Since when nothing has moved.
+    /// When the fault was first reported.
     pub since: Moment,
     /// When a report last showed it.
     pub last: Moment,
-    /// What it is.
+    /// The kind of fault.
     pub kind: Ailing,
-    /// What had been applied when it began.
+    /// The node's applied position during the fault.
     pub applied: GtidSet,
 }
 
-/// Kinds of trouble.
+/// The kinds of persistent fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum Ailing {
     /// A replication thread stopped with an error.
     Replication {
-        /// The server's words, with its number.
+        /// The server's error message and number.
         error: String,
     },
-    /// The server ends while it starts.
+    /// The server exits during startup.
     Starting {
-        /// How many starts failed, one after the other.
+        /// The number of consecutive failed starts.
         failures: u32,
-        /// The last of them, see [`AgentReport::boot_nonce`].
+        /// The [`AgentReport::boot_nonce`] of the last failed start.
         boot: u64,
-        /// How the last one ended.
+        /// The exit reason of the last failed start.
         exit: ExitReason,
     },
     /// The server runs, and its agent cannot carry out the order.
@@ -49,10 +50,11 @@ pub enum Ailing {
 }
 
 impl Ailment {
-    /// What a report makes of what was known before it.
+    /// Returns the node's fault after `report`, given the previous one.
     pub(crate) fn after(before: Option<Self>, at: Moment, report: &AgentReport) -> Option<Self> {
         let position = facts(report).map(|facts| &facts.applied);
-        // No server starts on a full disk, which says nothing of its data. The count begins once there is room.
+        // No server starts on a full disk, so these failures do not indicate bad data. Counting starts once space is
+        // free.
         if position.is_none() && report.findings.iter().any(|finding| finding.code == "disk.full") {
             return None;
         }
@@ -75,7 +77,7 @@ impl Ailment {
 }
 
 impl Ailing {
-    /// What is wrong by this report alone; of failed starts it needs to know how many there were.
+    /// The fault that this report shows. `before` supplies the count of failed starts.
     fn of(report: &AgentReport, before: Option<&Ailment>) -> Option<Self> {
         match &report.server {
             ServerState::Running { facts, .. } => {

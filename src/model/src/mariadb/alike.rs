@@ -1,24 +1,24 @@
-//! Server settings that must be the same on every node, and what goes wrong where they are not.
+//! Detects configuration drift: server settings that must match on every node.
 //!
-//! Replication carries rows and statements of definition, and none of these. As long as the primary lives nobody notices.
+//! Replication carries rows and DDL but not these settings, so a difference can go unnoticed until a failover.
 
 use std::collections::BTreeMap;
 
 use crate::tier::finding::{Finding, Severity};
 use crate::tier::id::NodeId;
 
-/// One such setting.
+/// A setting that must match on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Alike {
-    /// The system variable, or what else it is.
+    /// The system variable, or a name for `expression`.
     pub variable: &'static str,
-    /// How a server tells it, if it is no system variable: an expression in SQL.
+    /// The SQL expression that reads the setting, if it is not a system variable.
     pub expression: Option<&'static str>,
-    /// How bad it is if nodes differ.
+    /// The severity of a difference.
     pub severity: Severity,
     /// Whether it can be changed while the server runs.
     pub settable: bool,
-    /// What is no longer true then.
+    /// The guarantee that a difference breaks.
     pub lost: &'static str,
 }
 
@@ -32,11 +32,11 @@ const fn alike(variable: &'static str, severity: Severity, lost: &'static str) -
     }
 }
 
-/// Plugins that somebody has installed.
+/// Lists the active plugins that were loaded from a library.
 const PLUGINS: &str = "(SELECT COALESCE(GROUP_CONCAT(PLUGIN_NAME ORDER BY PLUGIN_NAME SEPARATOR ' '), 'none') \
     FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL AND PLUGIN_STATUS = 'ACTIVE')";
 
-/// All of them. The first ones stop replication or make nodes differ, the others show only after a failover.
+/// The settings to compare. Warnings come first; the notices matter mainly after a failover.
 pub const ALIKE: &[Alike] = &[
     alike(
         "log_bin_trust_function_creators",
@@ -91,7 +91,7 @@ pub const ALIKE: &[Alike] = &[
     ),
 ];
 
-/// Where nodes differ. Each node has what was read of it by name, or nothing yet.
+/// Returns a finding for each setting that differs between nodes. Values that have not been read yet are ignored.
 #[must_use]
 pub fn differing<'a>(nodes: &[(&'a NodeId, &'a BTreeMap<String, String>)]) -> Vec<Finding> {
     ALIKE

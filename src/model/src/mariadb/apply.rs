@@ -1,4 +1,8 @@
-//! The replicated state machine: deterministic, total, and deaf to stale commands.
+//! The replicated state machine of a MariaDB cluster.
+//!
+//! Inputs: the current `State` and one committed command. Rule: an epoch advances through `Begin`, `Elect` and `Open`,
+//! and a command for another epoch or phase is refused. The result is deterministic. Invariant: epochs increase by one,
+//! each with at most one election and one opening (I1 in docs/protocol.md).
 
 mod nodes;
 
@@ -8,14 +12,14 @@ use crate::mariadb::state::{EpochRecord, EventDetail, JournalEntry, Operation, P
 use crate::mariadb::{Admission, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MAX, Phase, State, Term};
 use crate::{Cause, Change, Command, Epoch, Incarnation, NodeId, Refusal, Reply};
 
-/// Consent to lose what a node had holds for the election that begins within this time, in milliseconds.
+/// An operator's acceptance of data loss applies only to a failover that begins within this many milliseconds.
 const CONSENT_MS: u64 = 60_000;
-/// Evidence kept per epoch; more would be noise and is cut, oldest kept.
+/// The most evidence entries kept per epoch. Later ones are dropped.
 const EVIDENCE_MAX: usize = 64;
 
 impl State {
-    /// Applies a committed command. A command of another epoch or phase changes nothing and says so, which is what makes
-    /// two leaders that both believe in themselves harmless (invariants I1, I16).
+    /// Applies a committed command. A command for another epoch or phase is refused, so proposals from a deposed leader
+    /// are harmless (I1, I16).
     pub fn apply(&mut self, index: u64, command: &Command) -> Reply {
         self.index = index;
         if let Some(first) = self.journal.iter().rev().find(|entry| entry.key == command.key) {
@@ -108,7 +112,7 @@ impl State {
         }
     }
 
-    /// The changes that no epoch depends on.
+    /// Applies the changes that are independent of the epoch.
     fn administer(&mut self, command: &Command) -> Result<(&'static str, String), Refusal> {
         match &command.change {
             Change::RoutersAdmitted { routers } => {
@@ -159,7 +163,7 @@ impl State {
                 Ok(("resumed", format!("resumed: {why}")))
             }
             Change::Noted { what, why } => Ok(("noted", format!("{what}: {why}"))),
-            // The whole cluster's matter: see `Tier`.
+            // `Tier` and `change` handle these.
             Change::Removed { .. }
             | Change::RedisMapped { .. }
             | Change::Redis { .. }
@@ -206,14 +210,14 @@ impl State {
             });
         }
         if self.phase == Phase::Open {
-            // The primary of then may have been back since: consent is for the outage that it was given in.
+            // The primary may have recovered since. Accepted loss applies only to the outage for which it was accepted.
             for rebuild in self.rebuilds.values_mut() {
                 rebuild.accept_loss &= command.at.0.saturating_sub(rebuild.at.0) <= CONSENT_MS;
             }
         }
         self.epoch = epoch;
         self.phase = Phase::Revoking;
-        // A candidate that never opened is no client's old primary: the one before it still is.
+        // A candidate that never opened served no client, so reads must still be fenced against the primary before it.
         if let Some(primary) = self.primary.take()
             && (self.deposed.is_none() || *cause != Cause::CandidateLost)
         {
@@ -292,7 +296,8 @@ impl State {
                 why: format!("epoch row {barrier} was not written by the elected primary"),
             });
         }
-        // Whoever leads on in place has commits of the old epoch before its epoch row; anyone else begins with that row.
+        // A primary that continues in place has commits of the old epoch before its epoch row. Any other term starts
+        // with that row.
         let leads_on = self.deposed.is_some() && self.deposed == self.primary;
         if !leads_on {
             self.timeline.begin_at(barrier.seq);
@@ -320,9 +325,9 @@ impl State {
         if self.ack_set == *ack_set {
             return Err(Refusal::NoChange);
         }
-        // One node at a time: a command that was computed from an older set differs from the present one in more, and
-        // would take out a node that may acknowledge by now (I3). By declared policy all may leave at once:
-        // nobody is ever elected on the word of an empty set.
+        // Only one member may change at a time. A command computed from an older set differs in more, and could remove
+        // a node that can acknowledge by now (I3). If the policy allows degrading, all may leave at once, because an
+        // empty set never proves an election safe.
         let touched = |a: &BTreeMap<NodeId, Incarnation>, b: &BTreeMap<NodeId, Incarnation>| {
             a.iter()
                 .filter(|(node, incarnation)| b.get(*node) != Some(*incarnation))

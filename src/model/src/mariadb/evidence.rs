@@ -10,9 +10,9 @@ use crate::mariadb::State;
 /// One observation that a decision rests on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Who saw it.
+    /// The node, supervisor or component that the observation comes from.
     pub source: String,
-    /// What was seen.
+    /// The observation, as text.
     pub fact: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     code: Option<EvidenceCode>,

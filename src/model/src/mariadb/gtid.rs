@@ -7,11 +7,11 @@ use std::str::FromStr;
 use crate::tier::epoch::SEQ_STRIDE;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The domain of the history that all nodes share: whatever a primary writes.
+/// The replication domain in which primaries write the cluster's history.
 pub const HISTORY_DOMAIN: u32 = 0;
 
-/// The domain of whatever a server logs by itself while it is not the primary. Nobody replicates it. One for all nodes: it
-/// is the same for every node, whoever is added or rebuilt. See `docs/decisions/mariadb-gtids.md`.
+/// The domain for transactions that a server logs while it is not the primary. It is not replicated, and is the same on
+/// every node, including added and rebuilt ones. See `docs/decisions/mariadb-gtids.md`.
 pub const LOCAL_DOMAIN: u32 = 1_000_000_000;
 
 /// One transaction: `domain-server-sequence`.
@@ -26,8 +26,9 @@ pub struct Gtid {
 }
 
 impl Gtid {
-    /// Stands for all data of an adopted directory, the *seed*. It precedes epoch 1 and is in no binlog, so MariaDB refuses a replica
-    /// that lacks it. `id` tells seeds apart, and must be no node's `server_id`.
+    /// The GTID that represents all data of an adopted directory, the *seed*. It precedes epoch 1 and is in no binlog,
+    /// so MariaDB refuses a replica that lacks it. `id` distinguishes seeds, and must differ from every node's
+    /// `server_id`.
     #[must_use]
     pub const fn seed(id: u32) -> Self {
         Self {
@@ -80,16 +81,16 @@ impl fmt::Display for Gtid {
     }
 }
 
-/// A set of GTIDs written as MariaDB writes it: `0-1-5,1-1-7`.
+/// A set of GTIDs in MariaDB's notation: `0-1-5,1-1-7`.
 ///
-/// It stands both for a *position* (one GTID a domain: everything up to it, `gtid_slave_pos`) and for a *binlog state*
-/// (one GTID a domain and server, `gtid_binlog_state`). Sequence numbers are compared within a domain; that is
-/// sound only between nodes whose histories agree, which [`crate::mariadb::Timeline::errant`] decides first.
+/// It represents either a *position* (the last GTID per domain, as in `gtid_slave_pos`) or a *binlog state* (the last
+/// GTID per domain and server, as in `gtid_binlog_state`). Sequence numbers are compared within a domain. That is valid
+/// only between nodes with the same history, so check [`crate::mariadb::Timeline::errant`] first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GtidSet(BTreeMap<(u32, u32), u64>);
 
 impl GtidSet {
-    /// Nothing written yet.
+    /// The empty set.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
@@ -120,8 +121,8 @@ impl GtidSet {
             .map(|(&(domain, server), &seq)| Gtid { domain, server, seq })
     }
 
-    /// Parts what nodes replicate from what a server logged for itself ([`LOCAL_DOMAIN`]). Done where a server's answer or its log
-    /// is read, so that only what is replicated is ever compared between nodes.
+    /// Splits the set into its replicated part and its [`LOCAL_DOMAIN`] part. Call it when reading a position from a
+    /// server or log, so that only replicated transactions are compared between nodes.
     #[must_use]
     pub fn split_local(self) -> (Self, Self) {
         let (local, history): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -129,7 +130,7 @@ impl GtidSet {
         (Self(history), Self(local))
     }
 
-    /// The highest sequence of a domain, whoever wrote it.
+    /// The highest sequence number in a domain, from any server.
     #[must_use]
     pub fn seq(&self, domain: u32) -> Option<u64> {
         self.iter()
@@ -146,8 +147,9 @@ impl GtidSet {
             .all(|gtid| self.seq(gtid.domain).is_some_and(|seq| seq >= gtid.seq))
     }
 
-    /// How many transactions of `other` are missing here, over all domains. Of an epoch that is not known here at all only
-    /// those since its beginning are counted, since each begins with a jump ([`crate::Epoch::first_seq`]).
+    /// Estimates how many transactions of `other` are missing here, over all domains. Sequence numbers jump at each
+    /// epoch ([`crate::Epoch::first_seq`]), so if `other` is in a later epoch, only that epoch's transactions are
+    /// counted.
     #[must_use]
     pub fn missing(&self, other: &Self) -> u64 {
         let mut domains: Vec<u32> = other.iter().map(|gtid| gtid.domain).collect();

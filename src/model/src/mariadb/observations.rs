@@ -1,4 +1,4 @@
-//! What one supervisor has seen.
+//! One supervisor's observations of a MariaDB cluster: the latest reports, and timers derived from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,87 +10,86 @@ use crate::mariadb::{
 };
 use crate::{ClusterId, DiskSpace, Epoch, Moment, NodeId, RouterId, SupervisorId};
 
-/// A value and when it arrived here.
+/// A value with its arrival time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen<T> {
     /// Arrival, on this supervisor's clock.
     pub at: Moment,
-    /// What arrived.
+    /// The received value.
     pub value: T,
 }
 
 /// The connection of an agent to this supervisor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
-    /// Whether it stands.
+    /// Whether the link is up.
     pub connected: bool,
-    /// Since when.
+    /// When it last connected or disconnected.
     pub since: Moment,
-    /// Whether it ended by a reset or an end of file, rather than by silence.
+    /// Whether it ended with a reset or EOF, rather than a timeout.
     pub reset: bool,
 }
 
-/// What another voter says it has not heard of for how long.
+/// Another supervisor's report of its own health and its connectivity to the agents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VoterView {
-    /// Who says so.
+    /// The reporting supervisor.
     pub voter: SupervisorId,
-    /// The cluster whose nodes it is about.
+    /// The cluster that the report covers.
     pub cluster: ClusterId,
-    /// Silence of each node's agent, seen from there; absent if it was never heard of.
+    /// The time since each agent last reported to that supervisor. Agents that never reported are absent.
     pub silence: BTreeMap<NodeId, Duration>,
     /// Nodes whose link to that voter is down now.
     pub disconnected: Vec<NodeId>,
-    /// Declared nodes that were never heard of there, and for how long they could have been: since that voter started, or since
-    /// their link came up.
+    /// Declared nodes that never reported to that supervisor, with the time since it started or their link came up.
     #[serde(default)]
     pub unheard: BTreeMap<NodeId, Duration>,
-    /// How many routers report there; none from a build that does not tell.
+    /// The number of routers that report to it; none from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<usize>,
-    /// The room on the disk that holds its log; none until it was measured.
+    /// The space on the disk that holds its log; none until measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<DiskSpace>,
     /// A write to that disk has not returned for seconds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_hangs: bool,
-    /// Where it stopped to understand the log, being of an older build than its peers.
+    /// The point from which it cannot decode the log, because its build is older than its peers'.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<String>,
-    /// The newest [format](crate::FORMAT) that its build understands.
+    /// The newest [format](crate::FORMAT) that its build supports.
     #[serde(default)]
     pub understands: u32,
     /// Digest of the cluster's declaration in its configuration file; none if the file does not have the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declares: Option<String>,
-    /// What keeps it from failing over, although it leads and a majority acknowledges that.
+    /// Why it cannot fail over, although it is the leader and has a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hindrance: Option<Hindrance>,
-    /// If it leads: the voters that its log has not reached for seconds.
+    /// On the leader: the voters to which log replication has stalled for seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stragglers: Vec<SupervisorId>,
-    /// It is in touch with a leader that can fail over.
+    /// It is in contact with a leader that can fail over.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_quorum: bool,
-    /// It is no voter, whatever the membership says of its name: its disk was emptied, or it has only just started.
+    /// It cannot vote, even if the membership lists its name: its disk was emptied, or it has just started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_vote: bool,
 }
 
-/// Why a leader with a majority cannot fail over. Its followers cannot see that for themselves.
+/// Why a leader with a quorum cannot fail over. Followers cannot detect this themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Hindrance {
-    /// Heartbeats are answered, and its proposal has not been committed for seconds.
+    /// Followers answer heartbeats, but a proposal has not committed for seconds.
     Uncommitted,
-    /// Too few supervisors have a link to it, so nobody confirms the loss of a machine.
+    /// Too few supervisors have a link to the leader, so none can confirm a node failure.
     Unlinked,
 }
 
-/// Everything that one supervisor has seen: the input of the planner beside the agreed state.
+/// One supervisor's observations: the planner's input besides the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Observations {
-    /// Who observes.
+    /// The observing supervisor.
     pub observer: SupervisorId,
     /// Last report of each agent.
     pub agents: BTreeMap<NodeId, Seen<AgentReport>>,
@@ -102,78 +101,81 @@ pub struct Observations {
     pub routers: BTreeMap<RouterId, Seen<RouterReport>>,
     /// Adaptive silence threshold of each agent.
     pub thresholds: BTreeMap<NodeId, Duration>,
-    /// Since when this supervisor leads.
+    /// When this supervisor became the leader.
     pub leader_since: Moment,
     /// When this leader last granted a lease, and for which epoch.
     pub last_grant: Option<(Epoch, Moment)>,
     /// When this leader first saw the present epoch and phase.
     pub phase_since: Moment,
-    /// When this supervisor first saw the present epoch and phase, whether it led or not. For people: a new leader gives everybody time
-    /// from [`Self::phase_since`], and what lasts has lasted longer. Epochs that fail to open count as one phase.
+    /// When this supervisor first saw the current epoch and phase, as leader or follower. For display only: timeouts
+    /// use [`Self::phase_since`], which restarts with each leader. Consecutive epochs that fail to open count as one
+    /// phase.
     #[serde(default)]
     pub phase_seen: Moment,
-    /// Silence-caused failovers that this leader began in the last ten minutes.
+    /// The failovers without proof of death that this leader began in the last ten minutes.
     pub recent_suspicions: u32,
-    /// Since when a node's reports show no open stream from a primary; kept by [`Observations::hear`].
+    /// Since when each node has reported no open replication stream. Updated by [`Observations::hear`], like the timers
+    /// below.
     #[serde(default)]
     pub streamless: BTreeMap<NodeId, Moment>,
-    /// The same while the node's server runs and tries to replicate; kept by [`Observations::hear`].
+    /// Since when each node has reported no open stream although its server runs and tries to replicate.
     #[serde(default)]
     pub unfed: BTreeMap<NodeId, Moment>,
-    /// Since when a node's reports show nothing from a primary: no open stream, or no byte for half a second and no
-    /// position that moved. One late report is not yet silence; several in a row are. Kept by [`Observations::hear`].
+    /// Since when each node has received nothing from the primary: its position has not moved, and its stream is closed
+    /// or idle for half a second. Only several consecutive reports count as evidence.
     #[serde(default)]
     pub quiet: BTreeMap<NodeId, Moment>,
-    /// Since when a node's reports show that it applies nothing although it has received more: one transaction that takes long, a
-    /// lock, or an applier that stopped. Kept by [`Observations::hear`].
+    /// Since when each node has applied nothing despite a backlog, because of a long transaction, a lock or a stopped
+    /// applier.
     #[serde(default)]
     pub standing: BTreeMap<NodeId, Moment>,
-    /// Elected candidates that could not get ready since an epoch was last open, and why; kept by [`Observations::failed`].
+    /// Elected candidates that failed to become ready since an epoch was last open. Updated by
+    /// [`Observations::failed`].
     #[serde(default)]
     pub failures: BTreeMap<NodeId, Failure>,
-    /// Nodes that somebody stopped on purpose since they last served; kept by [`Observations::hear`].
+    /// Nodes that were stopped deliberately since they last served.
     #[serde(default)]
     pub stopped: BTreeSet<NodeId>,
-    /// When a node's reports last showed an open stream that was quiet; kept by [`Observations::hear`].
+    /// When each node last reported an open but idle stream.
     #[serde(default)]
     pub wavered: BTreeMap<NodeId, Moment>,
-    /// When a node's reports last showed a server that hangs or cannot write; kept by [`Observations::hear`].
+    /// When each node last reported a server that hangs or cannot write.
     #[serde(default)]
     pub stuck: BTreeMap<NodeId, Moment>,
-    /// What keeps a node from going on by itself; kept by [`Observations::hear`].
+    /// Each node's persistent fault, if any.
     #[serde(default)]
     pub ailing: BTreeMap<NodeId, Ailment>,
-    /// When a node's data directory was last replaced, as far as it was seen here; kept by [`Observations::hear`].
+    /// When this supervisor last saw each node's data directory replaced.
     #[serde(default)]
     pub renewed: BTreeMap<NodeId, Moment>,
-    /// How often it was replaced soon after the time before, in a row: what makes the copies necessary has lasted. Kept by
-    /// [`Observations::hear`].
+    /// How many consecutive replacements came within `SOON_REPLACED` of the previous one. A count means that their
+    /// cause persists.
     #[serde(default)]
     pub repeats: BTreeMap<NodeId, u32>,
-    /// Since when every report of a router has said that it cannot connect to a node; kept by [`Observations::hear_router`].
+    /// Since when every router report has listed each node as unreachable. Updated by [`Observations::hear_router`].
     #[serde(default)]
     pub unreachable: BTreeMap<NodeId, Moment>,
 }
 
-/// Why an elected candidate could not get ready.
+/// Why an elected candidate failed to become ready.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// The first epoch in which it failed for this reason.
     pub epoch: Epoch,
-    /// The reason, in its agent's words.
+    /// The reason that its agent reported.
     pub why: String,
-    /// Privileges that its agent lacked by then, as `doctor` names them: with these granted the reason may be gone.
+    /// The finding codes of the privileges that its agent lacked. The failure is forgotten when this set changes.
     pub lacking: BTreeSet<String>,
 }
 
-/// A stream is quiet without a byte for this long: two of the primary's heartbeats.
+/// A stream is idle after this long without data: two of the primary's heartbeats.
 const STREAM_QUIET_AFTER: Duration = Duration::from_millis(500);
 
-/// Two replacements of one data directory within this time have one cause, as far as anybody can tell.
+/// Two replacements of a data directory within this time are assumed to have the same cause.
 const SOON_REPLACED: Duration = Duration::from_secs(600);
 
 impl Observations {
-    /// Notes that epoch or phase have changed from `before` to `after`.
+    /// Records a change of epoch or phase.
     pub const fn phase_changed(&mut self, before: Phase, after: Phase, now: Moment) {
         self.phase_since = now;
         let is_same_outage = matches!(
@@ -185,7 +187,7 @@ impl Observations {
         }
     }
 
-    /// Nothing seen yet.
+    /// Empty observations.
     #[must_use]
     pub const fn new(observer: SupervisorId, now: Moment) -> Self {
         Self {
@@ -215,7 +217,7 @@ impl Observations {
         }
     }
 
-    /// Takes in a report.
+    /// Stores an agent's report and updates the derived timers.
     pub fn hear(&mut self, at: Moment, mut report: AgentReport) {
         part_local(&mut report);
         let node = report.node.clone();
@@ -288,7 +290,7 @@ impl Observations {
         self.agents.insert(node, Seen { at, value: report });
     }
 
-    /// Takes in a router's report, and returns the one before it.
+    /// Stores a router's report and returns its previous one.
     pub fn hear_router(&mut self, at: Moment, report: RouterReport) -> Option<Seen<RouterReport>> {
         self.unreachable.retain(|node, _| report.unreachable.contains_key(node));
         for node in report.unreachable.keys() {
@@ -297,7 +299,7 @@ impl Observations {
         self.routers.insert(report.router.clone(), Seen { at, value: report })
     }
 
-    /// The elected candidate of `epoch` says in this report that it cannot get ready.
+    /// Records that the elected candidate of `epoch` reports that it cannot become ready.
     pub fn failed(&mut self, report: &AgentReport, epoch: Epoch, why: &str) {
         let known = self.failures.get(&report.node).filter(|failure| failure.why == why);
         let failure = Failure {
@@ -314,14 +316,15 @@ impl Observations {
         self.agents.get(node).map(|seen| &seen.value)
     }
 
-    /// How long a node's agent has been silent here; none if it was never heard of.
+    /// The time since the node's agent last reported; none if it never has.
     #[must_use]
     pub fn silence(&self, node: &NodeId, now: Moment) -> Option<Duration> {
         self.agents.get(node).map(|seen| now.since(seen.at))
     }
 }
 
-/// Agents that know of no local domain report it among the rest, once they have replicated from one that does.
+/// Removes the local domain from reported positions. Older agents include it after replicating from a node that uses
+/// it.
 fn part_local(report: &mut AgentReport) {
     if let ServerState::Running { facts, .. } = &mut report.server {
         for position in [
@@ -337,7 +340,7 @@ fn part_local(report: &mut AgentReport) {
     }
 }
 
-/// What a running server has applied, if it has received more.
+/// A running server's applied position, if it has an apply backlog.
 fn unapplied(report: &AgentReport) -> Option<&GtidSet> {
     match &report.server {
         ServerState::Running { facts, .. } if !facts.applied.covers(&facts.received) => Some(&facts.applied),
@@ -350,7 +353,7 @@ fn lacking(report: &AgentReport) -> BTreeSet<String> {
     codes.filter(|code| code.starts_with("privilege.")).cloned().collect()
 }
 
-/// What a running server has received.
+/// A running server's received position.
 const fn received(report: &AgentReport) -> Option<&GtidSet> {
     match &report.server {
         ServerState::Running { facts, .. } => Some(&facts.received),

@@ -1,4 +1,4 @@
-//! What the supervisors tell an agent.
+//! Orders and lease grants from the supervisors to an agent.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,90 +8,93 @@ use serde::{Deserialize, Serialize};
 use crate::mariadb::{Admission, GtidSet};
 use crate::{Epoch, NodeId, OperationId};
 
-/// An absolute order: what the node shall *be*. Carrying it out twice is harmless.
+/// The desired state of a node. Executing an order twice is harmless.
 ///
-/// An agent refuses an order whose epoch is lower than its promise, and within an epoch one whose `index` is lower
-/// than the highest it has seen, so a late message of a deposed leader bounces (invariants I2, I16).
+/// An agent refuses an order whose epoch is below its promise, or whose `index` is below the highest that it has seen
+/// in that epoch. This rejects delayed messages from a deposed leader (I2 and I16 in docs/protocol.md).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
     /// The epoch it belongs to.
     pub epoch: Epoch,
     /// Raft log index of the state that it was derived from.
     pub index: u64,
-    /// For a primary: commits wait for nobody, since nobody can acknowledge and that was agreed to.
+    /// For a primary: commits do not wait for an acknowledgement, because the committed ack set is empty and degrading
+    /// is allowed.
     #[serde(default)]
     pub unprotected: bool,
-    /// For a server that died while it led: the end of what others have of its binlog. That much stays when it starts again, and
-    /// nothing after it. Without this the server truncates by itself, which takes away transactions that others have received.
+    /// For a crashed primary: the position up to which it keeps its binlog at restart. Everything later is truncated.
+    /// Without it, MariaDB's own truncation can remove transactions that replicas have received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<GtidSet>,
-    /// What to be.
+    /// The desired role.
     pub task: Task,
 }
 
-/// What a node shall be.
+/// The role that a node is ordered to take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "be")]
 pub enum Task {
-    /// Harmless and silent: a primary is killed and booted behind the gate; a replica cuts its tunnel and stops
-    /// receiving; a server that is down is booted behind the gate and salvaged. Then: positions.
+    /// Stop taking part in older epochs, then report positions. A primary is killed and restarted behind the boot gate.
+    /// A replica closes its tunnel and stops receiving. A stopped server starts behind the boot gate and salvages its
+    /// relay logs.
     Revoke,
-    /// A primary whose commits are frozen, for a handover. Ends by itself after `limit` unless a further order came.
+    /// A primary freezes commits for a switchover. The freeze ends after `limit` unless another order arrives.
     Freeze {
-        /// Longest freeze.
+        /// The maximum duration of the freeze.
         limit: Duration,
     },
     /// A replica of `source`.
     Follow {
         /// The primary.
         source: NodeId,
-        /// `host:port` of its agent's door.
+        /// `host:port` of its agent's proxy port.
         source_door: String,
-        /// End of what the primary once logged for itself ([`crate::mariadb::LOCAL_DOMAIN`]): the replica begins after it. Otherwise the
-        /// primary would look for it in binlogs that are long or purged.
+        /// The primary's position in [`crate::mariadb::LOCAL_DOMAIN`]. The replica starts after it; otherwise the
+        /// primary would search for it in long or purged binlogs.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
         source_local: GtidSet,
-        /// What the primary holds for certain. A replica that can never apply what it has received gives that up if it is in here: it
-        /// receives it again, and acknowledges.
+        /// A position that the primary is known to hold. A replica discards a relay log that it cannot apply if this
+        /// covers it, then receives and acknowledges it again.
         #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
         source_holds: GtidSet,
     },
-    /// Primary to be: drain, arm, write the epoch row, wait for its acknowledgement; clients stay out.
+    /// Apply the relay log, enable semi-sync, write the epoch row and wait for its acknowledgement. Clients are not
+    /// admitted yet.
     Promote {
         /// The operation that caused it; written into the epoch row.
         operation: OperationId,
-        /// Whose acknowledgements count.
+        /// The replicas whose acknowledgements count.
         ack_set: BTreeSet<NodeId>,
-        /// What it must hold before anything else.
+        /// The position that it must hold first.
         required: GtidSet,
     },
-    /// Primary, open to clients while leased.
+    /// Serve clients as the primary while holding a lease.
     Serve {
-        /// Whose acknowledgements count.
+        /// The replicas whose acknowledgements count.
         ack_set: BTreeSet<NodeId>,
         /// Which routers are admitted.
         routers: Admission,
     },
-    /// Out of service while its data directory is replaced by a copy of `source`'s. Given only to a node that may acknowledge
-    /// nothing and that no proof rests on (invariant I3).
+    /// Replace the data directory with a copy from `source`. Sent only to a node that is outside the ack set and on
+    /// which no safety proof depends (I3).
     Rebuild {
-        /// Which rebuild.
+        /// The rebuild's id.
         operation: OperationId,
         /// The node that the copy comes from.
         source: NodeId,
-        /// `host:port` of its agent's door.
+        /// `host:port` of its agent's proxy port.
         source_door: String,
     },
 }
 
-/// Leave for a primary's door to serve clients until `sent + ttl`, where `sent` is the time at which the agent
-/// sent report number `seq`. Counting from its own send time makes the holder's end earlier than the grantor's.
+/// Permission for a primary to serve clients until `sent + ttl`, where `sent` is the time at which its agent sent
+/// report `seq`. Counting from that time makes the lease expire earlier for the holder than for the grantor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseGrant {
-    /// For which epoch.
+    /// The epoch in which it is valid.
     pub epoch: Epoch,
     /// The report it answers.
     pub seq: u64,
-    /// How long, from the sending of that report.
+    /// Its duration, from the sending of that report.
     pub ttl: Duration,
 }

@@ -1,4 +1,4 @@
-//! What shall be done, and why.
+//! The planner's output: actions, their reasons, and the status of the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,65 +8,65 @@ use serde::{Deserialize, Serialize};
 use crate::mariadb::{GtidSet, Order, RouteTable, StuckCode};
 use crate::{Change, Epoch, Moment, NodeId};
 
-/// What the planner decided: dry run, explanation and live decision in one.
+/// The planner's decision. The same value serves for execution, dry runs and `quorate explain`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// To be committed by Raft, in this order; each rests on those before it.
+    /// The changes to commit, in order. Each may depend on the earlier ones.
     pub changes: Vec<Change>,
-    /// What each node shall be. A node that is absent gets no order.
+    /// The order for each node. A node that is absent gets none.
     pub orders: BTreeMap<NodeId, Order>,
-    /// What the routers shall follow.
+    /// The route table for the routers.
     pub routes: Option<RouteTable>,
-    /// Whose door may be leased, under which epoch.
+    /// The node and epoch for which a lease may be granted.
     pub lease: Option<(NodeId, Epoch)>,
-    /// Why.
+    /// The reasons for the changes and orders.
     pub reasons: Vec<Reason>,
-    /// What is not done yet, what it waits for and until when.
+    /// Deferred actions, with their conditions and deadlines.
     pub held_back: Vec<HeldBack>,
-    /// How each node is judged.
+    /// The status of each node.
     pub nodes: BTreeMap<NodeId, NodeVerdict>,
-    /// Why no write is acknowledged now; none while writes go on, and for the moment that a change takes.
+    /// Why writes are blocked; none while they succeed, or during a brief change of primary.
     pub blocked: Option<Blocked>,
     /// What would happen if the primary's machine were lost now.
     pub forecast: Forecast,
 }
 
-/// No write is acknowledged.
+/// Why no write is being acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blocked {
-    /// What is missing.
+    /// The cause.
     pub why: String,
-    /// What a person can do; none where the supervisors act by themselves.
+    /// The operator's next step; none if the supervisors recover automatically.
     pub remedy: Option<String>,
-    /// Too few agents report to tell: writes may go on all the same.
+    /// Too few agents report to be sure: writes may still succeed.
     pub unknown: bool,
 }
 
 /// One justification: an observation and what follows from it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason {
-    /// What it is about: a node, a router or the cluster.
+    /// The subject: a node, a router or the cluster.
     pub about: String,
-    /// What was seen and what follows.
+    /// The observation and its consequence.
     pub because: String,
 }
 
-/// Something that is not done yet.
+/// A deferred action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldBack {
-    /// What.
+    /// The action.
     pub what: String,
-    /// What it waits for.
+    /// The condition that it waits for.
     pub waiting_for: String,
-    /// When it gives up or goes on without, if ever.
+    /// When the wait times out, if it does.
     pub until: Option<Moment>,
 }
 
-/// A node's place in the present epoch.
+/// A node's role in the current epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRole {
-    /// Holds or takes the primary term.
+    /// The primary or the elected candidate.
     Primary,
     /// Replicates.
     Replica,
@@ -78,19 +78,19 @@ pub enum NodeRole {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeState {
-    /// Does what it shall.
+    /// It performs its role.
     Healthy,
-    /// On its way.
+    /// It is starting or changing role.
     Joining,
     /// Behind by more than the policy allows.
     Lagging,
-    /// Its server does not answer, its disk takes no writes, or it cannot go on by itself.
+    /// Its server does not answer, its disk accepts no writes, or it cannot recover by itself.
     Stuck,
     /// Server not running.
     Down,
-    /// Agent not heard of.
+    /// Its agent has stopped reporting.
     Silent,
-    /// Its data are not the primary's and will not be: needs a rebuild.
+    /// Its data differs from the primary's, and it needs a rebuild.
     Diverged,
     /// Its data directory is being replaced by a copy of another node's.
     Rebuilding,
@@ -98,37 +98,37 @@ pub enum NodeState {
     Unknown,
 }
 
-/// How a node is judged.
+/// The planner's assessment of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeVerdict {
-    /// Its place.
+    /// Its role.
     pub role: NodeRole,
     /// Its condition.
     pub state: NodeState,
     /// The cause of [`NodeState::Stuck`], if it has a code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stuck: Option<StuckCode>,
-    /// What it has applied.
+    /// Its applied position.
     pub gtid: GtidSet,
-    /// How far behind, milliseconds, where known. An old answer tells nothing of it.
+    /// Replication lag in milliseconds; none if it is unknown or the reading is stale.
     pub lag_ms: Option<u64>,
-    /// How long ago its server gave the answer that this rests on; none while it does not run.
+    /// The age of the server's last response; none while the server is not running.
     pub age: Option<Duration>,
-    /// Why it is judged so, for people.
+    /// An explanation for operators.
     pub note: String,
 }
 
-/// If the primary's machine were lost now.
+/// The expected outcome if the primary's machine were lost now.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
-    /// Who would take over; none means blocked.
+    /// The node that would be promoted; none if the failover would be blocked.
     pub successor: Option<NodeId>,
     /// Transactions it would have to apply first.
     pub backlog: u64,
-    /// How long it would need for them, as far as can be told: at least as long again as it has been at it.
+    /// The estimated time to apply them: at least as long as its applier has already been busy.
     pub applying: Duration,
-    /// Why so, or why nobody could.
+    /// An explanation of the choice, or of why there is no successor.
     pub note: String,
-    /// Detection time that would apply to silence.
+    /// How long the primary may be silent before it is suspected.
     pub silence_threshold: Option<Duration>,
 }

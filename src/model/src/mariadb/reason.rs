@@ -5,12 +5,12 @@ use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 
-/// A code with its message. A plain string converts to the default code, whatever it says.
+/// A code with its message. A plain string converts to the default code, regardless of its content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coded<C> {
-    /// What decisions use.
+    /// The code that decisions use.
     pub code: C,
-    /// What operators read.
+    /// The message for operators.
     pub text: String,
 }
 

@@ -1,4 +1,4 @@
-//! A data directory that is made anew from another node's.
+//! Rebuilds: replacing a node's data directory with a copy from another node.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,51 +7,52 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Incarnation, NodeId, OperationId, UnixMillis};
 
-/// An agreed rebuild: this node's data directory is given up. Over as soon as another one is registered for the node.
+/// A committed rebuild. It ends when a new data directory is registered for the node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rebuild {
-    /// Its id; the agent goes on with a copy only under the same one.
+    /// Its id. The agent continues a copy only under the same id.
     pub operation: OperationId,
     /// The data directory that is replaced.
     pub incarnation: Incarnation,
     /// The node that the copy comes from, if an operator named one; else the planner chooses.
     pub source: Option<NodeId>,
-    /// Commits may go on without protection meanwhile, if nobody else can acknowledge.
+    /// Commits may continue unprotected during the rebuild if no other replica can acknowledge.
     #[serde(default)]
     pub unprotected: bool,
-    /// The node is lost for good while nobody leads: what only it had may be lost with it. Until the next epoch is open.
+    /// The node is permanently lost while there is no primary, and writes that only it had may be lost. Cleared when
+    /// the next epoch opens.
     #[serde(default)]
     pub accept_loss: bool,
-    /// Who asked: [`crate::mariadb::PLANNER`] or an operator's name.
+    /// The requester: [`crate::mariadb::PLANNER`] or an operator's name.
     pub by: String,
-    /// Why.
+    /// The reason.
     pub why: String,
-    /// When.
+    /// When it was requested.
     pub at: UnixMillis,
 }
 
 impl Rebuild {
-    /// The data directory that it makes.
+    /// The incarnation of the data directory that this rebuild creates.
     #[must_use]
     pub fn makes(&self, node: &NodeId) -> Incarnation {
         made_by(&self.operation, node)
     }
 }
 
-/// The data directory that a rebuild makes.
+/// The incarnation of the data directory that rebuild `operation` creates.
 #[must_use]
 pub fn made_by(operation: &OperationId, node: &NodeId) -> Incarnation {
     Incarnation::new(format!("{node}-{operation}"))
 }
 
-/// How far a rebuild is, as its agent says.
+/// The progress of a rebuild, as its agent reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RebuildProgress {
-    /// Which rebuild.
+    /// The rebuild's id.
     pub operation: OperationId,
     /// The node that the copy comes from.
     pub source: NodeId,
-    /// What is going on.
+    /// The current step.
     pub step: RebuildStep,
     /// Bytes of data received, before compression.
     pub copied: u64,
@@ -59,7 +60,7 @@ pub struct RebuildProgress {
     pub total: u64,
     /// Time since the present attempt began.
     pub elapsed: Duration,
-    /// Why the last attempt failed, or what this one waits for; for people.
+    /// Why the last attempt failed or this one is waiting, for display.
     pub trouble: Option<String>,
 }
 
@@ -67,18 +68,18 @@ pub struct RebuildProgress {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RebuildStep {
-    /// Cannot begin or go on yet; `trouble` says why. It tries again.
+    /// The agent cannot start or continue yet, and retries. `trouble` has the reason.
     Waiting,
-    /// The source's data comes in.
+    /// The source's data is being received.
     Copying,
     /// The copy is made consistent (`mariabackup --prepare`).
     Preparing,
-    /// The copy is checked, and takes the place of the old directory, which goes into quarantine.
+    /// The copy is verified and replaces the old directory, which is quarantined.
     Placing,
 }
 
 impl RebuildProgress {
-    /// Bytes a second since the present attempt began; 0 while that is not known.
+    /// Bytes per second in the current attempt; 0 while unknown.
     #[must_use]
     pub fn rate(&self) -> u64 {
         let millis = self.elapsed.as_millis();
@@ -90,7 +91,7 @@ impl RebuildProgress {
         }
     }
 
-    /// How long the copying will still take at that rate, where that can be said.
+    /// The remaining copy time at that rate, if it can be estimated.
     #[must_use]
     pub fn remaining(&self) -> Option<Duration> {
         let known = self.step == RebuildStep::Copying && self.total > 0;
@@ -110,7 +111,7 @@ impl fmt::Display for RebuildStep {
     }
 }
 
-/// A number of bytes for people, in the unit that reads best.
+/// A byte count that displays in a suitable binary unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bytes(pub u64);
 
@@ -135,10 +136,10 @@ impl fmt::Display for Bytes {
     }
 }
 
-/// Beside the data: what a new server writes of its own (logs, temporary tablespaces).
+/// Space for a new server's own files: logs and temporary tablespaces.
 const SPARE_BYTES: u64 = 256 * 1024 * 1024;
 
-/// How many bytes must be free beside a data directory for a copy of so many: it grows while it is prepared.
+/// The free space needed for a copy of `bytes`, which grows while it is prepared.
 #[must_use]
 pub const fn room_for_copy(bytes: u64) -> u64 {
     bytes.saturating_add(bytes / 16).saturating_add(SPARE_BYTES)
@@ -150,7 +151,7 @@ pub const fn room_to_keep(data_bytes: u64) -> u64 {
     room_for_copy(data_bytes.saturating_add(data_bytes / 10)).saturating_add(data_bytes / 10)
 }
 
-/// The most that archived binlogs may take of a disk.
+/// The maximum disk space for archived binlogs.
 #[must_use]
 pub const fn room_for_binlogs(disk_bytes: u64) -> u64 {
     disk_bytes / 5

@@ -1,4 +1,4 @@
-//! What an agent says about its node.
+//! The report that a MariaDB agent sends to the supervisors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,15 +9,15 @@ use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, seriali
 use crate::mariadb::{Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ServerVersion, StuckReason};
 use crate::{DiskSpace, Epoch, Finding, Incarnation, NodeId};
 
-/// One agent's view of its node, sent at an interval and at once when something changed.
+/// An agent's view of its node, sent periodically and on every change.
 ///
-/// It is level-triggered: it says what *is*, so a lost report costs time only. Facts are never older than the
-/// progress that they stand beside: positions in a report with [`Progress::Revoked`] were read after the cut.
+/// It is level-triggered, so a lost report only causes delay. Its facts are never older than its progress: the
+/// positions in a report with [`Progress::Revoked`] were read after replication was disconnected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentReport {
-    /// Whose node.
+    /// The node.
     pub node: NodeId,
-    /// Which data directory.
+    /// Its data directory.
     pub incarnation: Incarnation,
     /// The `server_id` in use.
     pub server_id: u32,
@@ -27,24 +27,28 @@ pub struct AgentReport {
     pub seq: u64,
     /// Highest epoch promised, on disk.
     pub promised: Epoch,
-    /// Highest epoch under which this node is known harmless: no client door and no primary role of a lower epoch.
+    /// The highest epoch for which this node is known to be fenced: it serves no client and has no primary role of a
+    /// lower epoch.
     pub fenced: Epoch,
-    /// What the door admits.
+    /// The connections that the proxy admits.
     pub door: DoorState,
-    /// Replicas whose acknowledgements the door passes on; empty unless primary. A node that was taken out is missing here
-    /// only beside facts that were read after it was cut: `binlog_pos` then bounds everything it acknowledged.
+    /// The replicas whose acknowledgements the proxy forwards; empty unless primary. A removed replica disappears from
+    /// here only in a report whose facts were read after its disconnection, so `binlog_pos` then covers everything that
+    /// it acknowledged.
     pub ackable: BTreeSet<NodeId>,
-    /// Routers that the door admits; empty unless serving.
+    /// The routers that the proxy admits; empty unless serving.
     pub admitted: Admission,
     /// The server process.
     pub server: ServerState,
-    /// [`crate::mariadb::Order::index`] of the last accepted order of the promised epoch; 0 if there is none. A node is out of the ack set for
-    /// good only when the order that shuts it out was taken: one that let it in may still be on its way.
+    /// The [`crate::mariadb::Order::index`] of the last accepted order of the promised epoch; 0 if there is none. A
+    /// replica has left the ack set only once the order that excludes it is accepted, because an order that includes it
+    /// may still be in flight.
     #[serde(default)]
     pub order_index: u64,
-    /// How far the last order is.
+    /// The progress of the last order.
     pub progress: Progress,
-    /// Whether everything received since it joined the ack set is still there (no restart, or salvaged).
+    /// Whether it still has everything that it received since it joined the ack set: it has not restarted, or its relay
+    /// logs were salvaged.
     pub vouch: bool,
     /// Initialised and never written or replicated to.
     pub pristine: bool,
@@ -52,15 +56,15 @@ pub struct AgentReport {
     pub source_silence: Option<Duration>,
     /// The write probes.
     pub probes: ProbeFacts,
-    /// On whose authority clients are served.
+    /// The source of the lease under which clients are served.
     pub lease: LeaseKind,
-    /// After a death of the server while primary: the end of its binlog, read from the file before any restart.
+    /// After the server died as primary: the end of its binlog, read from the file before any restart.
     pub final_binlog: Option<GtidSet>,
-    /// A planned stop was asked for (SIGTERM): hand the role over first.
+    /// The agent received SIGTERM, and requests a switchover before it stops.
     pub wants_handover: bool,
-    /// What `doctor` found.
+    /// The agent's findings, for `doctor`.
     pub findings: Vec<Finding>,
-    /// The version of the server program; none from agents that do not tell it.
+    /// The server's version; none from older agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<ServerVersion>,
     /// Settings that must be the same on every node ([`crate::mariadb::ALIKE`]), by name; none until they were read.
@@ -69,19 +73,19 @@ pub struct AgentReport {
     /// Size of the data directory; 0 until it was measured. What a rebuild from here would copy.
     #[serde(default)]
     pub data_bytes: u64,
-    /// Size of the replaced data directories that its agent deletes when a rebuild needs their room.
+    /// The size of quarantined data directories that the agent deletes when a rebuild needs the space.
     #[serde(default)]
     pub reclaimable_bytes: u64,
-    /// Nodes to whose door this one has not been able to connect for some seconds, with the address and the error.
+    /// The nodes whose proxy port this agent has failed to reach for some seconds, with the address and the error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,
-    /// The rebuild that is under way here, or waits.
+    /// The rebuild that is running or waiting on this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<RebuildProgress>,
 }
 
 impl AgentReport {
-    /// What a server said longer ago tells nothing any more.
+    /// A server counts as stuck after this long without a response or a successful disk write.
     pub const STUCK_AFTER: Duration = Duration::from_secs(2);
 
     /// Whether the server runs, and has not answered or has not been able to write for two seconds.
@@ -97,7 +101,7 @@ impl AgentReport {
     }
 }
 
-/// What the door admits.
+/// The connections that the agent's proxy admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "state")]
 pub enum DoorState {
@@ -134,18 +138,18 @@ pub enum ServerState {
         #[serde(flatten, serialize_with = "serialize_exit", deserialize_with = "deserialize_exit")]
         exit: Option<ExitReason>,
     },
-    /// Started, not answering yet (crash recovery, salvage).
+    /// Started, but not answering yet (crash recovery, salvage).
     Starting,
-    /// Running; its last answer.
+    /// Running.
     Running {
-        /// The last answer.
+        /// The result of the last poll.
         facts: ServerFacts,
-        /// How old that answer is. Grows when the server hangs.
+        /// The age of that result. It grows while the server hangs.
         age: Duration,
     },
 }
 
-/// What a server answered.
+/// The state read from a running server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerFacts {
     /// `gtid_binlog_pos`.
@@ -170,30 +174,30 @@ pub struct ServerFacts {
     /// `Rpl_semi_sync_master_clients`: connections whose acknowledgements the server counts.
     #[serde(default)]
     pub acknowledgers: u64,
-    /// The receiving thread.
+    /// The state of the I/O thread.
     pub io: IoThread,
     /// Whether the applier runs.
     pub applier: bool,
-    /// It receives and confirms nothing: `rpl_semi_sync_slave_enabled` was off when its receiving thread started.
+    /// It receives but does not acknowledge: `rpl_semi_sync_slave_enabled` was off when its I/O thread started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub confirms_nothing: bool,
     /// Last replication error, if any.
     pub replication_error: Option<String>,
     /// Age of the newest heartbeat row applied; milliseconds.
     pub lag_ms: Option<u64>,
-    /// End of what it logged for itself ([`crate::mariadb::LOCAL_DOMAIN`]). The positions above leave that out.
+    /// Its position in [`crate::mariadb::LOCAL_DOMAIN`], which the positions above exclude.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub local: GtidSet,
-    /// What this server alone did, beginning with the verb, so that its data differ though its positions do not: only a rebuild
-    /// makes that right.
+    /// A change made only on this server, so that its data differs although its positions match. Only a rebuild
+    /// corrects it. The text starts with a verb.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strayed: Option<String>,
-    /// Why its applier will not go on whatever is tried: the statement and the error. Only a rebuild helps.
+    /// The statement and error on which the applier fails permanently. Only a rebuild corrects it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unappliable: Option<String>,
 }
 
-/// State of the receiving thread. Only `No` is stopped: `Connecting` may still attach.
+/// The state of the replication I/O thread. Only `No` is stopped: `Connecting` may still connect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum IoThread {
@@ -206,7 +210,7 @@ pub enum IoThread {
     Yes,
 }
 
-/// How far the last order is. Each names the epoch it holds for.
+/// The progress of the last order, with the epoch that it applies to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "step")]
 pub enum Progress {
@@ -216,14 +220,14 @@ pub enum Progress {
     Busy {
         /// The epoch.
         epoch: Epoch,
-        /// What is going on, for people.
+        /// The current step, for display.
         doing: String,
     },
     /// Cannot carry out the order; it keeps trying.
     Stuck {
         /// The epoch.
         epoch: Epoch,
-        /// Why.
+        /// The reason.
         #[serde(flatten, serialize_with = "serialize_stuck", deserialize_with = "deserialize_stuck")]
         why: StuckReason,
     },
@@ -234,9 +238,9 @@ pub enum Progress {
     },
     /// Commits are frozen at this position; no client is served.
     Frozen {
-        /// The epoch to come.
+        /// The new epoch.
         epoch: Epoch,
-        /// Everything that was ever acknowledged is at or before it.
+        /// The position, which covers every acknowledged write.
         position: GtidSet,
     },
     /// Replicates from the primary of the epoch.
@@ -246,7 +250,7 @@ pub enum Progress {
         /// The primary.
         source: NodeId,
     },
-    /// Drained, armed, and the epoch row was acknowledged by another node.
+    /// The relay log is applied, semi-sync is enabled, and another node has acknowledged the epoch row.
     Ready {
         /// The epoch.
         epoch: Epoch,
@@ -263,24 +267,24 @@ pub enum Progress {
 /// The write probes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeFacts {
-    /// How long the disk has been full, or has refused or not finished a small write of the agent's own; zero when it works.
+    /// How long the disk has been full, or the agent's test write has failed or hung; zero when the disk works.
     pub disk_stalled: Duration,
     /// How long the replicated heartbeat write has been hanging; zero when it works or is not due.
     pub commit_stuck: Duration,
-    /// The room on the disk that holds data and binlogs; none until it was measured.
+    /// The space on the disk that holds data and binlogs; none until measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub space: Option<DiskSpace>,
 }
 
-/// On whose authority clients are served.
+/// The source of a primary's lease.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseKind {
-    /// Nobody's: the door is closed to clients.
+    /// No lease: the proxy is closed to clients.
     #[default]
     None,
-    /// The supervisors'.
+    /// Granted by the supervisors.
     Supervisors,
-    /// One ack-set member's, while the supervisors are silent.
+    /// Granted by one ack set member while the supervisors are unreachable.
     Failsafe,
 }

@@ -1,4 +1,4 @@
-//! What routers follow.
+//! The route table that routers follow, and their reports.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,14 +13,14 @@ use crate::{ClusterId, Epoch, NodeId, RouterId};
 pub struct Endpoint {
     /// The node.
     pub node: NodeId,
-    /// `host:port` of its agent's door.
+    /// `host:port` of its agent's proxy port.
     pub door: String,
 }
 
 /// An immutable routing snapshot. `writable` is none while the epoch is not open: then new connections are held.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteTable {
-    /// Whose table.
+    /// The cluster.
     pub cluster: ClusterId,
     /// The epoch; a router never lowers its highest.
     pub epoch: Epoch,
@@ -30,7 +30,7 @@ pub struct RouteTable {
     pub revision: u64,
     /// The primary, if its epoch is open.
     pub writable: Option<Endpoint>,
-    /// Who becomes the primary once its epoch opens: routers may wait at its door, which lets nobody in before.
+    /// The elected candidate. Routers may connect to its proxy early; it admits them once the epoch opens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elected: Option<Endpoint>,
     /// Where reads may go, best first; empty means the primary.
@@ -40,7 +40,8 @@ pub struct RouteTable {
     /// A lost primary whose failover is held back is listed here as well as in `writable`: its epoch is still open, and it may return.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub standby: Vec<Endpoint>,
-    /// There are too many routers to wait for each by name: their next regular report is confirmation enough.
+    /// There are too many routers to wait for each by name, so a router may confirm the epoch in its next regular
+    /// report.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nobody_waits: bool,
 }
@@ -53,26 +54,26 @@ impl RouteTable {
     }
 }
 
-/// A router's confirmation.
+/// A router's report to the supervisors.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouterReport {
-    /// Who.
+    /// The reporting router.
     pub router: RouterId,
     /// It has no connection left of an epoch below this one, and never will.
     pub confirmed: Epoch,
-    /// The table in use.
+    /// The log index of the route table in use.
     pub index: u64,
     /// Client connections open.
     pub connections: u64,
     /// Client connections waiting for a primary.
     pub held: u64,
-    /// Nodes whose door it has been dialling in vain for seconds, with the last error.
+    /// The nodes whose proxy port it has failed to reach for seconds, with the last error.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable: BTreeMap<NodeId, String>,
     /// Why it cannot write its state file, and so could not confirm the next epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_fault: Option<String>,
-    /// Why it has not been able to read the servers' accounts for seconds, until somebody acts.
+    /// Why it has been unable to read the servers' accounts for seconds. An operator must fix this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_fault: Option<String>,
     /// While the primary is unreachable, the nodes that accept its new connections. None from older routers, which do not probe.
@@ -81,6 +82,6 @@ pub struct RouterReport {
 }
 
 impl RouterReport {
-    /// An older report says nothing of the present: routers report more often.
+    /// Older reports are stale: routers report more often than this.
     pub const AGE_MAX: Duration = Duration::from_secs(5);
 }

@@ -1,4 +1,4 @@
-//! What is wanted.
+//! The desired configuration of a MariaDB cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use crate::{ClusterId, NodeId};
 pub struct ClusterSpec {
     /// Deployment id; foreign peers are refused.
     pub cluster: ClusterId,
-    /// Name for people.
+    /// The display name.
     pub name: String,
     /// The MariaDB nodes.
     pub nodes: BTreeMap<NodeId, NodeSpec>,
-    /// How to decide.
+    /// The failover and repair policy.
     #[serde(default)]
     pub policy: Policy,
 }
 
 impl ClusterSpec {
-    /// What is new since the declaration `before`, for the journal.
+    /// Describes the differences from the declaration `before`, for the journal.
     pub(crate) fn describe_change(&self, before: Option<&Self>) -> String {
         let mut parts = vec![format!("{} nodes declared", self.nodes.len())];
         if let Some(before) = before {
@@ -45,9 +45,9 @@ impl ClusterSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeSpec {
-    /// `host:port` of its agent's door.
+    /// `host:port` of its agent's proxy port.
     pub door: String,
-    /// Higher is preferred among equally advanced candidates; 0 never leads.
+    /// Higher is preferred among equally advanced candidates. A node with 0 is never promoted.
     #[serde(default = "default_priority")]
     pub priority: u32,
 }
@@ -63,7 +63,7 @@ pub enum EmptyAckSet {
     /// Commits wait: nothing acknowledged can be lost.
     #[default]
     Block,
-    /// Commits go on unprotected; automatic promotion is then refused until an ack set exists again.
+    /// Commits continue unprotected. Until a replica joins the ack set again, no replica is promoted automatically.
     Degrade,
 }
 
@@ -78,19 +78,19 @@ pub enum ReadFence {
     Bounded,
 }
 
-/// Who begins the rebuild of a node that cannot come back by itself.
+/// Whether a node that cannot recover by itself is rebuilt automatically.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RebuildPolicy {
-    /// The supervisors.
+    /// The supervisors start the rebuild.
     #[default]
     Auto,
-    /// An operator; the supervisors only say that it is needed.
+    /// An operator starts the rebuild; the supervisors only report that it is needed.
     Manual,
 }
 
 impl RebuildPolicy {
-    /// Left out of what is written then: a supervisor of before this field refuses what it does not know.
+    /// The default is not serialised, because supervisors that predate this field reject unknown fields.
     #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     fn is_default(&self) -> bool {
         *self == Self::default()
@@ -101,13 +101,13 @@ impl RebuildPolicy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Policy {
-    /// Lease of a primary's door for clients.
+    /// The duration of a primary's lease to serve clients.
     #[serde(rename = "lease_ttl_ms", with = "millis")]
     pub lease_ttl: Duration,
-    /// Least silence before a primary is suspected; the adaptive threshold never goes below.
+    /// The lower bound of the adaptive timeout after which a silent primary is suspected.
     #[serde(rename = "silence_floor_ms", with = "millis")]
     pub silence_floor: Duration,
-    /// Most silence before a primary is suspected.
+    /// The upper bound of that timeout.
     #[serde(rename = "silence_cap_ms", with = "millis")]
     pub silence_cap: Duration,
     /// How long the commit path may be stuck, with replicas cut off, before a failover.
@@ -116,27 +116,28 @@ pub struct Policy {
     /// How long the primary's disk may not take a write before a failover.
     #[serde(rename = "stalled_disk_ms", with = "millis")]
     pub stalled_disk: Duration,
-    /// How long a replica may miss before it leaves the ack set.
+    /// How long a replica may be unavailable before it leaves the ack set.
     #[serde(rename = "replica_patience_ms", with = "millis")]
     pub replica_patience: Duration,
-    /// Longest freeze of commits in a switchover; then it is aborted.
+    /// The longest that a switchover may freeze commits before it is aborted.
     #[serde(rename = "freeze_limit_ms", with = "millis")]
     pub freeze_limit: Duration,
-    /// How long a router may be away before it is forgotten.
+    /// How long a router may be silent before it is no longer admitted.
     #[serde(rename = "router_patience_ms", with = "millis")]
     pub router_patience: Duration,
-    /// Most routers that are agreed on by name, each of which a new primary can wait for. With more, none that comes or goes is committed,
-    /// and a new primary waits for the end of the old one's lease unless that one is known to be dead.
+    /// The most routers that are admitted by name, so that a new primary can wait for each. With more, router changes
+    /// are not committed, and a new primary waits for the old lease to expire unless the old primary is known to be
+    /// dead.
     #[serde(skip_serializing_if = "is_named_max")]
     pub routers_named_max: u32,
-    /// Failovers without proof of death that are answered at once, per ten minutes. Beyond them an outage must last for a few
-    /// seconds first. Those with a proven death are never delayed.
+    /// The failovers without proof of death that start immediately, per ten minutes. Beyond this, an outage must first
+    /// last a few seconds. Failovers after a proven death are never delayed.
     pub flap_budget: u32,
-    /// When no replica can acknowledge.
+    /// The behaviour when no replica can acknowledge.
     pub empty_ack_set: EmptyAckSet,
-    /// When a new primary may serve.
+    /// The condition that a new primary waits for before it serves.
     pub read_fence: ReadFence,
-    /// When a node cannot come back by itself.
+    /// The behaviour when a node cannot recover by itself.
     #[serde(skip_serializing_if = "RebuildPolicy::is_default")]
     pub rebuild: RebuildPolicy,
 }
@@ -144,7 +145,7 @@ pub struct Policy {
 /// Default of [`Policy::routers_named_max`].
 const NAMED_MAX: u32 = 64;
 
-/// Left out of what is written then: see [`FORMAT`](crate::FORMAT).
+/// The default is not serialised, for older supervisors: see [`FORMAT`](crate::FORMAT).
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 const fn is_named_max(max: &u32) -> bool {
     *max == NAMED_MAX

@@ -1,4 +1,4 @@
-//! What is agreed.
+//! The replicated state of a MariaDB cluster.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,40 +12,42 @@ pub const HISTORY_MAX: usize = 64;
 /// Journal entries kept; the log before them is in the supervisors' own logs.
 pub const JOURNAL_MAX: usize = 1024;
 
-/// In whose name the planner's own changes are committed.
+/// The requester recorded for the planner's own changes.
 pub const PLANNER: &str = "planner";
 
-/// The agreed state of one database cluster. Changed only by [`State::apply`].
+/// The replicated state of one MariaDB cluster. Changed only by [`State::apply`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct State {
     /// The declaration; none before the first leader.
     pub spec: Option<ClusterSpec>,
     /// Log index of the last applied command.
     pub index: u64,
-    /// The newest [format](crate::FORMAT) that every supervisor understands, as agreed; 0 until they have said so.
+    /// The committed log [format](crate::FORMAT), which every supervisor supports; 0 until one is committed.
     #[serde(default)]
     pub format: u32,
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// How far it is.
+    /// Its phase.
     pub phase: Phase,
-    /// Who leads the present epoch; none while [`Phase::Forming`] or [`Phase::Revoking`].
+    /// The primary or elected candidate; none while [`Phase::Forming`] or [`Phase::Revoking`].
     pub primary: Option<NodeId>,
-    /// Who led before, until the present epoch is open.
+    /// The previous primary, until the current epoch opens.
     pub deposed: Option<NodeId>,
-    /// Ack set S: who may acknowledge, or while revoking: who must be revoked. An over-approximation at every instant.
+    /// The replicas that may acknowledge or, while revoking, that must be revoked. It always includes every replica
+    /// that actually can acknowledge (I3).
     pub ack_set: BTreeMap<NodeId, Incarnation>,
-    /// Commits wait for nobody: the ack set is empty, by declared policy or because an operator said so.
+    /// Commits do not wait for an acknowledgement: the ack set is empty, and the policy or an operator allows it.
     #[serde(default)]
     pub unprotected: bool,
-    /// Log index from which on they wait again before a replica joins the empty set.
+    /// The log index of the last `Protection` change. The primary must accept an order this recent before a replica
+    /// joins the empty set.
     #[serde(default)]
     pub protected_from: u64,
-    /// What the primary of the present epoch must hold, as agreed at its election.
+    /// The position that the primary of the current epoch must hold, as committed at its election.
     pub required: GtidSet,
     /// The operation that began the present epoch.
     pub operation: Option<Operation>,
-    /// Who was entitled to write what.
+    /// The record of which server was allowed to write which sequence numbers.
     pub timeline: Timeline,
     /// The cluster starts from an adopted data directory: an empty node cannot be its first primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -55,10 +57,10 @@ pub struct State {
     /// Nodes whose data directory is being replaced.
     #[serde(default)]
     pub rebuilds: BTreeMap<NodeId, Rebuild>,
-    /// Data directories whose rebuild an operator called off: the planner does not begin it again.
+    /// Data directories whose rebuild an operator cancelled. The planner does not start it again.
     #[serde(default)]
     pub spared: BTreeMap<NodeId, Incarnation>,
-    /// Which routers doors may admit.
+    /// The routers that agents may admit.
     pub routers: Admission,
     /// No automatic action while set.
     pub paused: Option<Pause>,
@@ -67,7 +69,7 @@ pub struct State {
     pub maintenance: BTreeMap<NodeId, Pause>,
     /// The last epochs, oldest first.
     pub history: VecDeque<EpochRecord>,
-    /// The last commands in words, oldest first.
+    /// The latest events, oldest first.
     pub journal: VecDeque<JournalEntry>,
 }
 
@@ -89,31 +91,31 @@ impl State {
         self.maintenance.contains_key(node) && self.primary.as_ref() != Some(node)
     }
 
-    /// Whether commits may go on without protection once nobody can acknowledge: declared so, or agreed to by an operator for the
-    /// time of a rebuild.
+    /// Whether commits may continue unprotected once no replica can acknowledge: by policy, or by an operator's request
+    /// during a rebuild.
     #[must_use]
     pub fn degrades(&self) -> bool {
         let declared = |spec: &ClusterSpec| spec.policy.empty_ack_set == EmptyAckSet::Degrade;
         self.spec.as_ref().is_some_and(declared) || self.rebuilds.values().any(|rebuild| rebuild.unprotected)
     }
 
-    /// Whether an operator gave up a node, with what only it had, so that the others can go on.
+    /// Whether an operator has declared a node lost, and accepted losing the writes that only it had.
     #[must_use]
     pub fn accepts_loss(&self) -> bool {
         self.rebuilds.values().any(|rebuild| rebuild.accept_loss)
     }
 }
 
-/// How far the present epoch is.
+/// The phase of the current epoch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// No primary yet, ever.
+    /// The cluster has never had a primary.
     #[default]
     Forming,
     /// The old term is over; its ack set is being revoked.
     Revoking,
-    /// The primary is chosen and prepares.
+    /// The primary is elected and is being promoted.
     Elected,
     /// Clients are served.
     Open,
@@ -124,11 +126,11 @@ pub enum Phase {
 pub struct Operation {
     /// Its id.
     pub id: OperationId,
-    /// Why.
+    /// Its cause.
     pub cause: Cause,
-    /// Who asked.
+    /// The requester.
     pub by: String,
-    /// Whether it began in a pause: then the primary that came back by itself leads again, and nobody else until the pause ends.
+    /// Whether it began during a pause. Until the pause ends, only the recovered primary may then be elected.
     #[serde(default)]
     pub in_pause: bool,
 }
@@ -142,57 +144,57 @@ pub struct NodeRecord {
     pub server_id: u32,
 }
 
-/// Why nothing is done automatically.
+/// A pause or maintenance request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pause {
-    /// Who paused.
+    /// The operator.
     pub by: String,
-    /// Why.
+    /// The operator's reason.
     pub why: String,
-    /// When.
+    /// When it began.
     pub at: UnixMillis,
-    /// When it ends by itself, if it does.
+    /// When it expires, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<UnixMillis>,
 }
 
-/// One epoch, with everything that it rests on.
+/// The history of one epoch, with the evidence for its decisions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochRecord {
     /// The epoch.
     pub epoch: Epoch,
     /// Why it began.
     pub cause: Cause,
-    /// Who asked.
+    /// The requester.
     pub by: String,
-    /// Who led before.
+    /// The previous primary.
     pub deposed: Option<NodeId>,
-    /// Who leads it.
+    /// Its primary, once elected.
     pub primary: Option<NodeId>,
     /// Log index of the Elect entry: the fencing token.
     pub token: Option<u64>,
-    /// What the primary held when elected.
+    /// The primary's position at its election.
     pub required: GtidSet,
     /// The positions that were compared.
     pub positions: BTreeMap<NodeId, GtidSet>,
-    /// When it began, was decided and opened.
+    /// When it began.
     pub began_at: UnixMillis,
     /// When the primary was elected.
     pub elected_at: Option<UnixMillis>,
     /// When it opened.
     pub opened_at: Option<UnixMillis>,
-    /// What was seen, in the order of the decisions.
+    /// The evidence, in the order of the decisions.
     pub evidence: Vec<Evidence>,
 }
 
-/// One command in words.
+/// The event that records one applied command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalEntry {
     /// Log index.
     pub index: u64,
     /// When it was proposed.
     pub at: UnixMillis,
-    /// Who asked.
+    /// The requester.
     pub by: String,
     /// Its idempotency key.
     pub key: OperationId,
@@ -200,9 +202,9 @@ pub struct JournalEntry {
     pub epoch: Epoch,
     /// Stable kind, for example `begin`.
     pub kind: String,
-    /// What happened.
+    /// A description for operators.
     pub what: String,
-    /// What programs need to know beyond `kind`. None before log format 3.
+    /// Structured data in addition to `kind`. None before log format 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<EventDetail>,
 }

@@ -1,4 +1,8 @@
-//! Who was entitled to write what.
+//! Detects errant transactions.
+//!
+//! Each election ends the previous term at the new primary's position and starts a term after it. A GTID in the history
+//! domain is errant unless a term covers it. Positions of nodes without errant GTIDs can be compared by sequence
+//! number.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,18 +15,19 @@ use crate::{Epoch, NodeId};
 pub struct Term {
     /// The epoch of the term.
     pub epoch: Epoch,
-    /// Who was primary.
+    /// The primary.
     pub node: NodeId,
     /// The `server_id` it wrote under.
     pub server_id: u32,
     /// First sequence number of the term.
     pub first: u64,
-    /// Last one that counts; open while the term lasts.
+    /// The last valid sequence number; none until the next election.
     pub last: Option<u64>,
 }
 
 impl Term {
-    /// Numbers from here on only this term's primary has given, whatever `server_id` a session there chose: it began a block of its own.
+    /// The start of the block that only this term's primary has used. From here on, any `server_id` is valid, because a
+    /// session can set its own.
     fn own_from(&self) -> u64 {
         self.epoch.first_seq().max(next_block(self.first.saturating_sub(1)))
     }
@@ -40,14 +45,15 @@ impl Timeline {
         &self.0
     }
 
-    /// The next primary holds everything up to `last`: there the open term ends, and so do earlier ones whose end is lost.
+    /// Ends the open term at `last`, the next primary's position. Earlier terms that extend beyond it are truncated
+    /// too.
     pub fn close(&mut self, last: u64) {
         for term in &mut self.0 {
             term.last = Some(term.last.map_or(last, |end| end.min(last)));
         }
     }
 
-    /// The first transaction of the open term is known: nothing before it belongs to the term.
+    /// Moves the start of the open term forward to its first transaction.
     pub fn begin_at(&mut self, first: u64) {
         if let Some(term) = self.0.last_mut() {
             term.first = term.first.max(first);
@@ -59,11 +65,11 @@ impl Timeline {
         self.0.push(term);
     }
 
-    /// The GTIDs of a binlog state that no term covers: transactions that nobody was entitled to write. Terms speak of
-    /// [`HISTORY_DOMAIN`] only: what a session of the primary wrote in a domain that it chose is on every node.
+    /// The GTIDs of a binlog state that no term covers. Only [`HISTORY_DOMAIN`] is checked: a write that a session on
+    /// the primary made in another domain is replicated to every node.
     ///
-    /// A binlog state holds the last sequence of each server, and each server's sequences grow, so one look
-    /// at the last is enough: an errant tail always shows as the last sequence of its server.
+    /// A binlog state holds each server's last sequence number, and these only increase, so an errant tail always
+    /// appears as the last GTID of its server.
     #[must_use]
     pub fn errant(&self, binlog_state: &GtidSet) -> Vec<Gtid> {
         binlog_state
@@ -103,8 +109,8 @@ mod tests {
         timeline
     }
 
-    /// Seed 699 of the simulation: a server whose tail was cut off led again and gave the same GTIDs to other transactions,
-    /// so whoever still held the first ones passed for a sound replica.
+    /// A server whose tail was truncated can be elected again. If it reused those GTIDs, a node that still held the
+    /// original transactions would appear healthy (found by simulation seed 699).
     #[test]
     fn a_tail_of_a_former_term_of_the_same_server_is_errant() {
         let mut timeline = Timeline::default();

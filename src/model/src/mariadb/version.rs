@@ -15,7 +15,7 @@ pub struct ServerVersion {
     pub patch: u32,
 }
 
-/// What MariaDB calls a major version, for example 10.11. Within one, data directories and backups fit every server.
+/// A MariaDB major version, for example 10.11. Data directories and backups are compatible within one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Series {
     major: u32,
@@ -23,13 +23,13 @@ pub struct Series {
 }
 
 impl ServerVersion {
-    /// The three numbers.
+    /// The version `major.minor.patch`.
     #[must_use]
     pub const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self { major, minor, patch }
     }
 
-    /// Without the last number.
+    /// The major version, without the patch number.
     #[must_use]
     pub const fn series(self) -> Series {
         Series {

@@ -1,21 +1,21 @@
-//! How much room a file system has.
+//! The size and free space of a file system.
 
 use serde::{Deserialize, Serialize};
 
-/// From here on somebody should make room: what is left goes faster than people notice.
+/// The usage above which operators are warned, early enough for them to react.
 const FILLING_PERCENT: u64 = 80;
 
-/// The room on the file system below a folder, as an ordinary user may use it.
+/// The space on a file system that is available to an unprivileged user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpace {
-    /// Bytes, used or free.
+    /// Total bytes.
     pub size: u64,
     /// Bytes that may still be written.
     pub free: u64,
 }
 
 impl DiskSpace {
-    /// As `df` shows it, rounded up.
+    /// The used percentage, rounded up as `df` does.
     #[must_use]
     pub fn used_percent(self) -> u64 {
         let used = u128::from(self.size.saturating_sub(self.free));
@@ -23,7 +23,7 @@ impl DiskSpace {
         u64::try_from(percent).unwrap_or(100)
     }
 
-    /// Whether it is so full that somebody should know.
+    /// Whether usage exceeds the warning threshold.
     #[must_use]
     pub fn is_filling(self) -> bool {
         self.used_percent() > FILLING_PERCENT

@@ -4,13 +4,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A primary term. Only grows; every order, permit, lease and tunnel carries one, and every target refuses an
-/// epoch lower than the highest that it has promised (invariant I2).
+/// The number of a primary's term. It only increases. Every order, permit, lease and tunnel carries one, and the
+/// receiver refuses an epoch below the highest that it has promised (I2 in docs/protocol.md).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Epoch(pub u64);
 
-/// Sequence numbers kept for each epoch: the digits before the last twelve name it.
+/// The size of each epoch's block of sequence numbers. The digits before the last twelve are the epoch.
 pub(crate) const SEQ_STRIDE: u64 = 1_000_000_000_000;
 
 impl Epoch {
@@ -23,17 +23,18 @@ impl Epoch {
         Self(self.0.saturating_add(1))
     }
 
-    /// The lowest sequence number of a transaction of this epoch. A server that is elected again after its unacknowledged tail was
-    /// cut off would otherwise give the same GTIDs to other transactions, while another node may still hold the first ones.
+    /// The lowest sequence number of this epoch. Separate blocks keep a re-elected server from reusing the GTIDs of its
+    /// truncated tail, which another node may still hold.
     #[must_use]
     pub const fn first_seq(self) -> u64 {
         self.0.saturating_mul(SEQ_STRIDE).saturating_add(1)
     }
 
-    /// The number that this epoch's first transaction is to have where `last` is the newest one; none if the epoch has begun to number.
+    /// The sequence number for this epoch's first transaction, given the newest one, `last`; none if `last` is already
+    /// in this epoch's block.
     ///
-    /// Somebody who brings in another cluster's binlog brings its numbers as well. After those the next free block is taken, so that still
-    /// no two terms have a number in common.
+    /// Importing another cluster's binlog also imports its sequence numbers. The next free block is then used, so that
+    /// terms never overlap.
     #[must_use]
     pub const fn first_seq_after(self, last: u64) -> Option<u64> {
         if last < self.first_seq() {
@@ -45,14 +46,14 @@ impl Epoch {
         }
     }
 
-    /// The epoch whose numbers a sequence number is among.
+    /// The epoch whose block contains `seq`.
     #[must_use]
     pub const fn of_seq(seq: u64) -> Self {
         Self(seq / SEQ_STRIDE)
     }
 }
 
-/// The first number of a block that nobody has begun who knows the numbers up to `last`.
+/// The first sequence number of the first block after `last`.
 pub(crate) const fn next_block(last: u64) -> u64 {
     last.div_ceil(SEQ_STRIDE).saturating_mul(SEQ_STRIDE).saturating_add(1)
 }

@@ -1,8 +1,8 @@
-//! What `doctor` found.
+//! Findings: the problems that `quorate doctor` reports.
 
 use serde::{Deserialize, Serialize};
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
@@ -19,7 +19,7 @@ pub enum Severity {
 pub struct Finding {
     /// Stable code, for example `variable.sync_binlog`.
     pub code: String,
-    /// How bad it is.
+    /// Its severity.
     pub severity: Severity,
     /// What was found and what was expected.
     pub problem: String,
@@ -45,13 +45,13 @@ impl Finding {
     }
 }
 
-/// The codes by which the planner knows an agent's findings.
+/// The codes of agent findings that the planner uses.
 impl Finding {
     /// A replica's applier waits for a lock of a local session.
     pub const APPLIER_LOCKED: &str = "applier.locked";
-    /// A replica's applier waits for somebody's `MASTER_DELAY`.
+    /// A replica's applier is delayed by `MASTER_DELAY`.
     pub const APPLIER_DELAYED: &str = "applier.delayed";
-    /// A primary was left to wake up by itself after a full disk.
+    /// A primary's commits are waiting for MariaDB's own retry after a full disk.
     pub const COMMITS_ASLEEP: &str = "commits.asleep";
     /// A lock holds up every commit of a primary.
     pub const COMMITS_LOCKED: &str = "commits.locked";

@@ -1,11 +1,11 @@
-//! How the agreed log and state may grow without a break.
+//! Versioning of the Raft log and the replicated state.
 //!
-//! A supervisor that meets what it does not understand stands still. So whatever is new in a [`Command`](crate::Command), in the
-//! [`State`](crate::mariadb::State) or in the declaration is written only once the format is agreed that has it, and that is agreed once
-//! every supervisor has said for a while that it understands it. Until then each of them can go back to the older build.
+//! A supervisor stops applying the log at an entry that it cannot decode. An addition to a [`Command`](crate::Command),
+//! the [`State`](crate::mariadb::State) or the declaration is therefore written only after its format is committed.
+//! That happens once every supervisor has reported support for it for a while. Until then, each can be rolled back.
 //!
-//! To bring something new: raise [`FORMAT`] and say here what is in it; write it only where `tier.format` is high enough; leave
-//! a new field of the declaration out while it has its default. `make test-upgrade` plays it with the feature `next`.
+//! To add something, raise [`FORMAT`] and extend the table. Write it only if `tier.format` is high enough, and omit a
+//! new field of the declaration while it has its default. `make test-upgrade` tests this with the feature `next`.
 //!
 //! | format | has |
 //! |---|---|
@@ -13,5 +13,5 @@
 //! | 2 | the maps of Redis Clusters |
 //! | 3 | the format itself in the tier; records of Redis and SeaweedFS clusters, and of backups; node maintenance; typed events |
 
-/// The newest format that this build understands.
+/// The newest format that this build supports.
 pub const FORMAT: u32 = if cfg!(feature = "next") { 4 } else { 3 };

@@ -1,4 +1,4 @@
-//! Names of things. Each is a string newtype, so that a node is never taken for a router.
+//! Identifiers. Each is a string newtype, so that the compiler keeps them apart.
 
 use std::fmt;
 
@@ -60,6 +60,6 @@ string_id! {
     RouterId
 }
 string_id! {
-    /// One supervisor, for example `s1`. Stable for people; the Raft id behind it changes when a disk is lost.
+    /// One supervisor, for example `s1`. The name is stable; its Raft id changes when its disk is lost.
     SupervisorId
 }

@@ -1,4 +1,4 @@
-//! Time as an input.
+//! Timestamps. Callers pass them in, because this crate reads no clock.
 
 use std::time::Duration;
 
@@ -54,8 +54,8 @@ fn micros(span: Duration) -> u64 {
     u64::try_from(span.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Wall-clock time in milliseconds since 1970, for people and audit. The one decision that reads it is the
-/// end of a pause, which a person gave.
+/// Wall-clock time in milliseconds since 1970, for display, audit, expiry times and schedules. Leases and failure
+/// detection use `Moment` instead.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct UnixMillis(pub u64);

@@ -70,7 +70,8 @@ impl State {
         if let Some(rebuild) = self.rebuilds.get_mut(node)
             && rebuild.incarnation != *incarnation
         {
-            // An empty disk is no copy, and what an operator agreed to still holds.
+            // A replaced, empty disk is not the rebuild's result. The rebuild stays, so the operator's `unprotected`
+            // option still applies.
             if rebuild.unprotected && waits && *incarnation != rebuild.makes(node) {
                 rebuild.incarnation = incarnation.clone();
             } else {
