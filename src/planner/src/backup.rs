@@ -1,4 +1,4 @@
-//! Decides which backup jobs start, run and end, and what is wrong with the backups.
+//! Decides which backup jobs start, run and end, and derives the backup findings.
 
 mod findings;
 mod jobs;

@@ -1,13 +1,13 @@
-//! What to do: [`plan`] and [`audit`], pure.
+//! The decision logic, as pure functions: [`plan`] and [`audit`].
 //!
-//! `plan` reads what is agreed and what was seen and says what shall be committed, what each node shall be and what the routers
-//! shall follow; with a reason for everything that it does, and for everything that it does not do what it waits for and
-//! until when. It is the live decision, the dry run and the explanation at once (invariant I20). `audit` is a second reading of
-//! the invariants that shares no code with it: a plan that breaks one is never carried out.
+//! `plan` takes the replicated state and the observations, and returns the changes to commit, each node's order and the
+//! route table. It gives a reason for each action, and a condition and deadline for each deferred one. The same
+//! function serves live decisions, dry runs and explanations (I20 in docs/protocol.md). `audit` checks the plan against
+//! the invariants without sharing its code; a plan that violates one is never executed.
 //!
-//! There is no IO, no clock, no randomness and no memory here. A leader that takes over calls `plan` and continues.
+//! The crate has no I/O, clock, randomness or state of its own, so a new leader calls `plan` and continues.
 //!
-//! Start with [`mariadb`]. [`redis`] and [`seaweedfs`] examine a cluster and say what mends it.
+//! Start with [`mariadb`]. [`redis`] and [`seaweedfs`] diagnose a cluster and propose repairs.
 
 pub mod backup;
 pub mod mariadb;

@@ -1,4 +1,4 @@
-//! MariaDB: who is primary, who may acknowledge, who follows whom.
+//! The MariaDB planner: decides the primary, the ack set and each node's role.
 //!
 //! ```text
 //!            register ── every phase
@@ -10,7 +10,8 @@
 //!            routes, verdict, forecast ── every phase
 //! ```
 //!
-//! `readiness` weighs how soon a candidate could open, `versions` what an upgrade from node to node asks for. One file per concern. `view` is what they all read, `draft` what they all write.
+//! Each module has one concern, reads a `View` and writes to a `Draft`. `readiness` estimates how soon a candidate could
+//! open, and `versions` has the rules for rolling upgrades. The invariants I1 to I20 are in docs/protocol.md.
 
 mod ackset;
 mod audit;

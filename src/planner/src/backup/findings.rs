@@ -1,4 +1,4 @@
-//! What is wrong with the backups.
+//! Derives backup findings from the job history and the worker's report.
 
 use std::time::Duration;
 

@@ -1,4 +1,10 @@
-//! Who may acknowledge, while a primary leads: commit first, then let in; cut first, then a barrier, then commit (I3).
+//! Adds replicas to the ack set and removes failed ones.
+//!
+//! Inputs: the committed ack set and the reports of the primary and its replicas. Rule: a new member is committed
+//! before the primary accepts its acknowledgements. A failed member is first disconnected, and its removal is committed
+//! once another member has the primary's whole binlog. The last member leaves only if unprotected commits are allowed
+//! or every member's directory was replaced. Invariant: every replica that can acknowledge is in the committed set (I3
+//! in docs/protocol.md).
 
 mod join;
 mod protection;
@@ -16,17 +22,17 @@ use super::stream::{needed, receives, streams};
 use super::versions::outdated;
 use super::view::{View, facts, ms};
 
-/// Why a member leaves whose directory is given up.
+/// The removal reason for a member that is to be rebuilt.
 const TO_REBUILD: &str = "it is to be rebuilt";
 
-/// A member that has failed, and how.
+/// A member to remove, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failing {
     pub(crate) node: NodeId,
     why: String,
 }
 
-/// The member to take out next, if any: one at a time, and only while a sound one remains.
+/// The next member to remove, if any. Except for `nobody_left` and `all_replaced`, a healthy member must remain.
 pub(crate) fn failing(view: &View<'_>) -> Option<Failing> {
     if view.state.phase != Phase::Open || view.state.paused.is_some() {
         return None;
@@ -36,7 +42,7 @@ pub(crate) fn failing(view: &View<'_>) -> Option<Failing> {
     }
     let members = || view.state.ack_set.keys();
     let sound = |other: &NodeId| fault(view, other).is_none() && receives(view, other);
-    // One that failed leaves first: whoever is to be rebuilt still acknowledges, and may be the one that remains.
+    // Failed members leave first: a member that awaits a rebuild still acknowledges, and may have to remain.
     let (node, why, remains) = match members().find_map(|node| Some((node, fault(view, node)?))) {
         Some((node, why)) => {
             let remains = members().any(|other| other != node && sound(other));
@@ -55,8 +61,8 @@ pub(crate) fn failing(view: &View<'_>) -> Option<Failing> {
     })
 }
 
-/// A member, and what speaks against it, if no member will acknowledge again as it is and commits may go on without. Then all
-/// leave at once: while one remained, its word alone would be proof of what another one has acknowledged.
+/// Returns one member and its fault if all members are lost and unprotected commits are allowed. All then leave at
+/// once: a single remaining member would be accepted as proof of writes that only another one acknowledged.
 fn nobody_left(view: &View<'_>) -> Option<(NodeId, String)> {
     if !view.degrades() {
         return None;
@@ -68,8 +74,8 @@ fn nobody_left(view: &View<'_>) -> Option<(NodeId, String)> {
     lost?.into_iter().next()
 }
 
-/// A member, if the directories of all members were replaced: none of them can ever give its word again. What they acknowledged is on the
-/// primary, and comes to their new directories before these join.
+/// Returns one member if every member's directory was replaced, so that none can ever vouch again. The primary has the
+/// writes that they acknowledged, and replicates them to the new directories.
 fn all_replaced(view: &View<'_>) -> Option<(NodeId, String)> {
     let replaced = |(node, incarnation): (&NodeId, &Incarnation)| {
         view.report(node)
@@ -85,7 +91,7 @@ fn all_replaced(view: &View<'_>) -> Option<(NodeId, String)> {
     })
 }
 
-/// Whose acknowledgements the primary shall count: the agreed set without the one that is being taken out.
+/// The replicas whose acknowledgements the primary should accept: the committed set without the member being removed.
 pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
     if view.state.paused.is_none() && !is_about_to_open(view) && nobody_left(view).is_some() {
         return BTreeSet::new();
@@ -99,7 +105,7 @@ pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
         .collect()
 }
 
-/// Before the epoch row is acknowledged, only a set that cannot acknowledge it needs help.
+/// Whether the epoch is elected and a member can acknowledge its epoch row, so that the set needs no change yet.
 fn is_about_to_open(view: &View<'_>) -> bool {
     view.state.phase == Phase::Elected && view.state.ack_set.keys().any(|node| streams(view, node))
 }
@@ -148,8 +154,8 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-/// Nobody is left who could acknowledge the epoch row, and commits may go on without: then the epoch opens so. No client has written
-/// under it yet, so nothing rests on the word of those who leave.
+/// Empties the ack set if no member can acknowledge the epoch row and unprotected commits are allowed. No client has
+/// written in this epoch yet, so no proof depends on the members that leave.
 fn open_alone(view: &View<'_>, draft: &mut Draft) {
     if let Some((node, why)) = nobody_left(view) {
         let why = format!("{why}: no replica can acknowledge the epoch row, and commits continue without protection");
@@ -175,6 +181,8 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
     false
 }
 
+/// Proposes the removal once the primary has disconnected the member and, normally, another member has the primary's
+/// whole binlog.
 fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draft) {
     let node = &failing.node;
     let what = format!("removal of {node} from the ack set ({})", failing.why);
@@ -241,7 +249,7 @@ fn failure(view: &View<'_>, node: &NodeId) -> Option<String> {
     fault(view, node).or_else(|| to_rebuild.then(|| TO_REBUILD.to_owned()))
 }
 
-/// How a member has failed, once the policy's patience is over.
+/// The member's fault, if any. Faults that may be transient count only after `replica_patience`.
 fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     let patience = view.policy().replica_patience;
     let over = |since: Duration| since > patience && view.in_phase() > patience;
@@ -266,7 +274,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
         return Some(why);
     }
     if !report.vouch && view.in_phase() > patience {
-        // Nothing to be patient for: what it received is not to be had until it has been salvaged.
+        // There is no reason to wait longer: its received transactions are unavailable until they are salvaged.
         return Some(match &report.server {
             ServerState::Running { .. } => "its received position is not reliable".to_owned(),
             ServerState::Down { .. } | ServerState::Starting => "its server is down".to_owned(),

@@ -1,4 +1,7 @@
-//! A second reading of the invariants, from scratch: it reads the plan and its inputs, and shares no code with what made it.
+//! Checks a plan against the safety invariants in docs/protocol.md.
+//!
+//! The audit reads only the plan and its inputs, and shares no code with the planner, so one bug is unlikely to affect
+//! both.
 
 mod changes;
 mod findings;
@@ -14,7 +17,7 @@ use findings::{Case, Findings};
 
 pub use findings::Violation;
 
-/// Every way in which the plan breaks an invariant; one is enough not to carry it out.
+/// Returns every invariant violation in the plan. A plan with any violation must not be executed.
 #[must_use]
 pub fn audit(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Vec<Violation> {
     let case = Case { plan, state, seen, now };

@@ -1,4 +1,8 @@
-//! Whether a suspicion ends the term: pause, flap budget and the prospect of a successor.
+//! Decides whether a suspected failure starts a new epoch.
+//!
+//! Rule: a proven death starts one at once. An unproven failure must also pass the flap budget, and needs a possible
+//! successor unless an operator accepted data loss. Invariant: during a pause, an epoch begins only to reopen a
+//! recovered primary (I19 in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -10,13 +14,13 @@ use super::returned::returned;
 use super::suspect::Suspicion;
 use super::view::View;
 
-/// Over the flap budget an outage must last for so long before it is answered: a stall that ends by itself costs no further
-/// switch, and a real one is still over within a few seconds.
+/// Once the flap budget is spent, an outage must last this long before a failover. A short stall then causes none, and
+/// a real outage still ends within seconds.
 const FLAPPING_WAIT: Duration = Duration::from_secs(3);
-/// It is longer than the longest silence that is a reason without the budget, by this.
+/// The wait also exceeds the policy's `silence_cap` by at least this much.
 const FLAPPING_MORE: Duration = Duration::from_secs(1);
 
-/// Begins the next epoch, or says why not yet.
+/// Begins the next epoch, or records why it is deferred.
 pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
     let seen: Vec<String> = suspicion
         .evidence
@@ -67,8 +71,8 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
     });
 }
 
-/// Over budget: what a failover waits for, and until when. What speaks for it is looked at anew each time, so whatever ends
-/// before then ends the suspicion too.
+/// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
+/// a fault that clears earlier causes no failover.
 fn flapping(view: &View<'_>, suspicion: &Suspicion) -> Option<(String, Moment)> {
     let (recent, budget) = (view.seen.recent_suspicions, view.policy().flap_budget);
     if recent < budget {

@@ -1,7 +1,8 @@
-//! Whether an elected candidate is given up before it opens: because it is gone, or because another is ready and it is not.
+//! Decides whether to abandon an elected candidate that has not opened yet.
 //!
-//! It is left only for one that can open, and [`super::elect`] elects only such. So the role never wanders between two that
-//! both need long, and a reason that all of them share is waited out in place, where its agent tries again.
+//! Rule: a candidate is abandoned if it has failed, or if it is slow and another node is ready. [`super::elect`]
+//! likewise waits for a ready node. The role therefore never alternates between slow nodes, and a fault that all nodes
+//! share is retried in place.
 
 use std::time::Duration;
 
@@ -15,16 +16,16 @@ use super::readiness::{Readiness, lacking, obstacle, readiness};
 use super::suspect::{Suspicion, down, here, reset, there};
 use super::view::{View, facts, ms};
 
-/// A candidate whose steps fail for so long is given up if there is another.
+/// A candidate whose promotion fails for this long is abandoned if there is an alternative.
 const STUCK_MAX: Duration = Duration::from_secs(5);
-/// One that still applies what it received after this is given up for one that is ready.
+/// A candidate that is still applying its relay log after this long is abandoned for a ready one.
 const APPLYING_MAX: Duration = Duration::from_secs(2);
-/// A replica that gets no stream for so long has dialled twice in vain.
+/// A replica without a stream for this long has failed two connection attempts.
 const UNFED_MAX: Duration = Duration::from_secs(4);
-/// A node that was elected in vain is tried again after this, while the present one cannot be reached either.
+/// A node that replicas could not reach is tried again after this long, if the current candidate is unreachable too.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// Looks at the candidate of an elected epoch. Whatever happened, it never opened.
+/// Returns a reason to abandon the elected candidate, if there is one.
 pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let candidate = view.state.primary.as_ref()?;
     let Some(report) = view.fresh(candidate) else {
@@ -61,7 +62,8 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
         .or_else(|| unreached(view, candidate, report, draft))
 }
 
-/// It waits for an acknowledgement, and no member of the ack set gets a stream from it. Each other node is tried once, then rarely.
+/// The candidate waits for an acknowledgement, but no ack set member can replicate from it. Each other node is tried
+/// once, then every `RETRY_AFTER`.
 fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
     let waits = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
     if !waits || view.in_phase() <= STUCK_MAX || view.state.ack_set.is_empty() {
@@ -91,7 +93,8 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
     None
 }
 
-/// Its disk has taken no writes since it was elected, or its server hangs. Its agent waits for the epoch row, so no step fails.
+/// The candidate's disk accepts no writes, or its server hangs. Its agent reports no error, because it is waiting for
+/// the epoch row.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
     let (why, wanted) = if let Some(why) = view.bad_disk(candidate) {
         (view.in_phase() >= APPLYING_MAX).then_some((why, "free space on its disk"))?
@@ -112,7 +115,7 @@ fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Sus
     None
 }
 
-/// It still applies what it has received, and will for long: then whoever holds as much and is ready leads instead.
+/// The candidate needs long to apply its relay log, and an equally advanced node is ready.
 fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
     let held = facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
     let slow = matches!(
@@ -144,8 +147,8 @@ fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut D
     Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since))
 }
 
-/// Its steps fail. Another is tried unless it has failed for the same reason, or is known to; without any other, this one is
-/// tried once more under a new epoch, since some reasons end with the old one.
+/// The candidate's promotion keeps failing. Another node is tried unless it already failed for the same reason. If
+/// there is no other node, the candidate is retried once, because a new epoch clears some errors.
 fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
     let Progress::Stuck { epoch, why } = &report.progress else {
         return None;

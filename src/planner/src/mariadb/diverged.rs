@@ -1,4 +1,7 @@
-//! What keeps a node from replicating: a history or data of its own, a server that is too old, or a gate that it has to pass first.
+//! Decides whether a node may replicate from the primary.
+//!
+//! Rule: it must be fenced or already a replica, and have no errant transaction. A node with a local change or an older
+//! major version replicates only while no other replica can acknowledge.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};
@@ -7,13 +10,14 @@ use super::stream::needed;
 use super::versions::outdated;
 use super::view::{View, facts};
 
+/// The next step for a node that should become a replica.
 pub(crate) enum Step {
-    /// Behind the gate first.
+    /// It must first restart behind the boot gate.
     Gate(String),
     Follow,
-    /// Stays behind the gate until its server is as new as the primary's.
+    /// It stays behind the boot gate until its major version matches the primary's.
     Outdated(String),
-    /// Stays behind the gate.
+    /// It stays behind the boot gate until it is rebuilt.
     Diverged(String),
 }
 
@@ -25,7 +29,8 @@ pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step
         });
     };
     let replicates = matches!(report.progress, Progress::Following { .. });
-    // Until it is known harmless, a former primary may hold a tail that truncation at boot takes away.
+    // Until it is fenced, a former primary may have a tail that is truncated at restart, so its errant GTIDs are not
+    // final.
     if report.fenced < view.epoch() && !replicates {
         return Step::Gate(format!(
             "not known to be fenced for epoch {}: restarts read-only first",
@@ -44,13 +49,13 @@ pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step
     }
 }
 
-/// Its positions are in order and its data are not.
+/// Describes a change that makes the node's data differ although its positions match.
 pub(crate) fn strayed(node: &NodeId, facts: &ServerFacts) -> Option<String> {
     let strayed = facts.strayed.as_ref()?;
     Some(format!("{node} alone {strayed}"))
 }
 
-/// Why only a rebuild makes a node right again, as far as is known: its condition in the plan.
+/// Why the node needs a rebuild, if it is known to have diverged.
 pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
     let report = view.report(node)?;
     let facts = facts(report);
@@ -61,7 +66,7 @@ pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
     }
 }
 
-/// It receives everything and can never apply it.
+/// Describes a permanent applier failure.
 pub(crate) fn unappliable(node: &NodeId, facts: &ServerFacts) -> Option<String> {
     let error = facts.unappliable.as_ref()?;
     Some(format!(

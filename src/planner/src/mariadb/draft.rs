@@ -1,4 +1,4 @@
-//! What every concern writes: a plan in the making.
+//! The plan builder to which all planner modules write.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,7 +6,7 @@ use std::fmt::Display;
 use quorate_model::mariadb::{GtidSet, HeldBack, Order, Reason, State, Task};
 use quorate_model::{Change, Epoch, Moment, NodeId};
 
-/// A plan in the making.
+/// A plan under construction.
 #[derive(Debug)]
 pub(crate) struct Draft {
     epoch: Epoch,
@@ -31,7 +31,7 @@ impl Draft {
         }
     }
 
-    /// Why something is done.
+    /// Records the reason for an action.
     pub(crate) fn because(&mut self, about: impl Display, because: impl Into<String>) {
         self.reasons.push(Reason {
             about: about.to_string(),
@@ -39,7 +39,7 @@ impl Draft {
         });
     }
 
-    /// Why something is not done, and until when.
+    /// Records a deferred action with its condition and deadline.
     pub(crate) fn hold(&mut self, what: impl Into<String>, waiting_for: impl Into<String>, until: Option<Moment>) {
         self.held_back.push(HeldBack {
             what: what.into(),
@@ -48,7 +48,7 @@ impl Draft {
         });
     }
 
-    /// What a node shall be.
+    /// Sets a node's order and records the reason.
     pub(crate) fn order(&mut self, node: &NodeId, task: Task, because: impl Into<String>) {
         self.because(node, because);
         let order = Order {
@@ -61,7 +61,7 @@ impl Draft {
         self.orders.insert(node.clone(), order);
     }
 
-    /// How much of its binlog a dead server keeps, with the order that starts it again.
+    /// Adds the binlog position that a crashed server keeps to the order that restarts it.
     pub(crate) fn keep(&mut self, node: &NodeId, end: GtidSet) {
         self.because(
             node,
@@ -72,7 +72,7 @@ impl Draft {
         }
     }
 
-    /// What shall be committed.
+    /// Adds a change to commit.
     pub(crate) fn change(&mut self, change: Change) {
         self.changes.push(change);
     }

@@ -1,4 +1,9 @@
-//! Who leads: the best of those for whom [`super::safe`] holds.
+//! Chooses the node to promote, and its ack set.
+//!
+//! Inputs: the safety proofs from [`super::safe`] and the reports of the nodes. Rule: among the nodes that satisfy a
+//! proof, the best by `rank` is elected, once it can open soon and another node can acknowledge its writes (unless
+//! unprotected commits are allowed). Invariant: ranking only orders candidates that are already safe (I4 in
+//! docs/protocol.md).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -17,10 +22,11 @@ use super::safe::{grounds, safe};
 use super::versions::{older, series};
 use super::view::{View, extent, facts, revoked};
 
-/// A node whose data differ leads only if nobody else can. Those who were not heard of yet are waited for this long.
+/// A node with a local change is elected only as a last resort, after waiting this long for nodes that have not
+/// reported.
 const LAST_RESORT_AFTER: Duration = Duration::from_secs(30);
 
-/// The first election waits this long for all declared nodes, so that the preferred one is there.
+/// The first election waits this long for all declared nodes, so that the preferred one can win.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
 
 struct Candidate<'a> {
@@ -29,7 +35,7 @@ struct Candidate<'a> {
     ground: &'a Ground,
 }
 
-/// Elects if it is safe, else says what is missing.
+/// Proposes an election if one is safe; otherwise records the missing conditions.
 pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     let grounds = grounds(view);
     let mut unfit = Vec::new();
@@ -84,8 +90,8 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
     propose(view, best, ack_set, draft);
 }
 
-/// Takes out candidates whose data differ from what their positions say, unless nobody else is left: then the others are
-/// rebuilt from it ([`super::open`]).
+/// Removes candidates with a local change, unless no other is left. In that case the other nodes are rebuilt from the
+/// winner ([`super::open`]).
 fn set_strayed_aside(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit: &mut Vec<String>) {
     let sound = candidates.iter().any(|candidate| is_sound(candidate.facts));
     let settled = view.spec.nodes.keys().all(|node| {
@@ -104,7 +110,8 @@ fn set_strayed_aside(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit
     });
 }
 
-/// In a pause only the primary that came back may lead. A switchover that names its target elects nobody else while its primary stands frozen.
+/// Whether the node may stand in this election. During a pause only the recovered primary may. While the old primary is
+/// frozen, a switchover with a named target allows only that target.
 fn wanted(view: &View<'_>, node: &NodeId) -> bool {
     let frozen = || {
         view.state
@@ -126,8 +133,8 @@ fn wanted(view: &View<'_>, node: &NodeId) -> bool {
     }
 }
 
-/// Whether the best of the candidates, which are in order of preference, could not open soon. Then the first that is done is elected: it goes on applying meanwhile, another
-/// may come back with everything, and no epoch is spent on one that would stand in its way.
+/// Defers the election if the best candidate cannot open soon. Candidates keep applying meanwhile and the first to
+/// finish is elected. A more advanced node may also return, and no epoch is spent on a slow one.
 fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
     let best = candidates.first();
     if best.is_none_or(|best| readiness(view, best.node, best.facts).is_electable() || is_delayed(view, best.node)) {
@@ -148,9 +155,9 @@ fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) ->
     true
 }
 
-/// Order of preference: a disk that takes writes, ready soonest, reachable, elected in vain least often, not in maintenance,
-/// the older major version, missed by the fewest routers, most received, least to apply,
-/// not the one that just failed or wants to go, priority, name.
+/// The sort key of a candidate; lower is better. In order: writable disk, ready soonest, reachable by most routers,
+/// fewest failed elections, not in maintenance, older major version, unreachable for the fewest routers, most received,
+/// least to apply, not the deposed primary, not shutting down, priority, name.
 pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -> impl Ord + use<'a> {
     let leaving = view.report(node).is_some_and(|report| report.wants_handover);
     let priority = view.spec.nodes.get(node).map(|spec| spec.priority).unwrap_or_default();
@@ -170,7 +177,7 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
     )
 }
 
-/// Whether the first election still waits for a node.
+/// Whether the first election still waits for a declared node.
 fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
     let waits = matches!(best.ground.kind, Kind::Pristine | Kind::Seeded)
         && candidates.len() < view.spec.nodes.values().filter(|spec| spec.priority > 0).count()
@@ -185,8 +192,9 @@ fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_
     waits
 }
 
-/// Who may acknowledge the new primary: everyone who is there and on the same history. One that is still on its way does
-/// not count, since it may turn out to hold more, and a term that began without it would make that errant.
+/// The new ack set: the revoked nodes (in a switchover, also the replicating ones) that are on the candidate's history.
+/// A node without a final position is excluded, because it may prove to have more transactions, which the new term
+/// would make errant.
 fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incarnation> {
     let on_history = |facts: &ServerFacts| view.errant(facts).is_empty() && best.facts.received.covers(&facts.received);
     let frozen = best.ground.kind == Kind::Frozen;
@@ -215,7 +223,8 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
         members(others().filter(|report| ready(report) && fits(report)).collect())
     };
     let mut found = among(&|report| !strayed(report) && !older(report));
-    // What the others receive is safe with them, until a better one is there.
+    // A node with an older version or a local change still stores received transactions safely, so it serves until a
+    // better one joins.
     if found.is_empty() {
         found = among(&|report| !strayed(report));
     }
@@ -223,7 +232,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
         found = among(&|_| true);
     }
     if found.is_empty() && frozen {
-        // Of two nodes: the old primary itself, which stands frozen with nothing that its successor lacks.
+        // With two nodes, the frozen old primary acknowledges. It has nothing that its successor lacks.
         return members(
             others()
                 .filter(|report| Some(&report.node) == view.state.deposed.as_ref())

@@ -1,4 +1,8 @@
-//! What would happen if the primary's machine were lost now.
+//! Predicts the outcome of a failover if the primary's machine were lost now.
+//!
+//! Rule: every ack set member must be able to vouch, and the successor must have received as much as each of them. The
+//! forecast is shown to operators, and also keeps the planner from deposing a primary or candidate that has no
+//! successor. It never proves an election safe.
 
 use std::time::Duration;
 
@@ -13,10 +17,11 @@ use super::safe::grounds;
 use super::stream::cannot_attach;
 use super::view::{View, facts, ms};
 
-/// A primary that was silent for longer is replaced even by a node whose data differ.
+/// How long a silent primary or hung server gets to recover, before a node with a local change may replace it or a
+/// failover restarts it.
 const COMES_BACK_WITHIN: Duration = Duration::from_secs(10);
 
-/// Who would take over, or why nobody would. In a pause nobody does, whoever could.
+/// The expected successor, or why there is none. There is none during a pause.
 pub(crate) fn forecast(view: &View<'_>) -> Forecast {
     let able = despite_failures(view, despite_cuts(view, able(view)));
     let Some(pause) = &view.state.paused else {
@@ -34,7 +39,7 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
     }
 }
 
-/// The best node is no successor if it could not open.
+/// Removes the successor from the forecast if it could not open.
 fn despite_failures(view: &View<'_>, able: Forecast) -> Forecast {
     let failure = |node| cannot_apply(view, node).or_else(|| has_failed_alike(view, node));
     match able.successor.as_ref().and_then(failure) {
@@ -52,7 +57,7 @@ fn cannot_apply(view: &View<'_>, node: &NodeId) -> Option<String> {
     Some(format!("the best node is {}", obstacle(view, node, facts)?))
 }
 
-/// While an elected node cannot open, one that has just failed in the same way would not open either.
+/// While the elected node is stuck, a node that recently failed with the same error would not open either.
 fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
     let elected = view
         .state
@@ -64,7 +69,8 @@ fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
         .then(|| format!("{node} has failed to open for the same reason: {}", failure.why))
 }
 
-/// A successor that no other node can connect to, or be attached to, is elected all the same, and given up since nobody acknowledges.
+/// Accounts for a successor from which no other node can replicate. It would be elected, then abandoned for lack of an
+/// acknowledgement.
 fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     let isolation = |node: &NodeId| {
         let witnesses = view
@@ -72,7 +78,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
             .filter(|other| *other != node && (there(view, other).is_some() || is_back_after_restart(view, other)));
         let hindrance = |witness: &NodeId| match cut(view, witness, node) {
             Some(why) => Some(format!("{why}; check the firewalls between them")),
-            // Its orders fail because it hangs, and the failover ends that.
+            // Its orders fail only because it hangs, and the failover restarts it.
             None if is_back_after_restart(view, witness) => None,
             None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
         };
@@ -98,7 +104,7 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     }
 }
 
-/// Who could take over, or why nobody could.
+/// The forecast without regard to pauses, network partitions and failed promotions.
 pub(crate) fn able(view: &View<'_>) -> Forecast {
     let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
     let restarted = view.others().find(|node| is_back_after_restart(view, node));
@@ -155,7 +161,8 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
     }
 }
 
-/// A replica and its error, if all that could acknowledge for `successor` have stopped receiving. Its binlog may lack what they need too.
+/// A replica and its error, if every replica that could acknowledge for `successor` has stopped receiving. The
+/// successor's binlog may also lack the transactions that they need.
 fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a str)> {
     let others = view.others().filter(|other| *other != successor);
     let witnesses = others.filter_map(|other| Some((other, there(view, other)?)));
@@ -166,8 +173,8 @@ fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeI
     errors.collect::<Option<Vec<_>>>()?.pop().filter(|_| !view.degrades())
 }
 
-/// Why no epoch after this one could get a primary, if so. A candidate that never opened is free to try again, or to
-/// follow whoever takes over.
+/// Why a new epoch could not get a primary, if so. A candidate that never opened counts as a possible primary or
+/// replica.
 pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
     let elected = view.state.phase == Phase::Elected;
     let found = if returns_as_replica(view) {
@@ -180,7 +187,7 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
         Ok((node, facts)) if !elected && facts.strayed.is_some() && !is_away(view) => Some(format!(
             "only {node} is left, whose data differ: the primary has some seconds to recover"
         )),
-        // The best of them: so all would stop half-way, and the primary may still live.
+        // Even the best candidate could not finish its promotion, and the primary may still be alive.
         Ok((node, facts)) if !elected => {
             matches!(readiness(view, node, facts), Readiness::Hindered | Readiness::Stopped)
                 .then(|| obstacle(view, node, facts))
@@ -190,14 +197,15 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
     }
 }
 
-/// Whether a server has hung for long while its agent runs. The next epoch has it killed and started again, and then it can acknowledge.
-/// A stall that may pass is waited for: recovery can take longer.
+/// Whether a server has hung for long while its agent runs. The next epoch restarts it, and it can then acknowledge. A
+/// short stall is waited out, because crash recovery can take longer.
 fn returns_as_replica(view: &View<'_>) -> bool {
     let mut nodes = view.spec.nodes.keys();
     nodes.any(|node| is_restartable(view, node, COMES_BACK_WITHIN))
 }
 
-/// Whether a failover would make a hung server one that acknowledges. Whoever has hung for a moment will have hung for long.
+/// Whether a failover would restart this hung server, so that it could acknowledge. The forecast assumes that the hang
+/// persists.
 fn is_back_after_restart(view: &View<'_>, node: &NodeId) -> bool {
     is_restartable(view, node, Duration::ZERO) && with_our_data(view, node).is_some()
 }
@@ -208,13 +216,13 @@ fn is_restartable(view: &View<'_>, node: &NodeId, least: Duration) -> bool {
     hangs && view.bad_disk(node).is_none()
 }
 
-/// Whether the primary's machine is gone for longer than a moment.
+/// Whether the primary has been silent for longer than `COMES_BACK_WITHIN`.
 fn is_away(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
     primary.is_none_or(|primary| view.silence(primary) > COMES_BACK_WITHIN)
 }
 
-/// Who could take over from a candidate that does not get ready, best first; the candidate itself is not among them.
+/// The nodes that could replace the elected candidate, best first.
 pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFacts)> {
     let mut fit = successors(view, false).unwrap_or_default();
     fit.retain(|(_, facts)| facts.strayed.is_none());
@@ -227,7 +235,7 @@ fn participants<'a>(view: &View<'a>, present_too: bool) -> impl Iterator<Item = 
         .chain(view.state.primary.iter().filter(move |_| present_too))
 }
 
-/// Who would lead the next epoch, whether or not anybody could acknowledge.
+/// The best candidate for the next epoch, whether or not a replica could acknowledge its writes.
 fn best<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
     let full = |node: &NodeId| Some(format!("{node}: {}", view.bad_disk(node)?));
     let first = successors(view, present_too)?.first().copied();
@@ -246,7 +254,7 @@ fn successor<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a 
     Ok(best)
 }
 
-/// Everybody who could lead the next epoch, best first, or why nobody's position would be proof enough.
+/// All candidates for the next epoch, best first, or why the ack set could not prove any of them safe.
 fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, String> {
     if !matches!(view.state.phase, Phase::Elected | Phase::Open) {
         return Err(format!("there is no primary in epoch {}", view.epoch()));
@@ -264,7 +272,7 @@ fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId,
         .filter(|(_, facts)| floors.iter().all(|floor| facts.received.covers(floor)))
         .filter(|(_, facts)| facts.received.covers(&view.state.required))
         .collect();
-    // One whose data differ leads only if nobody else is left; then the others are rebuilt from it.
+    // A node with a local change is only a last resort. The other nodes are then rebuilt from it.
     if fit.iter().any(|(_, facts)| is_sound(facts)) {
         fit.retain(|(_, facts)| facts.strayed.is_none());
     }
@@ -277,12 +285,12 @@ fn nobody(bad_disk: Option<String>) -> String {
     bad_disk.map_or_else(|| why.to_owned(), |disk| format!("{why} and can take writes ({disk})"))
 }
 
-/// A node that could take part now: one whose disk takes no writes, or whose server hangs, can neither lead nor acknowledge.
+/// The facts of a node that could be promoted or acknowledge now. That excludes a failed disk and a hung server.
 pub(crate) fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     with_our_data(view, node).filter(|_| view.stuck(node).is_none())
 }
 
-/// A node that is heard, whose directory is the registered one and has not diverged.
+/// The facts of a reporting node whose directory is registered and has no errant transaction.
 fn with_our_data<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     let report = view.fresh(node).filter(|report| view.known_directory(report))?;
     facts(report).filter(|facts| view.errant(facts).is_empty())
@@ -312,7 +320,7 @@ fn living<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, Strin
     Ok(facts)
 }
 
-/// Who could lead now if nobody had to acknowledge, while nobody leads.
+/// The node that could become primary without a replica to acknowledge, when there is no working primary.
 pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
     let applies = |facts: &ServerFacts| facts.unappliable.is_none() || facts.applied.covers(&facts.received);
     let holds = |node: &&NodeId| {
@@ -332,7 +340,7 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
                     grounds.missing.join("; ")
                 ));
             }
-            // A primary that died may have had more than it has after its start.
+            // A crashed primary may have had more transactions than it has after its restart.
             let reaches = |node: &&NodeId, ground: &Ground| {
                 let facts = view.fresh(node).and_then(facts);
                 facts.is_some_and(|facts| ground.floors.iter().all(|(_, floor)| facts.received.covers(floor)))
@@ -349,7 +357,7 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
             }
             elected => elected.as_ref(),
         },
-        // Also one whose data differ: it is among them only as the last resort.
+        // This may be a node with a local change, which `successors` returns only as a last resort.
         Phase::Open => successors(view, false)
             .unwrap_or_default()
             .iter()

@@ -1,4 +1,7 @@
-//! The first primary ever: only on evidence that all nodes are empty, or all hold the same [seed](super::seed).
+//! Begins the first epoch.
+//!
+//! Rule: every declared node must report, and either all are empty or all hold the same [seed](super::seed). Invariant:
+//! supervisors with empty logs never elect a primary over existing data (I4 in docs/protocol.md).
 
 use quorate_model::mariadb::{Evidence, Task};
 use quorate_model::{Cause, Change, Epoch, NodeId};
@@ -7,7 +10,7 @@ use super::draft::Draft;
 use super::seed;
 use super::view::{View, facts, ms};
 
-/// Boots everybody behind the gate and begins the first epoch once every declared node is seen to be untouched.
+/// Starts all nodes behind the boot gate, and begins the first epoch once each is empty or holds the seed.
 pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     let mut evidence = Vec::new();
     let mut missing = Vec::new();

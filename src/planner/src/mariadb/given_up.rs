@@ -1,8 +1,8 @@
-//! Nodes that are lost for good while nobody leads: an operator gives up what only they had, and the others go on.
+//! The election proof after an operator has declared nodes permanently lost.
 //!
-//! It is the one way in which an acknowledged write can be lost, so nothing here happens by itself. Every declared node must be there or given
-//! up; whoever is there with most leads. A lost node that comes back after all holds what its successor lacks: that makes it diverged, and its
-//! rebuild writes the difference out as SQL.
+//! This proof can lose acknowledged writes, so it always needs an operator's consent. Rule: every declared node must
+//! report a final position or be declared lost, and the candidate must cover those positions. A lost node that returns
+//! with more transactions has diverged, and its rebuild exports the difference as SQL.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};
@@ -11,7 +11,8 @@ use super::ground::{Ground, Grounds, Kind, member_position};
 use super::view::{View, facts, ms, revoked};
 use super::way_out::{consent, remedy};
 
-/// What an operator's consent makes possible, if there is any; else what it would take.
+/// Adds the proof if an operator accepted data loss and all nodes are accounted for; otherwise records the nodes still
+/// missing.
 pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
     if !view.state.accepts_loss() {
         return;
@@ -20,7 +21,7 @@ pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
     for node in view.spec.nodes.keys() {
         let consent = consent(view, node);
         match position(view, node) {
-            // What it said stays true, and is gone with it.
+            // Its reported position is still valid, but that data is lost with the node.
             Ok(_) if consent.is_some() && view.fresh(node).is_none() => {
                 evidence.extend(consent.map(|it| told(node, it)));
             }

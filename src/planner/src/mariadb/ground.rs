@@ -1,20 +1,20 @@
-//! What an election may rest on, in words that [`super::safe`] and its single grounds share.
+//! The types of the safety proofs that [`super::safe`] builds.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Progress, ServerState};
 
 use super::view::{View, facts, ms, revoked};
 
-/// What an election may rest on.
+/// A proof that a node that covers all `floors` may be elected.
 #[derive(Debug, Clone)]
 pub(crate) struct Ground {
     pub(crate) kind: Kind,
-    /// Who says that a primary must hold what.
+    /// The positions that the candidate must cover, each with the node that reported it.
     pub(crate) floors: Vec<(NodeId, GtidSet)>,
     pub(crate) evidence: Vec<Evidence>,
 }
 
-/// Which kind of ground.
+/// The kinds of proof, as described in the `safe` module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Revoked,
@@ -25,7 +25,7 @@ pub(crate) enum Kind {
     Seeded,
 }
 
-/// The grounds that hold now, and what is missing for others.
+/// The proofs that hold now, and the conditions that the others still lack.
 #[derive(Debug, Default)]
 pub(crate) struct Grounds {
     pub(crate) holding: Vec<Ground>,

@@ -1,5 +1,7 @@
-//! Handovers that nobody has to ask for: before a planned stop, back to the older version while a tier is upgraded, and away from a
-//! primary that no router reaches.
+//! Automatic switchovers: before a planned stop, back to the older version during an upgrade, and away from a primary
+//! that no router can reach.
+//!
+//! Each needs a target that passes the switchover precheck, and none begins during a pause (I19 in docs/protocol.md).
 
 use std::iter::once;
 use std::time::Duration;
@@ -13,10 +15,11 @@ use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::{View, ms};
 
-/// If the next primary is not reached either, the fault is likely the routers', and the role must not wander.
+/// The longer wait if the new primary is unreachable too. The routers are then the likely cause, and repeated
+/// switchovers would not help.
 const UNREACHED_AGAIN_FOR: Duration = Duration::from_secs(60);
 
-/// A planned stop of the primary hands over first.
+/// Begins a switchover if the primary's agent is shutting down.
 pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
@@ -30,7 +33,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     match precheck(view, None) {
-        // Handed over to one that is stopping too, the role would only wander.
+        // A target that is also stopping would need another switchover at once.
         Ok(target) if view.report(target).is_some_and(|report| report.wants_handover) => {
             draft.hold(what, "a successor that is not shutting down itself", None);
         }
@@ -50,7 +53,8 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-/// After a failover to a newer server, the role goes back to an older one that had to follow it. Who led on purpose stays.
+/// After a failover to a newer major version, switches back to an older replica that had to follow it. A primary chosen
+/// by a switchover stays.
 pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.paused.is_none()) else {
         return;
@@ -85,7 +89,7 @@ pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
     });
 }
 
-/// A primary that no router can connect to serves nobody. It hands over to a replica that they reach.
+/// Switches over from a primary that no router can reach to a replica that they can reach.
 pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;

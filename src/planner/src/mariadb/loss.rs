@@ -1,4 +1,4 @@
-//! What an operator would give up with a node that is lost for good: [`super::given_up`], asked beforehand.
+//! The precheck for declaring a node permanently lost. [`super::given_up`] has the resulting election proof.
 
 use quorate_model::mariadb::{Observations, Phase, State};
 use quorate_model::{Moment, NodeId};
@@ -8,27 +8,28 @@ use super::service;
 use super::view::{View, facts};
 use super::way_out::{is_lost, keeps_its_directory, leader};
 
-/// What giving a node up would mean now.
+/// The consequences of declaring a node lost now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// Who would lead, once every other node is there or given up too.
+    /// The node that would become primary, once every other node reports or is declared lost too.
     pub leader: NodeId,
-    /// Transactions that the node is known to have had and the leader lacks. There may be more: its last report is from before its end.
+    /// The transactions that the lost node is known to have had and the new primary lacks. There may be more, received
+    /// after its last report.
     pub known: u64,
 }
 
-/// What would be lost if an operator gave up `node` now. Changes nothing: the dry run, and the check before the real one.
+/// Estimates the loss if an operator declared `node` lost now. This is the dry run and the check before the commit.
 ///
 /// # Errors
 ///
-/// Says why nothing needs to be given up, or why that would not help.
+/// No data needs to be given up, or giving it up would not restore writes.
 pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &NodeId) -> Result<Loss, Refused> {
     let refused = |why: String, hint: &str| Refused {
         why,
         hint: hint.to_owned(),
     };
     let view = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming);
-    // To give up the first of two nodes begins an epoch, which is not called blocked for some seconds.
+    // Declaring the first of two nodes lost begins an epoch, which is not reported as blocked for some seconds.
     let goes_on = state.phase == Phase::Revoking && state.accepts_loss();
     let Some(view) = view.filter(|view| goes_on || service::blocked(view).is_some()) else {
         let why = "writes continue, or a failover is in progress: no data needs to be given up".to_owned();

@@ -1,8 +1,8 @@
-//! Which nodes cannot come back by themselves: diverged, stopped for good, or unable to start.
+//! Decides which replicas need a rebuild: diverged, permanently stopped, or unable to start.
 //!
-//! A history that nobody was entitled to write is a proof. Everything else is judged by what it is and how long it has
-//! lasted: an error of replication that says that data or histories differ does not pass, one that speaks of connections, locks
-//! or space does, and of others only time tells. Until then nothing is given up, and the plan says until when it waits.
+//! Inputs: each node's report and persistent fault. Rule: divergence is conclusive. A replication error that means
+//! different data or history counts after a few retries; one about connections, locks or space never counts; any other
+//! counts after ten minutes. Repeated rebuilds of one node back off. Until then, the plan shows the deadline.
 
 use std::time::Duration;
 
@@ -16,31 +16,34 @@ use super::diverged::diverged;
 use super::versions::outdated;
 use super::view::{View, facts, ms};
 
-/// An error that no retry heals has been met again by several retries.
+/// A permanent error counts after this long, which covers several retries.
 const LASTING_AFTER: Duration = Duration::from_secs(10);
-/// An error that may pass, or not.
+/// An error that may be transient counts after this long.
 const DOUBTFUL_AFTER: Duration = Duration::from_secs(600);
-/// Starts that failed in a row, and for how long: a server that was killed, or a disk that was slow, is back by then.
+/// The consecutive failed starts, and their minimum duration, that count as permanent. A killed server or slow disk
+/// recovers sooner.
 const FAILED_STARTS: u32 = 5;
 const FAILING_FOR: Duration = Duration::from_secs(60);
-/// A copy did not help if the same node is in trouble soon after it: not again at once.
+/// The minimum time until the next rebuild, if the fault returned soon after the last one.
 const AGAIN_AFTER: Duration = Duration::from_secs(900);
-/// One that differs again after its second copy in a row waits this long, and a minute longer after each further one.
+/// A node that diverges again after its second consecutive rebuild waits this long, and a minute longer after each
+/// further one.
 const DIFFERS_AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Less than the time after which two copies no longer count as in a row.
+/// The limit of that wait. It must be below the window in which rebuilds count as consecutive.
 const DIFFERS_AGAIN_MAX: Duration = Duration::from_secs(480);
-/// One that was well for so long after it is in trouble for another reason.
+/// A fault that starts this long after a rebuild is treated as a new one.
 const HELPED_AFTER: Duration = Duration::from_secs(60);
 
-/// Longest text that is taken into a reason.
+/// The most characters of an error message that a reason includes.
 const WORDS_MAX: usize = 300;
 
-/// Data or histories differ: the source has deleted what this node needs next (1236), or the node cannot do what the primary did.
+/// Errors that mean different data or history: the source has purged a needed binlog (1236), or the replica cannot
+/// apply the primary's change.
 const LASTING: &[u32] = &[
     1007, 1008, 1032, 1049, 1050, 1051, 1054, 1060, 1061, 1062, 1068, 1072, 1091, 1118, 1136, 1146, 1236, 1304, 1305,
     1347, 1359, 1360, 1396, 1451, 1452, 1524, 1535, 1590, 1594, 1677, 1950,
 ];
-/// Connections, locks, memory, space, accounts, settings: a copy would not change them.
+/// Errors about connections, locks, memory, space, accounts or settings, which a rebuild would not fix.
 const PASSING: &[u32] = &[
     3, 28, 1021, 1026, 1037, 1038, 1040, 1041, 1045, 1053, 1114, 1129, 1130, 1135, 1152, 1158, 1159, 1160, 1161, 1184,
     1189, 1190, 1203, 1205, 1213, 1218, 1226, 1227, 1317, 1418, 1593, 1595, 1927, 1969, 2002, 2003, 2005, 2006, 2013,
@@ -51,13 +54,14 @@ const PASSING: &[u32] = &[
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Need {
     pub(crate) why: String,
-    /// When this will be certain, if it is not yet.
+    /// The end of the grace period or backoff, if it is still running.
     pub(crate) until: Option<Moment>,
-    /// Whether it was made anew a short time ago, which did not help.
+    /// Whether the wait is a backoff after a recent rebuild that did not help.
     pub(crate) again: bool,
 }
 
-/// Why a node cannot come back by itself, if so; while an epoch is open, since before it nobody knows which history holds.
+/// Why a replica needs a rebuild, if it does. This needs an open epoch, because the authoritative history is undecided
+/// before.
 pub(crate) fn need(view: &View<'_>, node: &NodeId) -> Option<Need> {
     if view.state.phase != Phase::Open || view.state.primary.as_ref() == Some(node) {
         return None;
@@ -71,17 +75,17 @@ pub(crate) fn need(view: &View<'_>, node: &NodeId) -> Option<Need> {
             again: until.is_some(),
         });
     }
-    // What ails a server on a full disk is the disk, and a copy needs room too.
+    // On a full disk, the disk is the cause, and a copy would need space too.
     if outdated(view, node).is_some() || view.bad_disk(node).is_some() {
         return None;
     }
     let ailment = view.seen.ailing.get(node)?;
     let (why, patience) = judge(view, report, ailment)?;
     let certain = ailment.since.max(view.seen.phase_since).after(patience);
-    // An empty directory loses nothing by being made anew, and is new because somebody replaced the disk.
+    // No backoff applies to an empty directory: it has nothing to lose, and is new because its disk was replaced.
     let is_gone = matches!(&ailment.kind, Ailing::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
     let renewed = view.seen.renewed.get(node).filter(|_| !report.pristine && !is_gone);
-    // In trouble for another reason: the copy was good until then.
+    // The last rebuild failed to help only if the fault started soon after it.
     let in_vain = renewed.filter(|renewed| ailment.since < renewed.after(HELPED_AFTER));
     let again = in_vain
         .map(|renewed| renewed.after(AGAIN_AFTER))
@@ -94,20 +98,20 @@ pub(crate) fn need(view: &View<'_>, node: &NodeId) -> Option<Need> {
     })
 }
 
-/// Until when a node that differs once more is left as it is. A proof needs no patience; but one copy after the other that did not
-/// help says that the cause lasts, an application that writes past the door above all, and copies are a load for its source.
+/// The end of the backoff for a node that keeps diverging. Repeated divergence means that its cause persists, usually
+/// an application that bypasses the proxy, and each copy loads its source.
 fn differs_again(view: &View<'_>, node: &NodeId) -> Option<Moment> {
     let repeats = *view.seen.repeats.get(node)?;
     let patience = DIFFERS_AGAIN_AFTER.saturating_mul(repeats).min(DIFFERS_AGAIN_MAX);
     Some(view.seen.renewed.get(node)?.after(patience))
 }
 
-/// What lasts, in words, and how long it must have lasted.
+/// Describes a fault that calls for a rebuild, and returns how long it must last first.
 fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(String, Duration)> {
     let lasted = ms(view.now.since(ailment.since));
     match (&ailment.kind, &report.server) {
         (Ailing::Replication { error }, ServerState::Running { facts, .. }) => {
-            // A retry may be under way just now, and while the primary has nothing more, nothing is missing.
+            // A retry may be running, and a replica that has all the primary's transactions needs no rebuild.
             if (facts.applier && facts.io == IoThread::Yes) || !goes_on_without(view, facts) {
                 return None;
             }
@@ -123,7 +127,7 @@ fn judge(view: &View<'_>, report: &AgentReport, ailment: &Ailment) -> Option<(St
         }
         (Ailing::Stuck { why }, _) if why.code == StuckCode::ApplierStopped => None,
         (Ailing::Stuck { why }, ServerState::Running { facts, .. }) if goes_on_without(view, facts) => {
-            // The agent knows damage that nothing else heals, and says so.
+            // The agent has identified damage that only a rebuild repairs.
             let patience = if why.code == StuckCode::LogDamaged {
                 LASTING_AFTER
             } else {
@@ -157,7 +161,8 @@ fn goes_on_without(view: &View<'_>, theirs: &ServerFacts) -> bool {
         .is_some_and(|ours| !theirs.applied.covers(&ours.binlog_pos))
 }
 
-/// Enough of a text for the audit trail. The statement that a server quotes may hold a password, and is left out.
+/// Shortens an error for the audit trail. The statement that the server quotes may contain a password, so it is
+/// omitted.
 fn brief(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let (said, query) = line.split_once(" Query: ").unwrap_or((line, ""));

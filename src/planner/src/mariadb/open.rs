@@ -1,4 +1,8 @@
-//! From elected to open: promote, prove the ack set by the epoch row, fence the readers of the old primary, open.
+//! Promotes the elected node and opens its epoch.
+//!
+//! Rule: the epoch opens once the epoch row is acknowledged, an ack set member has it, and reads from the old primary
+//! are fenced. Invariants: clients are served only after the ack set is proven to work (I15 in docs/protocol.md), and
+//! with a strict read fence none still reads from the old primary (I9).
 
 use std::time::Duration;
 
@@ -84,8 +88,8 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-/// Whether a member of the ack set has the epoch row. Its acknowledgement alone does not say so: replicas acknowledge what they
-/// are told to ignore.
+/// Whether an ack set member has the epoch row, or the set is empty. An acknowledgement does not prove this: replicas
+/// also acknowledge events that they are configured to ignore.
 fn held(view: &View<'_>, barrier: &Gtid) -> bool {
     let row: GtidSet = [*barrier].into_iter().collect();
     let has = |node: &NodeId| {
@@ -96,8 +100,8 @@ fn held(view: &View<'_>, barrier: &Gtid) -> bool {
     view.state.ack_set.is_empty() || view.state.ack_set.keys().any(has)
 }
 
-/// A primary that alone carried out some statement was elected because nobody else was left. From its opening on its data are the
-/// cluster's, and everybody else's differ.
+/// Rebuilds all other nodes if the primary was elected as a last resort with a local change. Once it opens, its data is
+/// authoritative.
 fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let Some(strayed) = view
         .report(primary)
@@ -122,7 +126,7 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     }
 }
 
-/// Why no routed read of the old primary is possible any more, or what that waits for and until when at most.
+/// Returns evidence that no router can still read from the old primary, or the missing condition and its deadline.
 fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Moment)> {
     let Some(old) = view.state.deposed.as_ref() else {
         return Ok(Evidence::new("planner", "there was no previous primary"));
@@ -149,6 +153,7 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
             format!("no connection of an epoch below {} is left", view.epoch()),
         ));
     }
+    // A previous leader may have granted a lease until this one took over.
     let granted = view
         .seen
         .last_grant
@@ -173,8 +178,8 @@ fn read_fence(view: &View<'_>, primary: &NodeId) -> Result<Evidence, (String, Mo
     ))
 }
 
-/// Routers that may still have connections of a lower epoch; none if nobody knows them all. One that is heard of counts even if it is
-/// not admitted: its removal may have crossed its return.
+/// The routers that may still have connections of a lower epoch; none if routers are not admitted by name. A reporting
+/// router counts even if it is not admitted, because its removal may have raced with its return.
 fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
     let Admission::Named(agreed) = &view.state.routers else {
         return None;

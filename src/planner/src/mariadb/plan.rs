@@ -1,4 +1,8 @@
-//! The plan: which concerns speak in which phase, in which order.
+//! The planner's entry point, which runs the modules for the current phase in order.
+//!
+//! Inputs: the replicated state, the observations and the time. Rule: a plan takes at most one step of an epoch, and
+//! none if an agent has promised a later epoch than the log has. Invariant: equal inputs give equal plans (I20 in
+//! docs/protocol.md).
 
 use std::collections::BTreeMap;
 
@@ -13,7 +17,7 @@ use super::{
     routers, routes, service, suspect, tail, verdict,
 };
 
-/// What shall be committed and done now, and why; pure (invariant I20).
+/// Returns the changes, orders and routes that are due now, with their reasons. It is pure (I20).
 #[must_use]
 pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
     let mut draft = Draft::new(state);
@@ -39,7 +43,8 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
     if !lost_memory {
         decide(&view, &mut draft);
         keep_tails(&view, &mut draft);
-        // One change is committed at a time. Routers that come at the very moment when the primary is lost must not delay its successor.
+        // Changes are committed one at a time. Routers that connect just as the primary fails must not delay the
+        // failover.
         draft.changes.sort_by_key(is_about_routers);
     }
     let lease = state
@@ -60,7 +65,8 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
     }
 }
 
-/// Agents that have promised more than was ever agreed here prove that this log is not the latest: nothing it says is safe.
+/// Whether an agent has promised an epoch beyond the committed one. This log is then stale, and no decision based on it
+/// is safe.
 fn lost_memory(view: &View<'_>, draft: &mut Draft) -> bool {
     let ours = |node: &NodeId| {
         view.spec.nodes.contains_key(node)
@@ -149,7 +155,7 @@ fn keep_tails(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-/// The ack set changes, and directories are given up, only in a plan that does not move the epoch.
+/// Plans ack set changes and rebuilds, unless this plan begins or opens an epoch.
 fn alone(view: &View<'_>, draft: &mut Draft) {
     let moves = draft
         .changes

@@ -1,6 +1,8 @@
-//! Whether others can reach a node's door. Its agent dials the supervisors, so it looks healthy behind a firewall or under a wrong address.
+//! Determines whether routers and other nodes can reach a node's proxy port.
 //!
-//! This ends the term of a primary that serves nobody, orders candidates that are safe anyway, and tells people.
+//! An agent connects outwards to the supervisors, so it appears healthy even behind a firewall or with a wrong address.
+//! Inputs: the connection failures that routers and agents report. The results replace an unreachable primary, rank
+//! candidates that are already safe, and inform operators. No safety proof depends on them.
 
 use std::time::Duration;
 
@@ -9,23 +11,23 @@ use quorate_model::{Moment, NodeId, RouterId};
 
 use super::view::View;
 
-/// Routers whose word is taken; there may be thousands.
+/// The number of routers whose reports are sampled; there may be thousands.
 const ROUTERS_ASKED: usize = 16;
-/// Within this time every agent has tried the door of a node that came back: a round takes up to three seconds. A real cut is hidden for as
-/// long, also when only the link to this supervisor was new.
+/// Every agent has retried a returning node's proxy port within this time; one round takes up to three seconds. A real
+/// partition is hidden for as long, even if only the link to this supervisor is new.
 const TRIED_WITHIN: Duration = Duration::from_secs(5);
-/// Routers report a door after three seconds of failed dials, and forget it eight seconds after the last one. Reports that last for longer
-/// than that are not of one stall.
+/// Routers report a node after three seconds of failed connections, and clear it eight seconds after the last failure.
+/// Reports that last this long cannot come from a single stall.
 pub(crate) const UNREACHED_FOR: Duration = Duration::from_secs(10);
 
-/// That one node cannot connect to another although both are there, in words.
+/// Describes why `from` cannot connect to `to`, if both are reporting.
 pub(crate) fn cut(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
     let why = view.fresh(from)?.unreachable.get(to)?;
     let link = view.fresh(to).and_then(|_| view.seen.links.get(to))?;
     (view.now.since(link.since) > TRIED_WITHIN).then(|| format!("{from} cannot connect to {to} at {why}"))
 }
 
-/// The reports of the routers whose word is taken.
+/// The fresh reports of the sampled routers.
 fn asked<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
     let (routers, now) = (view.seen.routers.values(), view.now);
     let heard = routers.filter(move |seen| now.since(seen.at) <= RouterReport::AGE_MAX);
@@ -53,7 +55,7 @@ pub(crate) fn is_alternative(view: &View<'_>, node: &NodeId) -> bool {
     asked(view).filter(reaches).count() * 2 >= asked(view).count()
 }
 
-/// Whether there are routers, and each of them is heard and cannot reach the node.
+/// Whether there is at least one router, and every router has a fresh report that lists the node as unreachable.
 pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
     let mut routers = view.seen.routers.values();
     !view.seen.routers.is_empty()
@@ -61,9 +63,9 @@ pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
             .all(|seen| view.now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.unreachable.contains_key(node))
 }
 
-/// Since when in this phase it is known that no router can connect to the node.
+/// Since when, in this phase, no router has been able to connect to the node.
 pub(crate) fn unreached_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
-    // A router that this leader has not heard of may write all the while.
+    // A router that has not reported to this leader may still be writing.
     let all_heard = match &view.state.routers {
         Admission::Named(names) => names.iter().all(|name| view.seen.routers.contains_key(name)),
         Admission::Any => true,
@@ -72,7 +74,7 @@ pub(crate) fn unreached_since(view: &View<'_>, node: &NodeId) -> Option<Moment> 
     (all_heard && is_beyond_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
 }
 
-/// A router that is not heard, while all that are heard cannot connect to the node. It may be writing there.
+/// A silent router, if all reporting ones cannot connect to the node. It may still be writing there.
 pub(crate) fn unheard_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
     let routers = view.seen.routers.iter().take(ROUTERS_ASKED);
     let (heard, silent): (Vec<_>, Vec<_>) =
@@ -87,7 +89,7 @@ pub(crate) fn unheard_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a R
     silent.first().map(|(router, _)| *router).or(never_heard)
 }
 
-/// How often the node was elected, and given up because no replica reached it, since an epoch was last open.
+/// How often the node was elected and then abandoned as unreachable by replicas, since an epoch was last open.
 pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
     let unopened = || {
         view.state
@@ -96,6 +98,7 @@ pub(crate) fn failed_elections(view: &View<'_>, node: &NodeId) -> usize {
             .rev()
             .take_while(|record| record.opened_at.is_none())
     };
+    // The reason for abandoning a candidate is recorded in the evidence of the next epoch.
     let failed = |(next, own): &(&EpochRecord, &EpochRecord)| {
         own.primary.as_ref() == Some(node)
             && next

@@ -1,7 +1,7 @@
-//! How soon a node could open if it were elected now. It says nothing about safety: that is for [`super::safe`] alone.
+//! Estimates how soon a node could open if it were elected now. Safety is decided only by [`super::safe`].
 //!
-//! A server tells how much it has received and applied, and not how long the rest takes: one transaction may be a row or an hour.
-//! What can be seen is for how long it has applied nothing although something waits; it counts on as long again.
+//! A server reports its backlog but not the time to apply it: one transaction may take a millisecond or an hour. The
+//! estimate assumes that an applier that has made no progress for some time needs as long again.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use quorate_model::{Finding, NodeId};
 
 use super::view::{View, ms};
 
-/// Who needs longer is not elected before it is done: whoever is ready first leads.
+/// A node that needs this long is not elected until it has caught up, so the first ready node wins.
 const SOON: Duration = Duration::from_secs(2);
-/// With more transactions to apply than this, its lag tells how long it needs.
+/// Above this backlog, the replication lag also counts as an estimate of the apply time.
 const QUEUE_MAX: u64 = 1_000;
 
-/// Without one of these privileges of its agent a node cannot take the role, as the doctor names them.
+/// The finding codes of missing agent privileges that prevent a promotion.
 const NEEDED: [&str; 8] = [
     "privilege.reload",
     "privilege.super",
@@ -32,15 +32,15 @@ const NEEDED: [&str; 8] = [
 pub(crate) enum Readiness {
     /// At once, or in a moment.
     Soon,
-    /// As soon, but it was elected and could not get ready; that may be over.
+    /// Ready, but its last promotion failed. The cause may have cleared.
     Tried,
-    /// It still applies what it has received, and will need about this long.
+    /// It needs about this long to apply its relay log.
     Applying(Duration),
-    /// Somebody stopped its applier, or an error that passes did. Its agent starts it again once no primary is followed.
+    /// An operator or a transient error stopped its applier. Its agent restarts it once there is no primary.
     Halted,
     /// Its agent lacks a privilege that the role needs.
     Hindered,
-    /// Its applier cannot go on, whatever is tried.
+    /// Its applier has failed permanently.
     Stopped,
 }
 
@@ -69,20 +69,21 @@ pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> 
 }
 
 impl Readiness {
-    /// Whether it is worth electing now. One that only lacks a privilege is: its agent tries on until that is granted.
+    /// Whether to elect it now. That includes a node that lacks a privilege: its agent retries until the privilege is
+    /// granted.
     pub(crate) const fn is_electable(self) -> bool {
         matches!(self, Self::Soon | Self::Tried | Self::Hindered)
     }
 }
 
-/// Whether its data are what its positions say, and it can get to the end of what it has received. While there is one like
-/// this, nobody else leads.
+/// Whether the node has no local change and can apply its whole relay log. Such a node is always preferred to one with
+/// a local change.
 pub(crate) fn is_sound(facts: &ServerFacts) -> bool {
     let can_end = facts.unappliable.is_none() || facts.applied.covers(&facts.received);
     facts.strayed.is_none() && can_end
 }
 
-/// How long it will need for what it has received and not applied, as far as can be told.
+/// The estimated time to apply the node's backlog.
 pub(crate) fn applying(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
     let missing = facts.applied.missing(&facts.received);
     if missing == 0 {
@@ -92,7 +93,7 @@ pub(crate) fn applying(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> D
         let since = view.seen.standing.get(node);
         since.map(|since| view.now.since(*since)).unwrap_or_default()
     };
-    // What has kept another node busy keeps this one busy too, if it has yet to come to it.
+    // A transaction that keeps another node busy will delay this one too, if it has not reached it yet.
     let ahead = view.spec.nodes.keys().filter(|other| {
         let theirs = view.fresh(other).and_then(super::view::facts);
         theirs.is_some_and(|theirs| {
@@ -104,7 +105,7 @@ pub(crate) fn applying(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> D
     standing.max(behind.unwrap_or_default())
 }
 
-/// What its agent may not do any more, and what to do about it.
+/// Describes a privilege that the agent lacks for a promotion, with the remedy.
 pub(crate) fn lacking(report: &AgentReport) -> Option<String> {
     let finding = report
         .findings
@@ -113,18 +114,19 @@ pub(crate) fn lacking(report: &AgentReport) -> Option<String> {
     Some(format!("{}; {}", finding.problem, finding.remedy))
 }
 
-/// The lock of a local session that keeps `node` from applying, as its agent names it. Waiting does not help against that.
+/// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
 pub(crate) fn lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
     view.fresh(node)?.finding(Finding::APPLIER_LOCKED)
 }
 
-/// Whether `MASTER_DELAY` holds up the applier of `node`. Waiting does not help against that: its agent lifts it once the node is elected.
+/// Whether `MASTER_DELAY` delays the applier of `node`. Waiting does not help: its agent removes the delay once the
+/// node is elected.
 pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
     let report = view.fresh(node);
     report.is_some_and(|report| report.finding(Finding::APPLIER_DELAYED).is_some())
 }
 
-/// What `node` waits for before it could open; none if that is soon.
+/// The condition that `node` must meet before it could open; none if it is ready.
 pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Option<String> {
     match readiness(view, node, facts) {
         Readiness::Soon | Readiness::Tried => None,

@@ -1,11 +1,12 @@
-//! Replacing the data directory of a node that cannot come back by itself, or of one that an operator named.
+//! Rebuilds a node that cannot recover by itself, or that an operator named.
 //!
 //! ```text
-//!  needs ─► RebuildBegan (agreed) ─► out of the ack set (`ackset`) ─► Task::Rebuild ─► a new directory is registered: over
+//!  needs ─► RebuildBegan (committed) ─► leaves the ack set ─► Task::Rebuild ─► new directory registered
 //! ```
 //!
-//! One node at a time. While a proof may still rest on the old directory it is not touched: a replica that has stopped applying may hold the only
-//! second copy of acknowledged writes in its relay logs. A failover takes its course meanwhile, and a copy under way goes on through it.
+//! Rule: one node is copied at a time, and a running copy continues through a failover. Invariant: a directory is not
+//! touched while a safety proof may depend on it (I3 and I12 in docs/protocol.md). A replica that has stopped applying
+//! may have the only second copy of acknowledged writes in its relay logs.
 
 use std::time::Duration;
 
@@ -23,10 +24,10 @@ use super::source::choose;
 use super::stream::receives;
 use super::view::{View, facts, ms};
 
-/// A node that is away for longer does not keep others from their turn.
+/// A rebuild whose node is silent for longer no longer blocks other rebuilds.
 const AWAY_AFTER: Duration = Duration::from_secs(30);
 
-/// Begins the rebuild that is needed next, and ends one that makes no sense any more. Says of the others what they wait for.
+/// Cancels an obsolete rebuild or begins the next one, and records why the others are deferred.
 pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
     if call_off(view, draft) {
         return;
@@ -59,7 +60,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
     }
 }
 
-/// What keeps the planner from beginning a rebuild, and until when.
+/// The condition that defers an automatic rebuild, and its deadline.
 fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Option<Moment>)> {
     if view.in_maintenance(node) {
         return Some((format!("the end of its maintenance, or `quorate rebuild {node}`"), None));
@@ -113,7 +114,7 @@ fn may_leave(view: &View<'_>, node: &NodeId) -> Result<(), String> {
     ))
 }
 
-/// Agreed rebuilds of nodes that are there.
+/// The nodes with a committed rebuild that are reporting and not deferred.
 fn present<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
     let view = *view;
     let agreed = view.state.rebuilds.keys();
@@ -130,9 +131,9 @@ fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
     automatic && view.in_maintenance(node) && view.copying(node).is_none()
 }
 
-/// Who leads by now, or is not declared any more, is not rebuilt.
+/// Cancels the rebuild of a node that has become the primary or is no longer declared. Returns whether it did.
 fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
-    // One that is lost leads in name only.
+    // A node that was declared lost and is silent is the primary only nominally.
     let given_up = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
     let leads =
         |node: &NodeId| view.state.primary.as_ref() == Some(node) && (view.fresh(node).is_some() || !given_up(node));
@@ -159,7 +160,8 @@ fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
     true
 }
 
-/// The order of a node whose rebuild is agreed and possible now; whether it has got one. Else it goes on as it would without.
+/// Orders the node's committed rebuild if it can run now, and returns whether it gave an order. Otherwise the node
+/// keeps its usual role.
 pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     let Some(rebuild) = view.state.rebuilds.get(node) else {
         return false;
@@ -186,7 +188,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         Err("resume: the cluster is paused".to_owned())
     } else {
         let from = copy.map(|copy| &copy.source);
-        // Without another one, a copy waits for the source that it has.
+        // If there is no other source, a running copy waits for its current one.
         let source = choose(view, node, rebuild.source.as_ref(), from);
         source.or_else(|why| {
             from.filter(|from| waits_for(view, from))
@@ -218,13 +220,13 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     true
 }
 
-/// Whether it is worth waiting for a source that is away: its copy would not be refused.
+/// Whether an unavailable source is worth waiting for: it is declared and not known to have errant transactions.
 fn waits_for(view: &View<'_>, source: &NodeId) -> bool {
     let facts = view.report(source).and_then(facts);
     view.spec.nodes.contains_key(source) && facts.is_none_or(|facts| view.errant(facts).is_empty())
 }
 
-/// Who is rebuilt now: a copy that is under way, then who was agreed first.
+/// The node whose turn it is: one that is already copying, otherwise the oldest rebuild.
 fn turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let free = present(view).filter(|node| still_counts(view, node).is_none());
     free.min_by_key(|node| {
@@ -234,12 +236,12 @@ fn turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     })
 }
 
-/// Where a copy for `node` would come from now, if its rebuild was asked for. Changes nothing: the operator's dry run, and the check
-/// before the real one. `unprotected`: commits may go on without protection meanwhile.
+/// The source from which `node` would be rebuilt now. This is the dry run and the check before the commit.
+/// `unprotected` lets commits continue without protection during the rebuild.
 ///
 /// # Errors
 ///
-/// Says why there would be no rebuild, and what to do about it.
+/// The rebuild is not possible now. The error includes the next step.
 pub fn rebuild_precheck(
     state: &State,
     seen: &Observations,
@@ -279,7 +281,7 @@ pub fn rebuild_precheck(
                     node is back: writes made meanwhile exist on the primary only";
         may_leave(&view, node).map_err(|why| refused(format!("it waits for {why}"), hint))?;
     }
-    // Of a directory that counts no more it does not matter whether it is there: it is made anew once its machine is back.
+    // With `unprotected`, the node may be absent: it is rebuilt when its machine returns.
     let there = view.fresh(node).is_some_and(|report| view.known_directory(report));
     if !unprotected && !there {
         return Err(refused(
@@ -293,10 +295,11 @@ pub fn rebuild_precheck(
     let source = choose(&view, node, from, None)
         .cloned()
         .map_err(|why| refused(why, "name another source, or wait until one is healthy"))?;
-    // While writes are blocked, `unprotected` is what ends the outage, and the copy can wait for room. The disk of an absent node is unknown.
+    // While writes are blocked, `unprotected` ends the outage, and the copy can wait for space. The disk of an absent
+    // node is unknown.
     let ends_outage = unprotected && service::blocked(&view).is_some();
     match lacking_room(&view, node, &source).filter(|_| there && !ends_outage) {
-        // It would only wait for room, and perhaps commits would go on without protection all that time.
+        // The rebuild would only wait for space, possibly with unprotected commits all that time.
         Some(why) => Err(refused(
             why,
             "free space, for example in its `quarantine` directory, or enlarge the volume",
@@ -305,8 +308,8 @@ pub fn rebuild_precheck(
     }
 }
 
-/// Who leads without anybody who acknowledges, once an operator agreed to it, while there is no primary because those who could
-/// acknowledge are gone. The copy is made from there as soon as the epoch is open.
+/// The node that becomes primary without a replica, if the failover is blocked and the operator allows unprotected
+/// commits. It is the source once its epoch opens.
 fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: bool) -> Result<NodeId, String> {
     let Some(blocked) = service::blocked(view) else {
         return Err("no node can be copied from now: the primary does not report, or is being changed".to_owned());
@@ -324,7 +327,7 @@ fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: boo
     }
 }
 
-/// Why a copy of `source` has no place beside the present data of `node`, as far as is known.
+/// Why a copy of `source` does not fit beside the current data of `node`, if that is known.
 fn lacking_room(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
     let needed = room_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;

@@ -1,9 +1,9 @@
-//! The answer to an operator whose wish cannot be carried out now.
+//! The error for an operator's request that cannot be executed now.
 
-/// Why a switchover was refused, and what to do.
+/// Why a request was refused, and the next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// Why.
+    /// The reason.
     pub why: String,
     /// What to do next.
     pub hint: String,

@@ -1,4 +1,4 @@
-//! Which data directory and `server_id` belongs to a node.
+//! Registers each node's data directory and `server_id`, which must be unique in the cluster.
 
 use quorate_model::mariadb::AgentReport;
 use quorate_model::{Change, NodeId};
@@ -6,8 +6,8 @@ use quorate_model::{Change, NodeId};
 use super::draft::Draft;
 use super::view::View;
 
-/// Registers directories that are new. A replaced directory is registered only where the old one is no longer part of any
-/// proof: not while the node leads, has just led, or is in the ack set.
+/// Registers new directories. A replacement is registered only when no safety proof depends on the old one: the node
+/// must not be the primary, the deposed primary or an ack set member.
 pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
     for node in view.spec.nodes.keys() {
         let Some(report) = view.fresh(node) else {
@@ -57,6 +57,7 @@ fn taken<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a
     });
     let reported = || {
         view.spec.nodes.keys().find(|other| {
+            // Of two unregistered duplicates, the node with the lower name is registered.
             *other < node
                 && view.fresh(other).is_some_and(|theirs| {
                     theirs.incarnation == report.incarnation || theirs.server_id == report.server_id
@@ -66,7 +67,8 @@ fn taken<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a
     registered.map(|(other, _)| other).or_else(reported)
 }
 
-/// What may still rest on the directory of a node, if anything: until then it is neither replaced nor given up.
+/// Why a safety proof may still depend on the node's directory. Until none does, the directory is neither rebuilt nor
+/// registered as replaced.
 pub(crate) fn still_counts(view: &View<'_>, node: &NodeId) -> Option<String> {
     if view.state.primary.as_ref() == Some(node) {
         return Some(format!("the end of the term of {node}"));

@@ -1,4 +1,5 @@
-//! What the other nodes shall be once a primary is elected: its replicas, by way of the gate, unless they have diverged.
+//! Orders the other nodes to replicate from the elected primary. Unfenced nodes pass the boot gate first, and diverged
+//! ones stay behind it.
 
 use quorate_model::mariadb::Task;
 

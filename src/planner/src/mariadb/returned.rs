@@ -1,12 +1,15 @@
-//! A primary that died in a pause and came back by itself with all its data. That it opens again is the one thing that is begun in
-//! a pause (invariant I19): nothing changes its place, and the alternative is an outage until somebody looks.
+//! Reopens a primary that crashed during a pause and recovered by itself.
+//!
+//! Rule: it was not stopped deliberately, has the same directory, and has everything that each ack set member received.
+//! This is the only epoch that the planner begins during a pause (I19 in docs/protocol.md). It changes no role, and the
+//! alternative is an outage until an operator acts.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::Evidence;
 
 use super::view::{View, facts, ms};
 
-/// Why the last primary may open again, or what speaks against it.
+/// Returns the evidence that the last primary may reopen, or why it may not.
 pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
     let Some(primary) = view.state.primary.as_ref() else {
         return Err("an election is in progress".to_owned());
@@ -52,7 +55,7 @@ pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
     Ok(evidence)
 }
 
-/// The only node that may lead the present epoch, if it began in a pause that goes on.
+/// The only node that may be elected, if the epoch began during a pause that is still in force.
 pub(crate) fn only<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let operation = view.state.operation.as_ref()?;
     let last = view.state.timeline.terms().last()?;

@@ -1,4 +1,7 @@
-//! Orders while an epoch is being decided: everybody becomes harmless and silent, then says where it stands.
+//! The orders of the revoking phase: every node leaves the old epoch and reports its final position.
+//!
+//! In a switchover, only the old primary is frozen. Invariant: once its whole ack set is revoked, the old primary
+//! cannot acknowledge a write (I7 in docs/protocol.md).
 
 use std::collections::BTreeSet;
 
@@ -10,7 +13,7 @@ use super::rebuild;
 use super::switchover::{self, Stage};
 use super::view::{View, revoked};
 
-/// Revokes everybody, except in a switchover whose old primary cooperates.
+/// Revokes all nodes, except in a switchover whose old primary cooperates.
 pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
     match switchover::stage(view) {
         Some(Stage::Freezing { until }) => {
@@ -33,7 +36,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
             "a member of the ack set to receive everything that the old primary wrote",
             Some(until),
         ),
-        // The election in place follows at once; the frozen one shall neither freeze again nor be killed.
+        // The old primary is re-elected immediately, so it must be neither frozen again nor killed.
         Some(Stage::Abort { .. }) => {}
         None => revoke_all(view, draft),
     }
@@ -56,7 +59,7 @@ fn revoke_all(view: &View<'_>, draft: &mut Draft) {
             );
             continue;
         };
-        // No proof rests on it: its copy goes on, whoever is elected.
+        // No proof depends on a node that is being rebuilt, so its copy continues during the election.
         if rebuild::order(view, node, draft) {
             continue;
         }

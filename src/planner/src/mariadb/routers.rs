@@ -1,4 +1,8 @@
-//! Which routers are admitted, and thereby must confirm each epoch.
+//! Maintains the set of admitted routers, which must confirm each epoch.
+//!
+//! Rule: a router is committed before agents admit it, and removed only after the primary has stopped admitting it.
+//! Above `routers_named_max`, any router is admitted. Invariant: the read fence covers every router that may have a
+//! connection (I9 in docs/protocol.md).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +13,7 @@ use quorate_model::{Change, RouterId};
 use super::draft::Draft;
 use super::view::View;
 
-/// How long nothing was heard of a router.
+/// The time since the router last reported, or since this supervisor became the leader.
 fn silence(view: &View<'_>, router: &RouterId) -> Duration {
     let at = view
         .seen
@@ -23,7 +27,7 @@ fn named_max(view: &View<'_>) -> usize {
     usize::try_from(view.policy().routers_named_max).unwrap_or(usize::MAX)
 }
 
-/// Routers that are there; none if there are more than `most`, who are not worth a list.
+/// The reporting routers; none if there are more than `most`.
 fn present(view: &View<'_>, most: usize) -> Option<BTreeSet<RouterId>> {
     let patience = view.policy().router_patience;
     let heard = view.seen.routers.keys();
@@ -32,7 +36,7 @@ fn present(view: &View<'_>, most: usize) -> Option<BTreeSet<RouterId>> {
     present.next().is_none().then_some(listed)
 }
 
-/// Routers that doors shall admit: the agreed ones, without those that were away for too long.
+/// The routers that agents should admit: the committed ones, without those that have been silent for too long.
 pub(crate) fn wanted(view: &View<'_>) -> Admission {
     let patience = view.policy().router_patience;
     match &view.state.routers {
@@ -40,16 +44,16 @@ pub(crate) fn wanted(view: &View<'_>) -> Admission {
             let stay = agreed.iter().filter(|router| silence(view, router) <= patience);
             Admission::Named(stay.cloned().collect())
         }
-        // A new leader has not heard of all of them yet.
+        // A new leader has not received a report from every router yet.
         Admission::Any if view.now.since(view.seen.leader_since) <= patience => Admission::Any,
         Admission::Any => {
-            // Half as many as it takes to get here, lest each that comes or goes is one commit again.
+            // Half the limit, as hysteresis: otherwise each router that comes or goes could cost a commit again.
             present(view, named_max(view) / 2).map_or(Admission::Any, Admission::Named)
         }
     }
 }
 
-/// Admits routers that were heard of; forgets those that are gone and that the primary's door admits no more.
+/// Admits new routers, and removes silent ones once the primary's agent no longer admits them.
 pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     let agreed = &view.state.routers;
     if let Admission::Named(names) = agreed {

@@ -1,4 +1,7 @@
-//! What the routers follow.
+//! Builds the route table.
+//!
+//! Rule: the primary is writable only in an open epoch. A replica is readable if it follows the primary with little lag
+//! or, while there is no working primary, has applied its relay log. Nodes in maintenance serve no replica reads.
 
 use quorate_model::mariadb::{Admission, DoorState, Endpoint, IoThread, Phase, Progress, RouteTable};
 use quorate_model::{Cause, NodeId};
@@ -10,7 +13,7 @@ use super::{begin, suspect};
 /// A replica further behind than this serves no reads.
 const READ_LAG_MAX_MS: u64 = 5_000;
 
-/// The table of the agreed state. Its revision is numbered by the one that sends it.
+/// The route table for the committed state. The sender assigns its revision.
 pub(crate) fn table(view: &View<'_>) -> RouteTable {
     let endpoint = |node: &NodeId| {
         view.spec.nodes.get(node).map(|spec| Endpoint {
@@ -35,7 +38,8 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         index: view.state.index,
         revision: 0,
         writable: leader(Phase::Open),
-        // To wait at its door saves a millisecond; one more table for ten thousand routers costs a hundred.
+        // Connecting to the candidate early saves a millisecond, but one more table for ten thousand routers costs a
+        // hundred.
         elected: leader(Phase::Elected).filter(|_| !nobody_waits),
         readable: readers.into_iter().filter_map(endpoint).collect(),
         standby: standby.into_iter().filter_map(endpoint).collect(),
@@ -50,7 +54,7 @@ fn readable(view: &View<'_>, node: &NodeId) -> bool {
     let follows = matches!(&report.progress, Progress::Following { epoch, source }
         if *epoch == view.epoch() && Some(source) == view.state.primary.as_ref());
     follows
-        // Its last facts stay as good as they were.
+        // The last facts of a stuck server still appear healthy.
         && view.stuck(node).is_none()
         && facts(report).is_some_and(|facts| {
             facts.io == IoThread::Yes && facts.applier && facts.lag_ms.is_none_or(|lag| lag <= READ_LAG_MAX_MS)

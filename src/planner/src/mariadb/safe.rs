@@ -1,18 +1,19 @@
-//! Safe(c): what an election may rest on. The heart of the promise (invariants I4, I5, I14).
+//! Proves that a candidate has every acknowledged write (I4, I5 and I14 in docs/protocol.md).
 //!
-//! A ground names what a primary must hold so that nothing acknowledged is missing (its *floors*):
+//! Each proof lists positions, its *floors*, that the candidate must have received. One proof is enough:
 //!
-//! - *revoked*: every member of the ack set has promised the new epoch, receives nothing any more, and vouches. Whatever was
-//!   acknowledged was received by one of them before it was cut, so it is at or before one of their positions.
-//! - *dead*: the old primary's agent has promised the new epoch and read the end of the dead server's binlog.
-//!   With an empty ack set its recovered server will do as well: recovery truncates nothing that was acknowledged.
-//! - *frozen*: the old primary has promised the new epoch and stands still at a position (switchover).
-//! - *given up*: an operator gave up the nodes that are missing, and everybody else says what it has ([`super::loss`]).
-//! - *pristine*: nobody has ever written (first primary).
-//! - *seeded*: no node holds more than the adopted data (first primary).
+//! - *revoked*: every ack set member has promised the new epoch, has stopped receiving, and vouches. One of them received
+//!   each acknowledged write before it was disconnected, so their positions cover all of those writes.
+//! - *dead*: the old primary's agent has promised the new epoch and read the end of the dead server's binlog. With an
+//!   empty ack set, the recovered server's position also counts, because recovery truncates no acknowledged write.
+//! - *frozen*: in a switchover, the old primary has promised the new epoch and frozen its commits at a position.
+//! - *loss accepted*: an operator declared the missing nodes lost, and all others report final positions
+//!   ([`super::loss`]).
+//! - *pristine*: no node has been written to (first primary).
+//! - *seeded*: no node has more than the adopted data (first primary).
 //!
-//! What a node says of its promise and of its final positions stays true, so the age of a member's report does not
-//! matter; that the candidate still lives does, so its report must be fresh.
+//! A promise and a final position stay valid, so a member's report may be of any age. The candidate must still be alive,
+//! so its report must be fresh.
 
 use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, NodeId};
@@ -22,7 +23,7 @@ use super::ground::{Ground, Grounds, Kind, member_position};
 use super::seed;
 use super::view::{View, facts, ms, revoked};
 
-/// The grounds that hold in the present epoch while it is revoking.
+/// The proofs that hold now. There are none outside the revoking phase.
 pub(crate) fn grounds(view: &View<'_>) -> Grounds {
     let mut grounds = Grounds::default();
     if view.state.phase != Phase::Revoking {
@@ -54,8 +55,8 @@ fn ack_set_revoked(view: &View<'_>, grounds: &mut Grounds) {
     let before = grounds.missing.len();
     for member in view.state.ack_set.keys() {
         match member_position(view, member) {
-            // The last that it received belongs to no term: it received nothing of any later one, so it acknowledged
-            // nothing of this one, and what it acknowledged before was settled by the election since.
+            // Its last received transaction is errant, so it received and acknowledged nothing in any later term. The
+            // election since then already covered its earlier acknowledgements.
             Ok(received) if !view.state.timeline.errant(received).is_empty() => evidence.push(Evidence::new(
                 member,
                 format!(
@@ -95,12 +96,13 @@ fn dead(view: &View<'_>, grounds: &mut Grounds) {
     let harmless = report.promised >= view.epoch()
         && view.known_directory(report)
         && (matches!(report.server, ServerState::Down { .. }) || revoked(report, view.epoch()));
-    // A commit is flushed to the end before it is acknowledged (docs/decisions/mariadb-durability.md), so recovery truncates nothing that was. With an ack set
-    // this is not used: a member may have received more, and clients may have read that.
+    // A commit is fully flushed before it is acknowledged (docs/decisions/mariadb-durability.md), so recovery truncates
+    // no acknowledged write. This is not used with an ack set: a member may have received more, and clients may have
+    // read that.
     let is_alone = view.state.ack_set.is_empty() && revoked(report, view.epoch());
     let recovered = facts(report).filter(|_| is_alone).map(|facts| &facts.received);
-    // Both count. Commits that waited for an acknowledgement are in the dead binlog and are truncated at the start: then perhaps nobody
-    // reaches the first end, ever.
+    // Both ends are valid proofs. Commits that waited for an acknowledgement are in the dead binlog but are truncated
+    // at restart, so no node may ever reach the first end.
     let ends = report.final_binlog.iter().chain(recovered);
     let ends = ends.filter(|end| harmless && end.covers(&view.state.required));
     let before = grounds.holding.len();
@@ -148,7 +150,7 @@ fn pristine(view: &View<'_>, grounds: &mut Grounds) {
                 .missing
                 .push(format!("{node} has been written to: the first primary must be empty")),
             Some(report) if report.pristine => evidence.push(Evidence::new(node, "initialised and never written to")),
-            // It was pristine when the epoch began, and nobody could write since.
+            // It was pristine when the epoch began, and no client could write since.
             Some(_) | None => {}
         }
     }
@@ -186,7 +188,7 @@ pub(crate) fn is_switchover(view: &View<'_>) -> bool {
         .is_some_and(|operation| matches!(operation.cause, Cause::Switchover { .. }))
 }
 
-/// Whether `node` may lead the epoch on this ground; what it holds, or why not.
+/// Returns the node's facts if this proof allows its election, or the reason why not.
 pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Result<&'a ServerFacts, String> {
     let Some(report) = view.fresh(node) else {
         return Err(format!("{node} is silent for {}", ms(view.silence(node))));

@@ -16,7 +16,8 @@ pub(crate) fn held_by(view: &View<'_>, node: &NodeId) -> Option<Gtid> {
     facts(view.report(node)?)?.binlog_state.only_seed()
 }
 
-/// The seed that the cluster starts from and a node that holds it, or none if it starts empty. The error is what to wait for.
+/// The cluster's seed and a node that holds it, or none if the cluster starts empty. The error is the condition to wait
+/// for.
 pub(crate) fn find<'a>(view: &View<'a>) -> Result<Option<(Gtid, &'a NodeId)>, String> {
     let nodes = view.spec.nodes.keys();
     let mut seeds: BTreeMap<Gtid, &NodeId> = nodes.filter_map(|node| Some((held_by(view, node)?, node))).collect();

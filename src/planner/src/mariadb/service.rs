@@ -1,4 +1,6 @@
-//! Whether writes are acknowledged now, and if not, who is missing and what to do. For people; nothing is decided by it.
+//! Determines whether writes are blocked, and describes the cause and the remedy.
+//!
+//! The result is shown to operators and used by the prechecks of their requests. No automatic action depends on it.
 
 use std::time::Duration;
 
@@ -12,13 +14,13 @@ use super::verdict::{asleep, stopped, verdict};
 use super::view::{View, facts, ms};
 use super::way_out::{another_server, companion, keeps_its_directory, make_room, pass_over, way_out};
 
-/// A change of primary that takes longer is called blocked.
+/// A change of primary that takes longer is reported as blocked.
 const CHANGING_MAX: Duration = Duration::from_secs(5);
-/// Machines that start again, and stalls, are over by then: nobody is told before how to go on without a copy.
+/// Reboots and stalls end within this time, so continuing without a replica is not suggested earlier.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 /// An open primary commits a heartbeat several times a second.
 const UNWRITTEN_MAX: Duration = Duration::from_secs(3);
-/// An epoch that is open for less is not judged yet.
+/// An epoch must be open, or a commit stuck, for this long before writes are reported as blocked.
 const SETTLED_AFTER: Duration = Duration::from_secs(1);
 
 /// Why no write is acknowledged now; none while writes go on.
@@ -42,7 +44,8 @@ pub(crate) fn blocked(view: &View<'_>) -> Option<Blocked> {
     }
 }
 
-/// What to do if somebody could lead and nobody is there to acknowledge.
+/// The remedy while there is no working primary, usually because the candidate has no replica to acknowledge its
+/// writes.
 fn unacknowledged(view: &View<'_>) -> Option<String> {
     let Ok(leader) = last_one(view) else {
         return pass_over(view).or_else(|| way_out(view));
@@ -60,7 +63,7 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
     let runs = |node: &NodeId| runs(view, node) && is_known(node);
-    // Without a candidate an error only says that the source is gone.
+    // Without an elected candidate, a replication error only means that the source is gone.
     let is_refused =
         |node: &NodeId| view.state.phase == Phase::Elected && !receives(view, node) && stopped(view, node).is_some();
     let can_follow =
@@ -69,7 +72,7 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     if view.degrades() || view.spec.nodes.keys().any(|node| helps(&node)) {
         return None;
     }
-    // Of the old primary the rest may be sound.
+    // Prefer to suggest rebuilding a broken or absent replica, because the old primary's data may be intact.
     let stuck = view.others().find(|node| *node != leader && runs(node));
     let is_broken = |node: &&NodeId| cannot_attach(view, node).is_some();
     let is_away = |node: &&NodeId| *node != leader && !runs(node) && view.bad_disk(node).is_none();
@@ -103,13 +106,14 @@ fn unacknowledged(view: &View<'_>) -> Option<String> {
     ))
 }
 
-/// All that it takes for `leader`, whose disk takes no writes, to acknowledge some.
+/// The steps that let `leader`, whose disk accepts no writes, acknowledge writes again.
 fn room_and_more(view: &View<'_>, leader: &NodeId) -> String {
     let then = companion(view).map_or_else(String::new, |rest| format!("; then {rest}"));
     format!("{}{then}", make_room(view, leader))
 }
 
-/// No copy can be finished while commits wait. A node that only an operator wanted rebuilt still has its directory, and it may be sound.
+/// Suggests cancelling a rebuild. No copy can finish while commits wait, and a node whose rebuild an operator requested
+/// may still have a usable directory.
 fn or_cancel(view: &View<'_>) -> String {
     let mut nodes = view.state.rebuilds.keys();
     let found = nodes.find(|node| keeps_its_directory(view, node) && view.bad_disk(node).is_none());
@@ -118,7 +122,7 @@ fn or_cancel(view: &View<'_>) -> String {
     })
 }
 
-/// How `leader` goes on without anybody, once the others have been missed for long enough.
+/// Suggests running `leader` without a replica, once the other nodes have been missing for long enough.
 fn alone(view: &View<'_>, missed: Duration, leader: &NodeId, first: &NodeId) -> String {
     if missed < ALONE_AFTER {
         return String::new();
@@ -131,7 +135,7 @@ fn alone(view: &View<'_>, missed: Duration, leader: &NodeId, first: &NodeId) -> 
     format!(". If none comes back, {resume}`quorate rebuild {first} --unprotected` lets {leader} continue alone")
 }
 
-/// The supervisors end it by themselves.
+/// A blocked state without a remedy, which the supervisors resolve automatically.
 fn passing(why: &str) -> Blocked {
     Blocked {
         why: format!("no write is acknowledged: {why}"),
@@ -140,7 +144,8 @@ fn passing(why: &str) -> Blocked {
     }
 }
 
-/// For how long a replica that has applied everything has got no heartbeat, if that is too long. Its stream stands even while commits hang.
+/// The age of the last heartbeat on a caught-up replica, if it is too old. The stream stays open even while commits
+/// hang.
 fn unwritten_for(view: &View<'_>, replica: &NodeId) -> Option<Duration> {
     let facts = view.fresh(replica).and_then(facts)?;
     let age = Duration::from_millis(facts.lag_ms?);
@@ -148,7 +153,7 @@ fn unwritten_for(view: &View<'_>, replica: &NodeId) -> Option<Duration> {
 }
 
 fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
-    // Cut off from the supervisors only, it goes on under the failsafe lease of a replica.
+    // A primary that is cut off only from the supervisors keeps serving under a replica's failsafe lease.
     let lately = SETTLED_AFTER.min(view.silence(primary) / 2);
     let fed = |node| streams(view, node) && view.stream_silence(node).is_some_and(|silence| silence < lately);
     let silence = ms(view.silence(primary));
@@ -182,7 +187,7 @@ fn silent(view: &View<'_>, primary: &NodeId) -> Option<Blocked> {
             unknown: true,
         });
     }
-    // The two may be on the other side of a cut, and need nobody else.
+    // The primary and this member may be on the other side of a partition, where they can still commit.
     let unheard = view.state.ack_set.keys().find(|member| view.fresh(member).is_none());
     if let Some(member) = unheard.filter(|_| !is_beyond_all_routers(view, primary)) {
         let if_down = unacknowledged(view).map(|remedy| format!(". If they are down: {remedy}"));
@@ -218,7 +223,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     if stuck < SETTLED_AFTER {
         return None;
     }
-    // Then the replicas only look as if they were missing.
+    // A stuck primary makes its replicas appear missing.
     if let Some(why) = view.stuck(primary) {
         return Some(Blocked {
             remedy: Some(unstick(view, primary, stuck)),
@@ -254,7 +259,7 @@ fn open(view: &View<'_>) -> Option<Blocked> {
     Some(without_replicas(view, primary, stuck))
 }
 
-/// What to do while the primary's server hangs, or its disk takes no writes.
+/// The remedy while the primary's server hangs or its disk accepts no writes.
 fn unstick(view: &View<'_>, primary: &NodeId, stuck: Duration) -> String {
     if view.bad_disk(primary).is_none() {
         return format!(
@@ -289,7 +294,7 @@ const fn or_replace(view: &View<'_>) -> &'static str {
     }
 }
 
-/// Names a server that hangs, if there is one: its end is the quickest way on.
+/// Suggests killing a hung server, if there is one, because that is the fastest recovery.
 fn or_kill(view: &View<'_>) -> String {
     let hangs = |node: &&NodeId| view.hangs(node).is_some() && view.bad_disk(node).is_none();
     view.spec.nodes.keys().find(hangs).map_or_else(String::new, |node| {
@@ -310,7 +315,7 @@ fn without_replicas(view: &View<'_>, primary: &NodeId, stuck: Duration) -> Block
     }
 }
 
-/// What to do while every replica is missing.
+/// The remedy while every replica is missing.
 fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
     let how = match view.others().find(|node| view.bad_disk(node).is_some()) {
         Some(node) => make_room(view, node),
@@ -319,7 +324,7 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
         }
         None => "check that its machine, its agent and its server run, or repair its network".to_owned(),
     };
-    // A rebuild needs room.
+    // A rebuild needs disk space.
     let first = view.others().find(|node| view.bad_disk(node).is_none());
     let alone = first.map_or_else(String::new, |first| alone(view, missed, primary, first));
     format!(
@@ -330,7 +335,8 @@ fn bring_back(view: &View<'_>, primary: &NodeId, missed: Duration) -> String {
     )
 }
 
-/// A commit whose acknowledgement was lost waits until a new epoch ends it, and none begins in a pause.
+/// Explains that only a new epoch releases a commit whose acknowledgement was lost, and that none begins during a
+/// pause.
 const fn if_paused(view: &View<'_>) -> &'static str {
     match view.state.paused {
         Some(_) => {

@@ -1,4 +1,7 @@
-//! Where a copy comes from: the replica that serves least; the primary only when nobody else can.
+//! Chooses the source of a rebuild.
+//!
+//! Rule: a source must be healthy, on the cluster's history and of the same major version. The least important replica
+//! is preferred to the primary, and a node in maintenance comes last.
 
 use std::time::Duration;
 
@@ -11,13 +14,13 @@ use super::stream::streams;
 use super::versions::unlike;
 use super::view::{View, facts, ms};
 
-/// A source that is further behind would hand on an old copy.
+/// A replica with more lag would provide a stale copy.
 const LAG_MAX_MS: u64 = 5_000;
-/// A copy under way waits this long for a source that fell silent, before it begins anew from another one.
+/// A running copy waits this long for a silent source before it restarts from another one.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
-/// The node to copy from. `named` is an operator's choice, which holds; `present` the one that a copy under way comes from, which
-/// stays as long as it can.
+/// The node to copy from. `named` is the operator's choice, and is binding. `present` is the source of a running copy,
+/// which is kept if possible.
 pub(crate) fn choose<'a>(
     view: &View<'a>,
     node: &NodeId,
@@ -63,7 +66,7 @@ pub(crate) fn choose<'a>(
     sources.first().copied().ok_or_else(|| whys.join("; "))
 }
 
-/// Whether a copy may go on from where it comes from, whatever role that node has taken meanwhile.
+/// Whether a running copy may continue from `source`, even if its role has changed.
 fn goes_on(view: &View<'_>, source: &NodeId) -> bool {
     let Some(report) = view.report(source).filter(|report| view.known_directory(report)) else {
         return false;
@@ -75,7 +78,7 @@ fn goes_on(view: &View<'_>, source: &NodeId) -> bool {
     alive && view.silence(source) <= LOST_AFTER && !view.state.rebuilds.contains_key(source)
 }
 
-/// Whether a new copy may come from a node; why not, if not.
+/// Checks that a new copy may start from `source`.
 fn fit(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
     if source == node {
         return Err(format!("{node} cannot be copied from itself"));

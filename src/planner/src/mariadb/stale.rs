@@ -1,7 +1,8 @@
-//! What a supervisor may say while its log is not the latest, or may not be. For people; nothing is decided by it.
+//! The status shown by a supervisor whose log may be stale. No decision depends on it.
 //!
-//! A plan takes the agreed state for the truth. That holds on a leader whom a majority acknowledges. Any other supervisor may have
-//! missed a failover, and would then call a sound cluster blocked and advise giving up its data.
+//! A plan assumes that the replicated state is current, which is certain only on a leader with a quorum. Any other
+//! supervisor may have missed a failover, and would then report a healthy cluster as blocked and suggest giving up
+//! data.
 
 use quorate_model::mariadb::{
     AgentReport, Blocked, ClusterSpec, Forecast, NodeRole, NodeState, NodeVerdict, Observations, Phase, Plan, Progress,
@@ -16,10 +17,11 @@ use super::way_out::names;
 const NOT_KNOWN: &str = "it is not known whether writes are acknowledged";
 const ASK_ANOTHER: &str = "ask another supervisor (`--api`)";
 
-/// What to show instead of the plan if the agents prove that the log lacks decisions: their own words, and no advice about them.
+/// A replacement for the plan if agent reports prove that the log is behind. It shows the reported roles and gives no
+/// advice about the nodes.
 ///
-/// `declared` stands in for the agreed declaration while the log has none. Not for an acknowledged leader, whose log is the latest
-/// that there is.
+/// `declared` is used while the log has no declaration. Do not call this on a leader with a quorum, whose log is the
+/// latest.
 #[must_use]
 pub fn if_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now: Moment) -> Option<Plan> {
     let spec = state.spec.as_ref().unwrap_or(declared);
@@ -60,7 +62,8 @@ pub fn if_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now
     })
 }
 
-/// Why nothing is known of writes at a supervisor without a quorum, if nodes that it does not hear could serve by themselves.
+/// On a supervisor without a quorum, replaces "blocked" with "unknown" if the nodes that do not report to it could be
+/// serving.
 #[must_use]
 pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<Blocked> {
     let me = &seen.observer;
@@ -74,7 +77,7 @@ pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Op
     let blocked = plan.blocked.as_ref().filter(|blocked| !blocked.unknown)?;
     let nodes = view.spec.nodes.keys();
     let unheard: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
-    // A primary, and a replica that acknowledges.
+    // Two nodes can commit: a primary and a replica that acknowledges.
     (unheard.len() >= 2).then(|| Blocked {
         why: format!(
             "{NOT_KNOWN}: supervisor {me} has no quorum and has no report from {}, which may have continued with the other supervisors",
@@ -88,13 +91,13 @@ pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Op
     })
 }
 
-/// Agents promise and serve only what was committed before.
+/// Whether the report proves that the log is behind. Agents promise and serve only committed epochs.
 fn is_ahead(state: &State, report: &AgentReport) -> bool {
     let serves = report.progress == Progress::Serving { epoch: state.epoch };
     report.promised > state.epoch || (serves && state.phase != Phase::Open)
 }
 
-/// The judgement of a node, as far as it does not rest on the log.
+/// The node's verdict, without the parts that depend on the log.
 fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let judged = verdict(view, node);
     let running = view.fresh(node).filter(|report| facts(report).is_some());

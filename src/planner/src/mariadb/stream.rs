@@ -7,7 +7,7 @@ use quorate_model::mariadb::{AgentReport, Ailing, IoThread, Progress};
 
 use super::view::{View, facts};
 
-/// An order that has failed for so long has been tried again in vain.
+/// An order that has failed for this long has been retried at least once.
 const FAILING_MIN: Duration = Duration::from_secs(2);
 
 /// Whether a replica receives from the primary of the epoch.
@@ -19,7 +19,7 @@ pub(crate) fn streams(view: &View<'_>, node: &NodeId) -> bool {
     view.fresh(node).is_some_and(follows) && receives(view, node)
 }
 
-/// Whether a replica receives and acknowledges, even if it cannot apply: what it has received is a second copy all the same.
+/// Whether a replica receives and acknowledges, even if it cannot apply. Its relay log is still a second copy.
 pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
     let Some(report) = view.fresh(node) else {
         return false;
@@ -28,14 +28,14 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
         Progress::Following { epoch, .. } | Progress::Stuck { epoch, .. } => *epoch == view.epoch(),
         _ => false,
     };
-    // What a primary sends to a server that hangs still arrives, at its agent.
+    // The agent still receives the stream of a server that hangs.
     attached
         && report.source_silence.is_some()
         && facts(report).is_some_and(|facts| facts.io == IoThread::Yes)
         && view.hangs(node).is_none()
 }
 
-/// Why a node's agent cannot make it a replica, if that lasts. It would fare no better with another primary.
+/// Why the agent persistently fails to make its node a replica. It would fail with any other primary too.
 pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
     let ailment = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
     match &ailment.kind {
@@ -44,8 +44,8 @@ pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a st
     }
 }
 
-/// Whether nobody else can acknowledge. A node with a difference then does so until there is somebody: what it receives is safe with
-/// it, and without it all writes would wait.
+/// Whether no other member can acknowledge. A node with a local change or an older version then does so until one can:
+/// it stores received transactions safely, and without it all writes would wait.
 pub(crate) fn needed(view: &View<'_>, node: &NodeId) -> bool {
     let starting = view.in_phase() < view.policy().replica_patience;
     !view

@@ -1,5 +1,9 @@
-//! Whether the term of a primary is over. Proof of death at once; silence only with a second witness and the replicas'
-//! word, or that of all routers; never for overload: while replicas still receive and a router may write, the primary stays.
+//! The failure detector for the primary of an open epoch.
+//!
+//! Inputs: agent reports, link state, other supervisors' views and router reports. Rule: a death reported by the agent
+//! counts at once. A reset link needs confirmation by the replicas or another supervisor. Silence needs a second
+//! supervisor, and also the replicas, stuck commits or all routers. Lost replication and a failed disk count too.
+//! Overload does not: the primary stays while replicas receive and a router may write.
 
 use std::time::Duration;
 
@@ -10,24 +14,26 @@ use super::draft::Draft;
 use super::reach::{UNREACHED_FOR, is_alternative, unreached_since};
 use super::view::{View, facts, ms};
 
-/// Commits that are stuck for so many times the limit, with everything received by all who may acknowledge, wait for an
-/// acknowledgement that was lost; no replica says it again.
+/// After this multiple of `stuck_commit`, commits that every member has received are waiting for a lost
+/// acknowledgement. Replicas never resend one.
 const UNACKNOWLEDGED_TIMES: u32 = 5;
 
-/// A stream counts as silent after this part of the threshold: what a heartbeat (every 250 ms) took is in it already.
+/// A stream counts as silent after this fraction of the threshold, which already includes the heartbeat interval of 250
+/// ms.
 const STREAM_SILENT: (u32, u32) = (2, 3);
 
-/// A replica that hung, or whose disk was full, has this long to receive again before the primary is blamed. It may need a restart.
+/// A replica that hung or had a full disk gets this long to resume receiving before the primary is suspected. It may
+/// need a restart.
 const RECOVERY: Duration = Duration::from_secs(5);
 
-/// What is wrong with a primary.
+/// A suspected failure of the primary or the elected candidate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Suspicion {
     pub(crate) cause: Cause,
     pub(crate) evidence: Vec<Evidence>,
-    /// The server is known to have ended: no budget and no successor are asked for.
+    /// The server is known to have exited, so the flap budget and the successor check do not apply.
     pub(crate) proven: bool,
-    /// Since when it is wrong, as far as this supervisor can tell.
+    /// When the failure began, as observed by this supervisor.
     pub(crate) since: Moment,
 }
 
@@ -41,7 +47,7 @@ impl Suspicion {
         }
     }
 
-    /// The server is known to have ended.
+    /// A suspicion for a server that is known to have exited.
     pub(super) fn proven(cause: Cause, node: &NodeId, fact: String, since: Moment) -> Self {
         Self {
             cause,
@@ -52,7 +58,7 @@ impl Suspicion {
     }
 }
 
-/// Looks at the primary of an open epoch.
+/// Checks the primary of an open epoch for a failure.
 pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let primary = view.state.primary.as_ref()?;
     if let Some(report) = view.fresh(primary)
@@ -67,7 +73,7 @@ pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
         .or_else(|| disk(view, primary))
 }
 
-/// Why the term of this primary is known to be over, by its own agent's word.
+/// Why the primary's own report proves that its term has ended, if it does.
 fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
     match &report.server {
         ServerState::Down { exit } => return Some(down(exit.as_deref())),
@@ -99,7 +105,8 @@ pub(super) fn down(exit: Option<&str>) -> String {
     )
 }
 
-/// The link broke here, and someone else misses it too: the agent died, and its server with it.
+/// Evidence that the agent died, and its server with it: its link was reset, and the replicas or another supervisor
+/// confirm the loss.
 pub(super) fn reset(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
     let link = view.seen.links.get(node).filter(|link| !link.connected && link.reset)?;
     let mut evidence = vec![Evidence::new(
@@ -119,7 +126,7 @@ pub(super) fn reset(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
         return Some(evidence);
     }
     if without.len() < heard.len() {
-        // A replica says, after the break, that it is still fed: the agent lives.
+        // A replica reported an open stream after the reset, so the agent is alive.
         return None;
     }
     let voter = view.voters().find(|voter| voter.disconnected.contains(node))?;
@@ -127,7 +134,8 @@ pub(super) fn reset(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
     Some(evidence)
 }
 
-/// Missed here and by another voter, and the replicas agree or the commit path was stuck before.
+/// Evidence that the primary is silent here and at another supervisor, confirmed by the replicas, stuck commits or all
+/// routers.
 fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Evidence>> {
     let threshold = view.threshold(primary);
     if view.silence(primary) <= threshold {
@@ -167,7 +175,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         ));
         return Some(evidence);
     }
-    // Replication may have a network of its own. A primary that is not heard cannot hand over.
+    // Replication may use a separate network. A silent primary cannot switch over, so this needs a failover.
     let is_another_reached = replicas.iter().any(|node| is_alternative(view, node));
     if let Some(since) = unreached_since(view, primary).filter(|_| is_another_reached) {
         let due = since.after(UNREACHED_FOR);
@@ -215,15 +223,15 @@ pub(super) fn there(voter: &quorate_model::SupervisorId, node: &NodeId, silence:
     Evidence::new(voter, fact)
 }
 
-/// The primary is heard, but its commits hang, and no member of the ack set has got anything for as long. While one still
-/// gets something, a big transaction above all, it is slow and not cut.
+/// The primary reports, but its commits hang and no ack set member has received anything for as long, or an
+/// acknowledgement was lost. While a member still receives, for example a large transaction, the primary is only slow.
 fn cut_off(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     let report = view.fresh(primary)?;
     let stuck = report.probes.commit_stuck;
     if stuck < view.policy().stuck_commit || view.state.ack_set.is_empty() {
         return None;
     }
-    // Of one that is damaged itself it is no sign that nothing reaches it.
+    // A damaged replica's silence is no evidence against the primary.
     let damaged = |node: &&NodeId| {
         let facts = view.fresh(node).and_then(facts);
         facts.is_some_and(|facts| facts.unappliable.is_some() || facts.strayed.is_some())
@@ -251,7 +259,7 @@ fn cut_off(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     Some(Suspicion::new(Cause::ReplicationCut, evidence, view.now.before(stuck)))
 }
 
-/// What says that nothing has come from the primary to a member for as long as commits may be stuck.
+/// Evidence that a member has received nothing from the primary for `stuck_commit`.
 fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
     let limit = view.policy().stuck_commit;
     let Some(report) = view.fresh(node) else {
@@ -272,7 +280,7 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
             (silence >= limit && view.quiet(node)).then(|| format!("nothing from {primary} for {}", ms(silence)))
         }
         None => {
-            // Once its server runs again, the time begins anew.
+            // The timer restarts when its server runs again.
             let since = match report.server {
                 ServerState::Running { .. } => &view.seen.unfed,
                 ServerState::Down { .. } | ServerState::Starting => &view.seen.streamless,

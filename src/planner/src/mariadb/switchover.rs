@@ -1,4 +1,8 @@
-//! The planned handover: precheck, freeze, and the abort that opens the old primary again under the new epoch.
+//! The planned change of primary: precheck, freeze and abort.
+//!
+//! Rule: the old primary freezes commits until a target has caught up. After `freeze_limit`, it is re-elected under the
+//! new epoch. If it stops cooperating, the switchover becomes a failover. Invariant: in each case the elected node has
+//! every acknowledged write (I5 and I14 in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -17,29 +21,30 @@ use super::safe::is_switchover;
 use super::versions::too_new;
 use super::view::{View, facts, ms};
 
-/// What the freeze may last longer than the policy's limit before it is aborted: the way of the messages.
+/// The allowance for message latency, added to the policy's freeze limit.
 const GRACE: Duration = Duration::from_millis(100);
-/// An old primary that neither froze nor can be opened again is killed after so much longer.
+/// An old primary that has neither frozen nor can reopen is killed after this additional time.
 const GIVE_UP: Duration = Duration::from_secs(1);
-/// A target that misses more transactions is not caught up within a freeze.
+/// A target that lacks more transactions cannot catch up within a freeze.
 const TARGET_MISSING_MAX: u64 = 1_000;
 
-/// Where a switchover stands whose old primary still lives in its role.
+/// The stage of a switchover whose old primary is still in its role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Stage {
     /// Commits are frozen, or about to be; aborted at `until`.
     Freezing { until: Moment },
-    /// Commits could not be frozen; the old primary opens again as soon as what it acknowledged is bounded.
+    /// Commits could not be frozen. The old primary reopens once a position is known that covers its acknowledged
+    /// writes.
     Aborting { until: Moment },
-    /// The old primary opens again: everything that it ever acknowledged is at or before `bound`.
+    /// The old primary reopens. `bound` covers every write that it acknowledged.
     Abort { bound: GtidSet, why: String },
 }
 
-/// Who would take over if a switchover began now. Changes nothing: the operator's dry run, and the check before the real one.
+/// The node that would be promoted if a switchover began now. This is the dry run and the check before the commit.
 ///
 /// # Errors
 ///
-/// Says why there would be no handover, and what to do about it.
+/// The switchover is not possible now. The error includes the next step.
 pub fn switchover_precheck(
     state: &State,
     seen: &Observations,
@@ -121,7 +126,7 @@ fn cooperates(view: &View<'_>, primary: &NodeId) -> Result<(), Refused> {
     let condition = match view.fresh(primary).map(|report| &report.progress) {
         Some(Progress::Serving { epoch }) if *epoch == view.epoch() => return Ok(()),
         Some(_) => "is not serving".to_owned(),
-        // It may serve all the same.
+        // It may still be serving.
         None => format!("is silent for {}", ms(view.silence(primary))),
     };
     Err(Refused::new(
@@ -163,7 +168,7 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     if let Some(lock) = lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
         return Err(format!("{node} is behind: {}", lock.problem));
     }
-    // The old primary acknowledges its successor where nobody else does.
+    // If there is no other replica, the old primary must acknowledge its successor's writes.
     let has_witness = view.degrades() || view.others().any(|other| other != node && there(view, other).is_some());
     if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
         return Err(format!(
@@ -181,7 +186,7 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     Ok(facts)
 }
 
-/// The old primary, if it has been in its role without a break and still cooperates.
+/// The old primary's report, if it has stayed in its role without a restart and still cooperates.
 fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
     let report = view.fresh(old).filter(|report| view.known_directory(report))?;
     let facts = facts(report)?;
@@ -189,7 +194,7 @@ fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
     let in_role = match report.progress {
         Progress::Serving { epoch } | Progress::Ready { epoch, .. } => epoch == term.epoch,
         Progress::Frozen { epoch, .. } => epoch == view.epoch(),
-        // A server that was restarted is gated, and semi-sync is off behind the gate.
+        // A restarted server is behind the boot gate, where semi-sync is off.
         Progress::Busy { epoch, .. } | Progress::Stuck { epoch, .. } => {
             epoch >= term.epoch && epoch <= view.epoch() && facts.semi_sync_armed
         }
@@ -198,8 +203,8 @@ fn in_role<'a>(view: &View<'a>, old: &NodeId) -> Option<&'a AgentReport> {
     in_role.then_some(report)
 }
 
-/// Where the switchover stands; none if this epoch is none, or its old primary does not cooperate (any more): then it is
-/// an ordinary failover.
+/// The stage of the switchover. None if this epoch is not a switchover, or if the old primary no longer cooperates,
+/// which makes it an ordinary failover.
 pub(crate) fn stage(view: &View<'_>) -> Option<Stage> {
     let old = view.state.deposed.as_ref()?;
     if view.state.phase != Phase::Revoking || !is_switchover(view) {
@@ -229,8 +234,9 @@ pub(crate) fn stage(view: &View<'_>) -> Option<Stage> {
     }
 }
 
-/// What bounds everything that an unfrozen old primary acknowledged: its clients are out, so the end of its binlog does; once
-/// a member of the ack set has all of it, to require it blocks nobody.
+/// A position that covers all acknowledged writes of an unfrozen old primary: the end of its binlog, read after its
+/// clients were disconnected. It is returned once an ack set member has all of it, so that requiring it cannot block a
+/// later election.
 fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
     let ServerState::Running { facts, age } = &report.server else {
         return None;
@@ -246,8 +252,8 @@ fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
         .then(|| facts.binlog_pos.clone())
 }
 
-/// Opens the old primary again, under the new epoch: there is no way back to the old one. It must hold `bound`, so that a
-/// restart that nobody saw cannot slip in between.
+/// Re-elects the old primary under the new epoch, because epochs never decrease. It must hold `bound`, which guards
+/// against an unnoticed restart.
 pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draft) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
@@ -261,7 +267,7 @@ pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draf
         epoch: view.epoch(),
         candidate: old.clone(),
         required: bound.clone(),
-        // The old members are not revoked: whoever could acknowledge before still can.
+        // The old members were not revoked, so they can still acknowledge.
         ack_set: view.state.ack_set.clone(),
         positions: [(old.clone(), bound)].into(),
         evidence: vec![Evidence::new(old, said)],

@@ -1,7 +1,9 @@
-//! How much of its binlog a server keeps that died while it led.
+//! Decides how much of its binlog a crashed primary keeps at restart.
 //!
-//! Its last transactions may be on no other node, and on some. What others have received must stay, or this node lacks a part of the
-//! history and may not lead while they still apply it; what nobody has must go, or it has diverged.
+//! Inputs: the end of its binlog, the timeline and the ack set's positions. Rule: it keeps the transactions that
+//! replicas received; without them it could not be elected while the replicas still apply them. It drops the
+//! transactions that no replica received, which would be errant. If its binlog is the only remaining copy, it keeps
+//! everything.
 
 use std::time::Duration;
 
@@ -12,13 +14,14 @@ use super::ground::{Kind, member_position};
 use super::safe::grounds;
 use super::view::{View, facts};
 
-/// A dead server waits this long for its successor: recovery takes the disk and the processors from those that share them. Below what its
-/// agent waits for an answer.
+/// A crashed server waits this long for its successor, because crash recovery competes for shared disks and CPUs. This
+/// is less than its agent waits for an order.
 const AFTER_SUCCESSOR: Duration = Duration::from_millis(250);
-/// And this long after the successor has opened: then all clients log in at once.
+/// It also waits this long after the successor opens, when all clients reconnect at once.
 const AFTER_CLIENTS: Duration = Duration::from_millis(150);
 
-/// The end of what the dead server of `node` keeps; none if that is not known yet, or nothing of it was ever in question.
+/// The position up to which the crashed server of `node` keeps its binlog; none if it is not known yet, or no tail is
+/// in question.
 pub(crate) fn kept(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
     if is_replaced_now(view, node) {
         return None;
@@ -48,7 +51,7 @@ pub(crate) fn kept(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
     Some([end].into_iter().collect())
 }
 
-/// Whether a successor is on its way, or has just opened, that does not need this node.
+/// Whether to delay the restart for a successor that is being promoted or has just opened, and does not need this node.
 fn is_replaced_now(view: &View<'_>, node: &NodeId) -> bool {
     let runs = |other: &&NodeId| *other != node && view.fresh(other).and_then(facts).is_some();
     let wait = if view.state.phase < Phase::Open {
@@ -59,7 +62,7 @@ fn is_replaced_now(view: &View<'_>, node: &NodeId) -> bool {
     view.in_phase() < wait && view.spec.nodes.keys().filter(runs).count() >= 2
 }
 
-/// Whether another node holds all of it, and will not lose it.
+/// Whether a vouching ack set member has received the whole binlog.
 fn is_shared(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
     let mut members = view.state.ack_set.iter().filter(|(member, _)| *member != node);
     let holds = |received: &GtidSet| received.covers(end);
@@ -72,8 +75,9 @@ fn is_shared(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
         })
 }
 
-/// Whether the ack set is empty, or members of it have lost their data directories and nobody else is missing. Then this binlog is the only place
-/// that has the end of it, and nobody can lead without that. One that is only silent may come back and lead, and this server would have diverged.
+/// Whether the ack set is empty, or every member without a final position has lost its data directory. This binlog is
+/// then the only copy of its tail, and no node can be elected without it. A member that is only silent does not count:
+/// it may return and be elected, and this server would have diverged.
 fn is_last_resort(view: &View<'_>) -> bool {
     let is_lost = |member: &NodeId| {
         let is_gone = |report: &AgentReport| matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::DataMissing);
@@ -91,8 +95,8 @@ fn is_last_resort(view: &View<'_>) -> bool {
     view.state.phase == Phase::Revoking && (are_lost || view.state.ack_set.is_empty())
 }
 
-/// The last that anybody received of the term that ended with the server's death, or what it held when that began. Only what every member of
-/// the ack set says can tell: one that is missing may be the only one that acknowledged the last write.
+/// The highest sequence number that a member received in the crashed primary's term, or the position at its election.
+/// This needs every member's report, because a missing one may be the only one that acknowledged the last write.
 fn received_of_open_term(view: &View<'_>) -> Option<u64> {
     if view.state.phase != Phase::Revoking {
         return None;

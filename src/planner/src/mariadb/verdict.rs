@@ -1,4 +1,4 @@
-//! How each node is judged, for people and for dashboards.
+//! Derives each node's role and condition, for status output and dashboards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use super::stream::streams;
 use super::versions::outdated;
 use super::view::{View, facts, ms};
 
-/// A replica further behind is called lagging.
+/// A replica with more lag is reported as lagging.
 const LAG_MAX_MS: u64 = 5_000;
-/// Replication that does not go on for this long is stuck; a shorter stop is part of every change of primary.
+/// Replication that stops for this long is stuck. A shorter stop is part of every change of primary.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
-/// A lag read longer ago than this tells nothing.
+/// An older lag reading is stale.
 const LAG_KNOWN_FOR: Duration = Duration::from_secs(2);
 
-/// The judgement of every declared node.
+/// The verdict for every declared node.
 pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
     view.spec
         .nodes
@@ -30,7 +30,7 @@ pub(crate) fn verdicts(view: &View<'_>) -> BTreeMap<NodeId, NodeVerdict> {
         .collect()
 }
 
-/// The judgement of one node.
+/// The verdict for one node.
 pub(crate) fn verdict(view: &View<'_>, node: &NodeId) -> NodeVerdict {
     let Some(report) = view.report(node) else {
         let leads = view.state.primary.as_ref() == Some(node);
@@ -133,7 +133,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
     replicating(view, node, report, facts)
 }
 
-/// Whether a member of the ack set has another directory than the one that acknowledged, while its word is needed.
+/// Whether an ack set member's directory was replaced, while the election needs the old directory's position.
 fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
     let acknowledged = view.state.ack_set.get(&report.node);
     view.state.phase == Phase::Revoking && acknowledged.is_some_and(|directory| *directory != report.incarnation)
@@ -178,21 +178,22 @@ fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &Ser
     }
 }
 
-/// Whether there is nobody to replicate from: no fault of the replicas.
+/// Whether there is no working primary, so that a missing stream is not the replica's fault.
 fn is_leaderless(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
     primary.is_none_or(|primary| view.fresh(primary).and_then(facts).is_none() || view.hangs(primary).is_some())
 }
 
-/// Whether there is more than it has applied. Its lag is the age of the newest heartbeat, and grows as well while the primary writes none.
+/// Whether the replica has a backlog. Its lag alone does not show that: it is the age of the newest heartbeat, and also
+/// grows while the primary writes none.
 fn lacks_something(view: &View<'_>, theirs: &ServerFacts) -> bool {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
     let written = primary.and_then(facts).map(|ours| &ours.binlog_pos);
-    // One may be in the binlog and wait there for whatever holds the others up.
+    // Tolerate one transaction, which may be in the binlog while its commit is blocked.
     !theirs.applied.covers(&theirs.received) || written.is_some_and(|written| theirs.applied.missing(written) > 1)
 }
 
-/// How far, and why if its agent knows.
+/// Describes the lag, with its cause if the agent reports one.
 fn behind(report: &AgentReport, lag_ms: u64) -> String {
     let lag = ms(Duration::from_millis(lag_ms));
     let reason = report
@@ -205,7 +206,7 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
     }
 }
 
-/// The error that keeps a replica from going on, once it has lasted.
+/// The replication error that has stopped the replica for at least `STUCK_AFTER`.
 pub(crate) fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
     let ailment = view.seen.ailing.get(node)?;
     match &ailment.kind {
@@ -216,7 +217,7 @@ pub(crate) fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
 
 fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     let (step, source) = (progress.step, &progress.source);
-    // The rate is the mean of the whole copy: it would promise an end while nothing comes.
+    // The rate is the mean of the whole copy, so it would predict an end while no data arrives.
     if step == RebuildStep::Copying && (view.hangs(source).is_some() || view.fresh(source).is_none()) {
         let copied = Bytes(progress.copied);
         return format!("{step} from {source}: {copied} so far, but {source} does not answer");
@@ -243,7 +244,7 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     note
 }
 
-/// What the agent says of a primary that was left to wake up by itself after a full disk.
+/// The agent's finding that commits are waiting for MariaDB's own retry after a full disk.
 pub(crate) fn asleep(report: &AgentReport) -> Option<&Finding> {
     report.finding(Finding::COMMITS_ASLEEP)
 }

@@ -1,8 +1,8 @@
-//! Nodes with different major versions of MariaDB, as while a tier is upgraded: replicas first, the primary last.
+//! Rules for mixed MariaDB major versions during a rolling upgrade: replicas first, the primary last.
 //!
-//! A newer server understands what an older one logs. The other way round, a definition may mean something else: the same
-//! `CREATE TABLE` gets another collation, and nobody notices. So the older ones lead as long as one of them can, and an older one
-//! follows a newer one only if otherwise nobody could acknowledge; then the role goes to it as soon as it has caught up.
+//! A newer server can apply an older one's binlog. In the other direction, DDL may silently change meaning: the same
+//! `CREATE TABLE` gets another collation. Older nodes are therefore preferred as primary. An older node follows a newer
+//! one only if no other replica can acknowledge, and becomes the primary as soon as it has caught up.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::Series;
@@ -10,7 +10,7 @@ use quorate_model::mariadb::Series;
 use super::stream::needed;
 use super::view::View;
 
-/// The major version of a node's server; none while its agent does not tell it.
+/// The major version of a node's server; none until its agent reports it.
 pub(crate) fn series(view: &View<'_>, node: &NodeId) -> Option<Series> {
     view.report(node)?.version.map(|version| version.series())
 }
@@ -23,12 +23,12 @@ pub(crate) fn older(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<S
     })
 }
 
-/// Why `node` does not replicate from the primary now, if its server is older and somebody else can acknowledge.
+/// Why `node` must not replicate from the primary now: its server is older, and another replica can acknowledge.
 pub(crate) fn outdated(view: &View<'_>, node: &NodeId) -> Option<String> {
     older(view, node, view.state.primary.as_ref()?).filter(|_| !needed(view, node))
 }
 
-/// Why no server could use a copy of the data of `source` on `node`: a backup fits the major version that it was made with.
+/// Why `node` cannot use a copy from `source`: a physical backup works only with the major version that made it.
 pub(crate) fn unlike(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
     let (own, theirs) = series(view, node).zip(series(view, source))?;
     (own != theirs).then(|| {
@@ -36,7 +36,7 @@ pub(crate) fn unlike(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<
     })
 }
 
-/// Why a planned handover to `target` would leave replicas behind that are older than it.
+/// Why a switchover to `target` is refused: every other replica has an older major version.
 pub(crate) fn too_new(view: &View<'_>, target: &NodeId) -> Option<String> {
     let mut others = view.others().filter(|node| *node != target).peekable();
     others.peek()?;

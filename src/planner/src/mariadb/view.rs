@@ -1,4 +1,4 @@
-//! What every concern reads: the inputs, with the few derived facts that more than one of them needs.
+//! The planner's inputs, and the derived facts that several of its modules share.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{Epoch, Moment, NodeId};
 
-/// A voter's view older than this says nothing.
+/// An older view from another supervisor is ignored.
 const VOTER_FRESH: Duration = Duration::from_secs(1);
 
-/// A server that has not answered its agent for this long hangs: it looks several times a second.
+/// A server that has not answered for this long hangs. Its agent polls it several times a second.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
-/// Reports must agree for this long that a stream is quiet.
+/// A stream counts as idle once consecutive reports have shown that for this long.
 const QUIET_CONFIRMED: Duration = Duration::from_millis(300);
 
 /// The planner's inputs.
@@ -27,7 +27,7 @@ pub(crate) struct View<'a> {
 }
 
 impl<'a> View<'a> {
-    /// None while no declaration is agreed.
+    /// None until a declaration is committed.
     pub(crate) fn new(state: &'a State, seen: &'a Observations, now: Moment) -> Option<Self> {
         let spec = state.spec.as_ref()?;
         Some(Self { state, seen, now, spec })
@@ -49,16 +49,18 @@ impl<'a> View<'a> {
         self.state.maintenance.contains_key(node)
     }
 
+    /// The time since this leader first saw the current epoch and phase.
     pub(crate) const fn in_phase(&self) -> Duration {
         self.now.since(self.seen.phase_since)
     }
 
-    /// How long the phase has lasted as far as was seen here, also before this lead: for people.
+    /// How long this supervisor has seen the phase, including its time as a follower. For status only.
     pub(crate) const fn phase_age(&self) -> Duration {
         self.now.since(self.seen.phase_seen)
     }
 
-    /// Adaptive silence threshold of a node, within the policy's bounds. One that was never heard of may still be dialling.
+    /// The node's adaptive silence threshold, within the policy's bounds. An agent that has never reported gets the
+    /// maximum, because it may still be connecting.
     pub(crate) fn threshold(&self, node: &NodeId) -> Duration {
         let floor = self.policy().silence_floor;
         let cap = self.policy().silence_cap.max(floor);
@@ -73,19 +75,19 @@ impl<'a> View<'a> {
             .clamp(floor, cap)
     }
 
-    /// How long nothing was heard of a node's agent; counts from the start of this lead if it was never heard of.
+    /// The time since the node's agent last reported or, if it never has, since this supervisor became the leader.
     pub(crate) fn silence(&self, node: &NodeId) -> Duration {
         self.seen
             .silence(node, self.now)
             .unwrap_or_else(|| self.now.since(self.seen.leader_since))
     }
 
-    /// When the node's agent was last heard of; the start of this lead if it never was.
+    /// When the node's agent last reported or, if it never has, when this supervisor became the leader.
     pub(crate) fn last_heard(&self, node: &NodeId) -> Moment {
         self.now.before(self.silence(node))
     }
 
-    /// The last report, however old. What it says of a promise or of final positions stays true.
+    /// The last report, of any age. Its promise and final positions stay valid.
     pub(crate) fn report(&self, node: &NodeId) -> Option<&'a AgentReport> {
         self.seen.agents.get(node).map(|seen| &seen.value)
     }
@@ -103,7 +105,7 @@ impl<'a> View<'a> {
             .is_some_and(|record| record.incarnation == report.incarnation)
     }
 
-    /// What the agent of a node says of its agreed rebuild, if that has begun.
+    /// The reported progress of the node's committed rebuild, if it has started.
     pub(crate) fn copying(&self, node: &NodeId) -> Option<&'a RebuildProgress> {
         let rebuild = self.state.rebuilds.get(node)?;
         let report = self.report(node)?;
@@ -117,8 +119,8 @@ impl<'a> View<'a> {
         Some(report.source_silence?.saturating_add(self.silence(node)))
     }
 
-    /// Whether a node's reports have shown for a while that nothing comes from its primary. A single one may only tell that its
-    /// agent, or this supervisor, was not given a processor for a moment.
+    /// Whether several consecutive reports show an idle stream. A single one may only mean that the agent or this
+    /// supervisor was briefly descheduled.
     pub(crate) fn quiet(&self, node: &NodeId) -> bool {
         let Some((since, seen)) = self.seen.quiet.get(node).zip(self.seen.agents.get(node)) else {
             return false;
@@ -126,7 +128,7 @@ impl<'a> View<'a> {
         seen.at.since(*since) >= QUIET_CONFIRMED
     }
 
-    /// Why a node can take no writes, and none that a primary sends: its disk is full, refuses them or hangs.
+    /// Why the node can neither write nor receive: its disk is full, failing or hung.
     pub(crate) fn bad_disk(&self, node: &NodeId) -> Option<String> {
         let report = self.fresh(node)?;
         let stalled = report.probes.disk_stalled;
@@ -138,7 +140,7 @@ impl<'a> View<'a> {
         Some(format!("{what}, for {}", ms(stalled)))
     }
 
-    /// How long ago a node's server gave its last answer, by everything that is known here; none if it does not run.
+    /// The age of the server's last response, including the age of the report; none if the server is not running.
     pub(crate) fn answer_age(&self, node: &NodeId) -> Option<Duration> {
         match &self.report(node)?.server {
             ServerState::Running { age, .. } => Some(age.saturating_add(self.silence(node))),
@@ -146,19 +148,19 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Why a node counts as hanging although its agent speaks: what it last said of its positions is no longer true.
+    /// Why the server counts as hung although its agent reports. Its reported positions are then stale.
     pub(crate) fn hangs(&self, node: &NodeId) -> Option<String> {
         self.fresh(node)?;
         let age = self.answer_age(node).filter(|age| *age >= ANSWERS_WITHIN)?;
         Some(format!("its server has not answered for {}", ms(age)))
     }
 
-    /// Why a running server can do nothing now, whatever it has said last.
+    /// Why a running server cannot work now: a failed disk or a hang.
     pub(crate) fn stuck(&self, node: &NodeId) -> Option<String> {
         self.bad_disk(node).or_else(|| self.hangs(node))
     }
 
-    /// Transactions that nobody was entitled to write, applied or only received.
+    /// The node's errant transactions, whether applied or only received.
     pub(crate) fn errant(&self, facts: &ServerFacts) -> Vec<Gtid> {
         let mut errant = self.state.timeline.errant(&facts.binlog_state);
         for gtid in self.state.timeline.errant(&facts.received) {
@@ -185,7 +187,8 @@ impl<'a> View<'a> {
             .map(|seen| &seen.value)
     }
 
-    /// Another voter that misses the node for longer than `threshold`, and for how long if it ever heard of it.
+    /// Another voter for which the node has been silent for longer than `threshold`, with that duration if the node
+    /// ever reported there.
     pub(crate) fn second_witness(
         &self,
         node: &NodeId,
@@ -197,8 +200,9 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Whether a voter that was restarted, and has not heard of the node since, may still say that it is gone. It has waited long
-    /// enough for an agent that lives to dial it, and the agents of other nodes did: what is missing is not its own network.
+    /// Whether a restarted voter that has had no report from the node can confirm its failure. It must have waited long
+    /// enough for a live agent to connect, and at least half of the other live agents must report to it, which rules
+    /// out its own network.
     fn misses_unheard(&self, voter: &VoterView, node: &NodeId, threshold: Duration) -> bool {
         let enough = threshold.max(self.policy().silence_cap);
         if voter.unheard.get(node).is_none_or(|waited| *waited <= enough) {
@@ -219,7 +223,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// The last answer of a running server.
+/// The last polled state of a running server.
 pub(crate) const fn facts(report: &AgentReport) -> Option<&ServerFacts> {
     match &report.server {
         ServerState::Running { facts, .. } => Some(facts),
@@ -232,12 +236,12 @@ pub(crate) fn revoked(report: &AgentReport, epoch: Epoch) -> bool {
     report.promised >= epoch && matches!(report.progress, Progress::Revoked { epoch: of } if of >= epoch)
 }
 
-/// How far a position is.
+/// The highest sequence number of a position.
 pub(crate) fn extent(position: &GtidSet) -> u64 {
     position.iter().map(|gtid| gtid.seq).max().unwrap_or_default()
 }
 
-/// A span for people: milliseconds as long as they matter.
+/// Formats a duration: in milliseconds below ten seconds, otherwise in seconds.
 pub(crate) fn ms(span: Duration) -> String {
     if span < Duration::from_secs(10) {
         format!("{} ms", span.as_millis())

@@ -1,4 +1,8 @@
-//! What an operator can do while nobody can lead. For people; nothing is decided by it.
+//! Builds the operator's advice for a blocked failover. No automatic action depends on it.
+//!
+//! Inputs: the ack set, and which nodes are lost, hung or out of disk space. Rule: steps that lose no data come first:
+//! free disk space, cancel an optional rebuild, bring nodes back. `--accept-loss` is suggested only for nodes that are
+//! permanently lost or can no longer vouch, together with the writes at risk.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, GtidSet, PLANNER, Phase, Rebuild, RebuildStep, ServerFacts};
@@ -7,13 +11,14 @@ use super::view::{View, facts, revoked};
 
 const ROWS: &str = "(their rows in `quorate status` show what is missing)";
 
+/// The rebuild with which an operator declared `node` lost, if there is one.
 pub(crate) fn consent<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Rebuild> {
     view.state.rebuilds.get(node).filter(|rebuild| rebuild.accept_loss)
 }
 
-/// What to do about nodes that the others wait for, while no write is acknowledged; none if that is not what is missing.
+/// The remedy for a failover that is blocked by missing nodes or full disks; none if it has another cause.
 pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
-    // Neither a restart nor a rebuild gets by without room.
+    // Both a restart and a rebuild need free disk space, so that step comes first.
     let mut members = view.state.ack_set.keys();
     let Some(full) = members.find(|node| view.bad_disk(node).is_some()) else {
         let rest = bring_up(view)?;
@@ -22,7 +27,7 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
             None => rest,
         });
     };
-    // Members that answer have all that was acknowledged: nobody else is needed for that.
+    // If all members answer, they have every acknowledged write, and only a second node to acknowledge may be missing.
     let rest = if view.state.ack_set.keys().any(|member| is_missing(view, member)) {
         bring_up(view)
     } else {
@@ -32,7 +37,8 @@ pub(crate) fn way_out(view: &View<'_>) -> Option<String> {
     Some(format!("first {}{then}", make_room(view, full)))
 }
 
-/// Names every disk that takes no writes, that of `first` first: a write needs two nodes, so one disk may not be enough.
+/// Advice to free every disk that accepts no writes, starting with `first`. A write needs two nodes, so one disk may
+/// not be enough.
 pub(crate) fn make_room(view: &View<'_>, first: &NodeId) -> String {
     let nodes = view.spec.nodes.keys();
     let more: Vec<&NodeId> = nodes
@@ -47,7 +53,7 @@ pub(crate) fn make_room(view: &View<'_>, first: &NodeId) -> String {
     )
 }
 
-/// What to do if only one node is there, and would have nobody to acknowledge its writes.
+/// Advice to start a second node, if only one is available and no replica could acknowledge its writes.
 pub(crate) fn companion(view: &View<'_>) -> Option<String> {
     // A new directory is registered only once an epoch is open.
     let is_known = |node: &NodeId| view.report(node).is_some_and(|report| view.known_directory(report));
@@ -57,7 +63,7 @@ pub(crate) fn companion(view: &View<'_>) -> Option<String> {
     is_alone.then(|| another_server(view))
 }
 
-/// Asks for a second node, and names those that run and will not do.
+/// Advice to start another node. It names the running ones that are ineligible because their directory is new.
 pub(crate) fn another_server(view: &View<'_>) -> String {
     let is_new = |node: &&NodeId| view.fresh(node).is_some_and(|report| !view.known_directory(report));
     let new: Vec<&NodeId> = view.spec.nodes.keys().filter(is_new).collect();
@@ -69,7 +75,7 @@ pub(crate) fn another_server(view: &View<'_>) -> String {
     format!("get the server of another node running and reachable{but}")
 }
 
-/// A node whose disk takes no writes, if the members of the ack set would have no other one to acknowledge theirs.
+/// A node with a full disk, if the next primary would otherwise have no replica to acknowledge its writes.
 fn full_companion<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let will_help = |node: &&NodeId| {
         view.state.ack_set.contains_key(*node) || (view.fresh(node).is_some() && view.bad_disk(node).is_none())
@@ -79,10 +85,12 @@ fn full_companion<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     nodes.find(|node| is_alone && view.bad_disk(node).is_some())
 }
 
+/// Whether the election waits for this member: it hangs, or it is lost and an operator has not declared that.
 fn is_missing(view: &View<'_>, member: &NodeId) -> bool {
     (is_lost(view, member) && consent(view, member).is_none()) || view.hangs(member).is_some()
 }
 
+/// Advice on which nodes to bring back, the writes at risk without them, and how to give them up.
 fn bring_up(view: &View<'_>) -> Option<String> {
     let waited_for = |node: &&NodeId| is_lost(view, node) && consent(view, node).is_none();
     let lost: Vec<&NodeId> = view.spec.nodes.keys().filter(waited_for).collect();
@@ -109,7 +117,8 @@ fn bring_up(view: &View<'_>) -> Option<String> {
     if !forgetful.is_empty() {
         return Some(without(view, leader, &forgetful, &away));
     }
-    // The members of the ack set are enough. The old primary seldom is: under load its binlog ends with commits that no replica has.
+    // The ack set members are enough. The old primary rarely is: under load, its binlog ends with commits that no
+    // replica has.
     let members = view.state.ack_set.keys();
     let members: Vec<&NodeId> = members.filter(|member| is_missing(view, member)).collect();
     let old = view.state.primary.as_ref().or(view.state.deposed.as_ref());
@@ -134,8 +143,8 @@ fn bring_up(view: &View<'_>) -> Option<String> {
     (!lost.is_empty()).then(|| format!("{first}: {at_stake}. {}", remedy(&lost)))
 }
 
-/// Whether a node is there and waits for a rebuild that only an operator wanted. Its directory may be sound, and counts again once that is
-/// called off.
+/// Whether a reporting node still has its old directory, and waits for a rebuild that an operator requested. The
+/// directory may be intact, and counts again once the rebuild is cancelled.
 pub(crate) fn keeps_its_directory(view: &View<'_>, node: &NodeId) -> bool {
     let (Some(rebuild), Some(report)) = (view.state.rebuilds.get(node), view.fresh(node)) else {
         return false;
@@ -145,7 +154,8 @@ pub(crate) fn keeps_its_directory(view: &View<'_>, node: &NodeId) -> bool {
     is_optional && is_untouched && report.incarnation == rebuild.incarnation && !report.pristine
 }
 
-/// Whether a member of the ack set is there, and will never be able to say what it had acknowledged.
+/// Whether a reporting ack set member can never vouch for the writes that it acknowledged: its directory was replaced,
+/// or it is revoked and cannot vouch.
 fn has_forgotten(view: &View<'_>, node: &NodeId) -> bool {
     let (Some(acknowledged), Some(report)) = (view.state.ack_set.get(node), view.fresh(node)) else {
         return false;
@@ -154,7 +164,7 @@ fn has_forgotten(view: &View<'_>, node: &NodeId) -> bool {
     *acknowledged != report.incarnation || (view.state.phase == Phase::Revoking && is_settled && !report.vouch)
 }
 
-/// What to do about members that have [forgotten](has_forgotten). The nodes that are `away` may still have what these had.
+/// Advice for members that [can never vouch](has_forgotten). The nodes in `away` may still have their writes.
 fn without(view: &View<'_>, leader: &NodeId, forgetful: &[&NodeId], away: &[&NodeId]) -> String {
     let (who, commands) = (names(forgetful), accept_loss(forgetful));
     let useless = format!("do not wait for {who}: acknowledged writes may be gone from its disk");
@@ -175,7 +185,7 @@ fn at_stake(leader: &NodeId) -> String {
     format!("acknowledged writes may be there that {leader} lacks")
 }
 
-/// Why no write that a client was told of is only on the `lost` nodes, if that is known.
+/// Explains that no acknowledged write exists only on the `lost` nodes, if that is known.
 fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Option<String> {
     let received = |node: &NodeId| view.fresh(node).and_then(facts).map(|facts| &facts.received);
     let required = &view.state.required;
@@ -186,7 +196,7 @@ fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Optio
             "{leader} has every acknowledged write, but an election needs confirmation from the ack set"
         ));
     }
-    // Recovery truncates no commit that a client was told of (docs/decisions/mariadb-durability.md).
+    // Crash recovery truncates no acknowledged commit (docs/decisions/mariadb-durability.md).
     let is_back = |old: &&NodeId| {
         let is_settled = |report: &AgentReport| view.known_directory(report) && revoked(report, view.epoch());
         view.state.phase == Phase::Revoking && view.fresh(old).is_some_and(is_settled) && received(old).is_some_and(has)
@@ -198,7 +208,7 @@ fn nothing_at_stake(view: &View<'_>, leader: &NodeId, lost: &[&NodeId]) -> Optio
     ))
 }
 
-/// What to do if nothing acknowledged is missing, but those who are there cannot apply it.
+/// Advice for when no acknowledged write is missing, but the best reachable node cannot apply one of them.
 pub(crate) fn pass_over(view: &View<'_>) -> Option<String> {
     let known = |member: &NodeId| !is_lost(view, member) || consent(view, member).is_some();
     if !view.state.ack_set.keys().all(known) {
@@ -225,6 +235,7 @@ fn accept_loss(nodes: &[&NodeId]) -> String {
     commands.join(" and ")
 }
 
+/// The last-resort advice: declare `nodes` permanently lost.
 pub(crate) fn remedy(nodes: &[&NodeId]) -> String {
     let (lost, gives) = match nodes {
         [node] => (format!("{node} is"), "gives"),
@@ -241,7 +252,7 @@ pub(crate) fn names(nodes: &[&NodeId]) -> String {
     names.join(" and ")
 }
 
-/// Whether nobody can say now what a node has.
+/// Whether the node has no reliable position: it is silent or down, has an unregistered directory, or does not vouch.
 pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
     let speaks = view
         .fresh(node)
@@ -249,7 +260,7 @@ pub(crate) fn is_lost(view: &View<'_>, node: &NodeId) -> bool {
     speaks.and_then(facts).is_none()
 }
 
-/// Of those who are there the one with most.
+/// The reachable candidate with the highest received GTID.
 pub(crate) fn leader<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let may_lead = view.spec.nodes.iter().filter(|(_, spec)| spec.priority > 0);
     let there = may_lead.filter_map(|(node, _)| {

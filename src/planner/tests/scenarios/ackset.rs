@@ -19,7 +19,7 @@ fn two() -> Scene {
     scene
 }
 
-/// `m3` has been silent beyond the patience; the primary still passes on its acknowledgements.
+/// `m3` has been silent for longer than `replica_patience`; the primary still forwards its acknowledgements.
 fn failing() -> Scene {
     let mut scene = Scene::open();
     scene.pass(1_200);
@@ -160,7 +160,8 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
     assert!(!scene.state.unprotected);
 }
 
-/// Two disks lost at once left a tier in which nobody could ever take over, though both nodes had everything again.
+/// Guards against a cluster that can never fail over after losing two disks at once, although both nodes have caught up
+/// again.
 #[test]
 fn members_that_all_lost_their_disks_join_anew_without_a_commit_that_waits_for_nobody() {
     let mut scene = Scene::open();

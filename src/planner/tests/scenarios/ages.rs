@@ -1,4 +1,5 @@
-//! What is said of a node is no older than it looks: a server that hangs, a full disk and a stopped replica are named, and count for nothing.
+//! A node's status reflects the age of its facts: a hung server, a full disk and a stopped replica are reported, and
+//! are not counted as healthy.
 
 use std::time::Duration;
 
@@ -120,7 +121,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     assert_eq!(state(&scene, "m3").0, NodeState::Healthy);
 }
 
-/// The forecast named a successor that nobody would have elected.
+/// The forecast must not name a successor that would not be elected.
 #[test]
 fn in_a_pause_the_forecast_says_that_nobody_takes_over() {
     let mut scene = Scene::open();

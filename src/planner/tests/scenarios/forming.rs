@@ -1,4 +1,4 @@
-//! The first primary, and what looks like it but is not.
+//! The first election, and states that must not be mistaken for a new cluster.
 
 use quorate_model::mariadb::{Phase, Progress, ServerState, Task};
 use quorate_model::{Cause, Epoch};

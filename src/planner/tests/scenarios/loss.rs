@@ -1,4 +1,4 @@
-//! Nodes that are lost for good while nobody leads.
+//! Nodes that are permanently lost while there is no primary.
 
 use quorate_model::mariadb::{Phase, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation};
@@ -73,7 +73,7 @@ fn a_node_that_waits_for_a_copy_of_the_lost_primary_is_not_given_up() {
     assert!(remedy.starts_with("first `quorate rebuild m3 --cancel`"), "{remedy}");
     assert!(remedy.contains("get the servers of m1 running"), "{remedy}");
     assert!(ask(&scene, "m3").unwrap_err().contains("its old data directory"));
-    // Also when it is the only one that is there.
+    // Also when it is the only reachable node.
     scene.pass(12_000);
     scene.refresh_except(&["m1", "m2"]);
     let remedy = scene.plan().blocked.and_then(|blocked| blocked.remedy).unwrap();
@@ -135,7 +135,7 @@ fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
     assert!(remedy.contains("--unprotected` lets m2 continue alone"), "{remedy}");
 }
 
-/// Somebody finds the disk after all.
+/// The lost disk is recovered before the election.
 #[test]
 fn whoever_comes_back_before_the_election_is_heard() {
     let mut scene = two_lost();

@@ -1,4 +1,4 @@
-//! What the planner does in situations that people can picture: one file per concern.
+//! Scenario tests of the MariaDB planner, one file per concern.
 
 #[cfg(test)]
 mod abort;

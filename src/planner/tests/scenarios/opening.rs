@@ -77,7 +77,8 @@ fn the_end_of_the_lease_fences_reads() {
     assert!(scene.plan().opens());
 }
 
-/// Nobody knows all who may still read from the old primary, so the words of those who are known prove nothing.
+/// The set of routers that may read from the old primary is unknown, so confirmations from the known ones prove
+/// nothing.
 #[test]
 fn of_unnamed_routers_only_the_lease_tells_that_they_are_gone() {
     let mut scene = ready_scene();

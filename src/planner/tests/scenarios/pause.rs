@@ -29,7 +29,7 @@ fn stays_closed(scene: &Scene, words: &str) {
     assert!(plan.waits_for(words), "{:#?}", plan.held_back);
 }
 
-/// It stayed closed until somebody resumed.
+/// The primary must not stay closed until an operator resumes.
 #[test]
 fn a_primary_that_comes_back_in_a_pause_opens_again() {
     let mut scene = back();
@@ -96,7 +96,7 @@ fn a_primary_that_lacks_something_stays_closed_in_a_pause() {
     stays_closed(&scene, "another data directory");
 }
 
-/// Every pause was said to hold back changes of the ack set.
+/// A pause must not be reported as deferring an ack set change when none is due.
 #[test]
 fn a_pause_holds_nothing_back_while_all_is_well() {
     let mut scene = Scene::open();

@@ -5,7 +5,7 @@ use quorate_model::{Cause, Moment};
 
 use super::scene::{Ask, Scene, gated, node, revoked, serving, set};
 
-/// All three nodes lost power; nothing was heard since.
+/// All three nodes lost power, and none has reported since.
 fn dark() -> Scene {
     let mut scene = Scene::open();
     scene.seen = Observations::new("s1".into(), scene.now);

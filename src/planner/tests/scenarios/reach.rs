@@ -8,7 +8,7 @@ use quorate_planner::switchover_precheck;
 
 use super::scene::{Ask, Scene, following, node, revoked};
 
-/// `status` said that no write is acknowledged while all were.
+/// `status` must not report blocked writes while they succeed.
 #[test]
 fn a_primary_that_only_the_supervisors_miss_blocks_no_writes() {
     let mut scene = Scene::open();
@@ -42,7 +42,7 @@ fn the_node_that_the_fewest_routers_miss_is_preferred() {
     }
 }
 
-/// So much later, all is as before, and each router says that it cannot connect to these nodes.
+/// Advances time by `millis`, and has each router report that it cannot connect to the given nodes.
 fn routers_miss(scene: &mut Scene, millis: u64, routers: [&[&str]; 2]) {
     scene.pass(millis);
     scene.refresh();
@@ -58,7 +58,7 @@ fn routers_say(scene: &mut Scene, routers: [&[&str]; 2]) {
     }
 }
 
-/// No application could write until an operator asked for a switchover.
+/// Without the automatic switchover, no application could write until an operator requested one.
 #[test]
 fn a_primary_that_no_router_reaches_hands_over() {
     let mut scene = Scene::open();
@@ -113,7 +113,7 @@ fn routers_learn_the_address_of_a_replica_that_serves_no_reads() {
     assert_eq!(standby.into_iter().map(|it| it.node).collect::<Vec<_>>(), [node("m3")]);
 }
 
-/// Nobody wrote for a minute, and `explain` held nothing back.
+/// The wait can block writes for a minute, so `explain` must show it.
 #[test]
 fn a_handover_that_waits_for_a_silent_router_says_so() {
     let mut scene = Scene::open();
@@ -186,7 +186,7 @@ fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
     assert!(scene.plan().begins().is_some());
 }
 
-/// The forecast named a successor whom nobody could have acknowledged.
+/// The forecast must not name a successor whose writes no replica could acknowledge.
 #[test]
 fn the_forecast_knows_of_a_cut_between_replicas() {
     let mut scene = Scene::open();
@@ -214,7 +214,7 @@ fn the_forecast_knows_of_a_cut_between_replicas() {
     assert_eq!(scene.plan().forecast.successor, Some(node("m2")));
 }
 
-/// The refusal said that it is not serving, while it served every router.
+/// The refusal must not claim that it is not serving: it may be serving every router.
 #[test]
 fn a_primary_that_is_not_heard_is_called_silent() {
     let mut scene = Scene::open();

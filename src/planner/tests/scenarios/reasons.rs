@@ -1,4 +1,4 @@
-//! Decisions follow the code of a reason, whatever its message says.
+//! Decisions follow the code of a reason, regardless of its message.
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::{ExitKind, ExitReason, Progress, ServerState, StuckCode, StuckReason};

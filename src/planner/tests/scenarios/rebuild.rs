@@ -1,4 +1,4 @@
-//! Nodes that cannot come back by themselves are made anew from another one, one at a time.
+//! Nodes that cannot recover by themselves are rebuilt from another node, one at a time.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ fn rebuilding() -> Scene {
     scene
 }
 
-/// The agent says that it copies.
+/// The agent reports a running copy.
 fn copying(scene: &mut Scene, name: &str, source: &str) {
     let operation = scene.state.rebuilds[&node(name)].operation.clone();
     scene.again(name, |report| {
@@ -64,7 +64,8 @@ fn copying(scene: &mut Scene, name: &str, source: &str) {
     });
 }
 
-/// Their agents say that they are stuck. Each waited for the other, and the next crash of the primary was an outage without an end.
+/// Both agents report that they are stuck. If each rebuild waited for the other, the primary's next crash would be a
+/// permanent outage.
 #[test]
 fn two_replicas_that_cannot_do_what_the_primary_did_are_rebuilt_one_after_the_other() {
     let mut scene = stopped(&["m2", "m3"], MISSING_TABLE);
@@ -193,7 +194,7 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
     assert_eq!(scene.plan().copies("m3"), Some("m2"));
 }
 
-/// Epoch 2 open on `m2`; `m3` follows; `m1` came back with rows that nobody was entitled to write.
+/// Epoch 2 is open on `m2`; `m3` follows; `m1` has returned with errant transactions.
 fn diverged() -> Scene {
     let mut scene = Scene::elected();
     scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
@@ -247,7 +248,7 @@ fn a_rebuild_that_a_person_called_off_is_not_begun_again_by_itself() {
     assert!(plan.waits_for("an operator, who cancelled it"));
 }
 
-/// It said "about 34 s left" for as long as the source hung.
+/// The status must not show a remaining time while the source hangs.
 #[test]
 fn a_copy_from_a_silent_source_promises_no_end() {
     let mut scene = rebuilding();
@@ -432,7 +433,7 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
     let refused = rebuild_precheck(&full.state, &full.seen, full.now, &node("m2"), None, true).unwrap_err();
     assert!(refused.why.contains("no space"), "{refused:?}");
 
-    // An operator decides that the primary goes on alone: then nobody may acknowledge, and the copy can be made.
+    // An operator lets the primary continue unprotected. The ack set is then emptied, and the copy can start.
     let from = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m2"), None, true);
     assert_eq!(from.ok(), Some(node("m1")));
     scene.commit(Change::RebuildBegan {
@@ -697,7 +698,8 @@ fn nobody_opens_alone_who_may_lack_acknowledged_writes() {
     );
 }
 
-/// The epoch of a silent primary did not even end, since nobody could have acknowledged its successor.
+/// Without the operator's consent, the silent primary's epoch does not end, because no replica could acknowledge its
+/// successor's writes.
 #[test]
 fn the_last_node_takes_over_from_a_lost_primary_once_an_operator_agrees() {
     let mut scene = Scene::open();

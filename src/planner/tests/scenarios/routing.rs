@@ -53,7 +53,7 @@ fn of_many_routers_none_is_an_event() {
     many(&mut scene, "b", 1000);
     assert!(!is_about_routers(&scene.plan()));
 
-    // All are gone but a few. Those are agreed on by name again, once no door admits anybody else.
+    // Only a few routers are left. They are admitted by name again once the primary admits no others.
     scene.pass(61_000);
     many(&mut scene, "c", 3);
     for name in ["m1", "m2", "m3"] {

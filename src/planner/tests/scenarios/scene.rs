@@ -1,4 +1,4 @@
-//! A cluster that a test can picture: agreed state, reports and time, in words.
+//! The test fixture: a cluster's replicated state, reports and clock.
 
 mod ask;
 mod reports;
@@ -89,7 +89,7 @@ impl Scene {
         scene
     }
 
-    /// As [`Self::open`], then `m1` is killed and epoch 2 has begun; nobody has answered yet.
+    /// As [`Self::open`], then `m1` is killed and epoch 2 has begun; no node is revoked yet.
     pub(crate) fn failed_over() -> Self {
         let mut scene = Self::open();
         scene.crash("m1");
@@ -152,7 +152,7 @@ impl Scene {
         plan
     }
 
-    /// Plans once and commits what the plan says.
+    /// Plans once and commits the plan's changes.
     pub(crate) fn step(&mut self) -> Plan {
         let plan = self.plan();
         for change in plan.changes.clone() {
@@ -172,7 +172,8 @@ impl Scene {
         }
     }
 
-    /// A report arrives now. Whoever acknowledged the epoch row of a primary that is ready holds it.
+    /// Delivers a report now. If it is from a ready primary, the replicas that acknowledged its epoch row hold that
+    /// row.
     pub(crate) fn hear(&mut self, report: AgentReport) {
         if let Progress::Ready { barrier, .. } = &report.progress {
             let row: GtidSet = [*barrier].into_iter().collect();
@@ -204,12 +205,12 @@ impl Scene {
         });
     }
 
-    /// Every agent says again now what it said last.
+    /// Every agent repeats its last report now.
     pub(crate) fn refresh(&mut self) {
         self.refresh_except(&[]);
     }
 
-    /// Every agent but these says again now what it said last.
+    /// Every agent except `silent` repeats its last report now.
     pub(crate) fn refresh_except(&mut self, silent: &[&str]) {
         for seen in self.seen.agents.values_mut() {
             if !silent.contains(&seen.value.node.as_str()) {
@@ -225,7 +226,7 @@ impl Scene {
         self.now = self.now.after(Duration::from_millis(millis));
     }
 
-    /// The server dies; its agent says so at once.
+    /// The server dies, and its agent reports that immediately.
     pub(crate) fn crash(&mut self, name: &str) {
         self.again(name, |report| {
             report.server = ServerState::Down {
@@ -268,14 +269,14 @@ impl Scene {
         );
     }
 
-    /// Voter `s2` says that it has not heard of the node for so long.
+    /// Voter `s2` reports that the node has been silent for `silence_ms`.
     pub(crate) fn witness(&mut self, name: &str, silence_ms: u64) {
         self.view(|view| {
             view.silence.insert(node(name), Duration::from_millis(silence_ms));
         });
     }
 
-    /// Voter `s2` was restarted so long ago; since then it has heard of these nodes only.
+    /// Voter `s2` restarted `millis` ago, and only the nodes in `heard` have reported to it since.
     pub(crate) fn restarted_witness(&mut self, millis: u64, heard: &[&str]) {
         let nodes: Vec<_> = self
             .state
@@ -294,7 +295,7 @@ impl Scene {
         });
     }
 
-    /// The link to the node breaks here and, if said, at voter `s2`.
+    /// The link to the node is reset here and, if `there_too`, at voter `s2`.
     pub(crate) fn link_breaks(&mut self, name: &str, there_too: bool) {
         self.seen.links.insert(
             node(name),

@@ -1,4 +1,4 @@
-//! Whether writes are acknowledged, in words that say who is missing and what to do.
+//! The status and advice that operators get while writes are blocked.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ fn a_rebuild_that_an_operator_began_can_be_called_off_to_end_an_outage() {
     assert!(remedy.contains("`quorate rebuild m3 --cancel`"), "{remedy}");
 }
 
-/// It said that no write is acknowledged, while the other side had a new primary.
+/// The minority side must not report blocked writes: the other side may have a new primary.
 #[test]
 fn the_small_side_of_a_cut_does_not_know() {
     let mut scene = Scene::open();
@@ -180,7 +180,7 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
     assert!(!remedy.contains("--unprotected"), "{remedy}");
 }
 
-/// The alarm said that every replica is missing.
+/// The alarm must not claim that every replica is missing.
 #[test]
 fn a_primary_that_hangs_is_blamed_and_not_its_replicas() {
     let mut scene = Scene::open();
@@ -300,7 +300,7 @@ fn members_that_hang_are_named_and_nothing_is_to_be_given_up() {
     );
 }
 
-/// The one with the full disk counted as somebody who will acknowledge.
+/// A node with a full disk must not count as a replica that will acknowledge.
 #[test]
 fn a_person_is_asked_for_room_when_only_one_could_lead() {
     let mut scene = Scene::open();
@@ -312,7 +312,7 @@ fn a_person_is_asked_for_room_when_only_one_could_lead() {
     assert!(remedy.contains("free space on the disk of m3"), "{remedy}");
 }
 
-/// Room was made, and nobody was there to acknowledge: a server that hangs, or one without data, had counted.
+/// Freeing space is not enough if the only other server hangs or has no data, because it cannot acknowledge.
 #[test]
 fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
     for is_empty in [false, true] {
@@ -331,7 +331,7 @@ fn room_is_not_enough_beside_a_server_that_hangs_or_is_empty() {
     }
 }
 
-/// It was said that writes may be on m2 and m3 that m2 lacks.
+/// The advice must not claim that m2 lacks writes that are on m2.
 #[test]
 fn a_server_that_hangs_is_not_said_to_lack_what_it_has() {
     let mut scene = Scene::open();
@@ -346,7 +346,7 @@ fn a_server_that_hangs_is_not_said_to_lack_what_it_has() {
     assert!(remedy.contains("that m2 lacks may be on m1 and m3"), "{remedy}");
 }
 
-/// The supervisors were said to act on it.
+/// The status must not claim that the supervisors will resolve this.
 #[test]
 fn a_person_is_asked_for_room_when_no_server_can_start() {
     let mut scene = Scene::open();
@@ -374,7 +374,7 @@ fn a_silent_primary_that_is_connected_and_commits_nothing_blocks() {
     assert_eq!(scene.plan().blocked, None, "it only applies slowly");
 }
 
-/// Two nodes ran, so nobody was asked for anything. But the old primary had dropped its last transaction when it started.
+/// Two nodes run, but the old primary dropped its last transaction at restart, so the missing member is still needed.
 #[test]
 fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
     let mut scene = Scene::open();
@@ -457,7 +457,7 @@ fn an_elected_primary_that_is_lost_with_a_member_is_not_counted_on() {
     assert_eq!(asked.unwrap_err().why, "m2 is elected for epoch 2 but does not report");
 }
 
-/// The member was brought back as advised, and had nobody to acknowledge its writes.
+/// Otherwise the member would return as advised, and have no replica to acknowledge its writes.
 #[test]
 fn the_advice_names_a_full_disk_that_the_missing_member_will_need() {
     let mut scene = without_m3();
@@ -511,7 +511,8 @@ fn a_replica_whose_server_hangs_for_long_is_restarted_when_the_primary_is_lost()
     assert!(plan(11).begins().is_some());
 }
 
-/// The forecast said "nobody", and the failover worked. Then it forgot what else keeps that server from acknowledging.
+/// The failover works, so the forecast must name a successor, unless another fault keeps that server from
+/// acknowledging.
 #[test]
 fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
     let forecast = |fault: fn(&mut AgentReport)| {
@@ -537,7 +538,8 @@ fn the_forecast_counts_on_a_hung_server_that_the_failover_will_restart() {
     assert!(cut.note.contains("m3 cannot connect to m2"), "{cut:?}");
 }
 
-/// It hung through a switchover, so it could not be attached, and the forecast said "nobody". The failover worked.
+/// The server hung through a switchover and could not be attached. The failover works, so the forecast must name a
+/// successor.
 #[test]
 fn the_forecast_counts_on_a_hung_server_whose_order_fails() {
     let mut scene = without_m3();
@@ -559,7 +561,7 @@ fn the_forecast_counts_on_a_hung_server_whose_order_fails() {
     assert_eq!(forecast.successor, Some(node("m2")), "{forecast:?}");
 }
 
-/// Each election began the five seconds anew: `quorate_writes_blocked` was 0 through sixteen seconds without a write.
+/// If each election restarted the five-second timer, `quorate_writes_blocked` would stay 0 through a long outage.
 #[test]
 fn an_election_does_not_restart_the_time_of_an_outage() {
     let mut scene = Scene::failed_over();
@@ -605,7 +607,8 @@ fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake
     );
 }
 
-/// The advice was to start the member, which ran. The old primary had the only copy of some writes, and nobody asked for it.
+/// The advice must not be to start a member that is running. The old primary has the only copy of some writes, and must
+/// be requested.
 #[test]
 fn a_member_that_has_forgotten_is_not_waited_for_and_the_old_primary_is() {
     let wiped = |report: &mut AgentReport| report.incarnation = Incarnation::new("new");
@@ -678,7 +681,7 @@ fn a_candidate_that_its_replica_cannot_reach_asks_for_a_person() {
     );
 }
 
-/// It was shown as healthy, and the advice was to look for a lock.
+/// It must not appear healthy, with advice to look for a lock.
 #[test]
 fn a_primary_that_sleeps_after_a_full_disk_is_stuck() {
     let mut scene = Scene::open();

@@ -129,7 +129,7 @@ fn a_replica_begins_after_what_its_new_primary_logged_for_itself() {
     );
 }
 
-/// Before, nobody ever took over: not even one that an operator had let pass over what it could not apply.
+/// Otherwise no node could take over, not even one on which an operator skipped a transaction that it could not apply.
 #[test]
 fn one_with_a_difference_takes_over_from_a_lost_machine_if_nobody_else_can() {
     let mut scene = Scene::open();
@@ -179,7 +179,7 @@ fn the_last_one_with_a_difference_may_go_on_alone_while_the_other_is_rebuilt() {
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }
 
-/// The other one had received no less, but could never carry it out: it was preferred, and nobody ever took over.
+/// The other node has received as much but can never apply it. Preferring it would block the failover forever.
 #[test]
 fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     let mut scene = Scene::open();

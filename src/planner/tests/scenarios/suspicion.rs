@@ -1,4 +1,4 @@
-//! When a term is over, and when it only looks so.
+//! Failure detection: faults that end a primary's term, and ones that must not.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use quorate_model::{Cause, Change, Incarnation};
 
 use super::scene::{Ask, Scene, node, set};
 
-/// `m1` silent for a second, the others heard just now.
+/// `m1` has been silent for a second; the others have just reported.
 fn silent() -> Scene {
     let mut scene = Scene::open();
     scene.pass(1_000);
@@ -95,7 +95,7 @@ fn silence_needs_a_second_witness() {
     assert_eq!(scene.plan().begins(), Some(&Cause::PrimarySilent));
 }
 
-/// Their agents start them again as soon as they follow nobody, which only a new epoch brings about.
+/// The agents restart the appliers once they have no primary to follow, which takes a new epoch.
 #[test]
 fn appliers_that_somebody_stopped_do_not_keep_a_silent_primary() {
     for (why, begins) in [(None, true), (Some("Table 'a.b' doesn't exist (error 1146)"), false)] {
@@ -197,7 +197,8 @@ fn a_cut_replication_path_ends_the_term_of_a_living_primary() {
     assert_eq!(scene.plan().begins(), Some(&Cause::ReplicationCut));
 }
 
-/// Its data directory was deleted while its server ran. The primary was killed for it, and nobody could take its place.
+/// The replica's data directory was deleted while its server ran. Killing the primary for that would leave no
+/// successor.
 #[test]
 fn a_replica_that_is_damaged_itself_is_no_witness_against_its_primary() {
     let mut scene = Scene::open();
@@ -285,7 +286,7 @@ fn streams_without_a_byte_end_the_term_of_a_primary_whose_commits_hang() {
     assert_eq!(begun, Some(Cause::ReplicationCut));
 }
 
-/// A commit stood for 34 s although both replicas had applied it: the acknowledgement was lost, and none says it again.
+/// Both replicas have applied the commit, but its acknowledgement was lost, and replicas never resend one.
 #[test]
 fn commits_that_everybody_has_received_do_not_wait_for_ever() {
     let mut scene = Scene::open();
@@ -391,8 +392,8 @@ fn over_the_flap_budget_a_disk_that_stays_stalled_is_answered_too() {
     assert_eq!(scene.plan().begins(), Some(&Cause::DiskStalled));
 }
 
-/// Three machines: one with a supervisor and a database came back after a power cut, then the one with the new primary froze. The
-/// restarted voter had never heard that primary, so it never missed it, and there was no failover.
+/// Three machines: one with a supervisor and a database returns after a power cut, then the one with the new primary
+/// freezes. The restarted voter never had a report from that primary, and must still confirm its failure.
 #[test]
 fn a_restarted_voter_misses_a_primary_that_it_never_heard_of() {
     let mut scene = silent();

@@ -68,7 +68,7 @@ fn nothing_is_cut_before_every_member_of_the_ack_set_has_spoken() {
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
 
-/// A replica had lost its disk: the tail was cut off, was then asked for, and nobody could lead any more.
+/// A replica has lost its disk. If the tail were truncated and then required, no node could be elected.
 #[test]
 fn everything_is_kept_if_those_who_could_tell_have_lost_their_disks() {
     let mut scene = killed_at("0-1-107");
@@ -89,7 +89,7 @@ fn once_another_leads_everything_ends_where_that_began() {
     scene.step();
     assert_eq!(scene.state.primary, Some(node("m2")));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
-    // Later numbers of others say nothing about this server's own last ones.
+    // Later sequence numbers of other servers do not show how much of this server's tail was replicated.
     scene.facts("m3", |facts| facts.received = set("0-2-2000000000009"));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
@@ -110,7 +110,7 @@ fn what_an_elected_node_held_already_is_not_cut_off() {
     assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, Some(set("0-2-105")));
 }
 
-/// Nobody else may lead then, and it may only if it lacks nothing that they have.
+/// No other node may be elected in a pause, and this one only if it has everything that the replicas have.
 #[test]
 fn a_primary_that_dies_in_a_pause_keeps_what_a_replica_has() {
     let mut scene = Scene::open();
@@ -133,7 +133,8 @@ fn a_replica_that_died_is_told_nothing() {
     assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, None);
 }
 
-/// Its agent got no answer, and cut the commits off that waited. Then the end before the cut was asked for, and nobody could lead any more.
+/// Its agent gets no order in time, and truncates the waiting commits. Requiring the earlier binlog end would then
+/// block every election.
 #[test]
 fn with_an_empty_ack_set_it_keeps_everything_and_leads_also_if_that_was_cut() {
     let mut scene = killed_at("0-1-102");

@@ -6,7 +6,7 @@ use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, incarnation, node};
 
-/// It has been so for twelve seconds, in which nothing was heard of `silent`.
+/// The node has failed to attach for twelve seconds, during which the nodes in `silent` have not reported.
 fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
     let (epoch, why) = (scene.state.epoch, "the server refused (1201)".into());
     scene.streams_end(&[name]);
@@ -17,7 +17,7 @@ fn cannot_be_attached(scene: &mut Scene, name: &str, silent: &[&str]) {
     scene.again(name, |_| {});
 }
 
-/// The forecast named a successor whom nobody could have acknowledged.
+/// The forecast must not name a successor whose writes no replica could acknowledge.
 #[test]
 fn it_would_not_acknowledge_a_successor() {
     let mut scene = Scene::open();
@@ -27,7 +27,7 @@ fn it_would_not_acknowledge_a_successor() {
     assert!(forecast.note.contains("m3 is stuck"), "{}", forecast.note);
 }
 
-/// The alarm said that the supervisors act on it.
+/// The alarm must not claim that the supervisors will resolve this.
 #[test]
 fn an_elected_primary_that_waits_for_it_has_a_way_out() {
     let mut scene = Scene::elected();

@@ -1,4 +1,7 @@
-//! Who may join the ack set, and the change that says so.
+//! Decides whether a replica may join the ack set.
+//!
+//! It must be healthy, registered, streaming steadily from the primary, free of errant transactions and nearly caught
+//! up.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +13,10 @@ use crate::mariadb::stream::{needed, streams};
 use crate::mariadb::versions::outdated;
 use crate::mariadb::view::{View, facts};
 
-/// A replica that misses more transactions does not join yet.
+/// A replica that lacks more transactions than this does not join yet.
 const JOIN_MISSING_MAX: u64 = 100;
 
-/// Whether a replica may acknowledge from now on.
+/// Returns why the replica may join the ack set, or the condition that it must meet first.
 pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> Result<String, String> {
     let node = &report.node;
     if view.state.rebuilds.contains_key(node) {
@@ -31,7 +34,8 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
     if !streams(view, node) {
         return Err(format!("its stream from {primary}"));
     }
-    // Steadier than what makes a member leave, or it would come and go. Without a sound member nobody waits for that.
+    // Joining is stricter than staying, so that a member does not flap. The check is skipped if commits wait and no
+    // member is streaming.
     let spared = !view.state.unprotected && !view.state.ack_set.keys().any(|member| streams(view, member));
     if !spared && !steady(view, node) {
         return Err(format!("its stream from {primary} to be steady"));
@@ -71,7 +75,7 @@ pub(crate) fn propose(
     });
 }
 
-/// Whether something came from the primary just now, and without a pause for as long as a member is given.
+/// Whether the replica's stream is active, and has not been idle within the last `replica_patience`.
 fn steady(view: &View<'_>, node: &NodeId) -> bool {
     let wavered = view.seen.wavered.get(node);
     let lately = wavered.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);

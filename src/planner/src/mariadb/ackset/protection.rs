@@ -1,4 +1,8 @@
-//! An ack set that is empty, by agreement: commits go on without a second copy until a replica can acknowledge again.
+//! Restores protection after the ack set became empty.
+//!
+//! Rule: commits first wait for an acknowledgement again, then a replica receives the primary's whole binlog, and then
+//! it joins. Invariant: the first member has every write that was committed unprotected, so its position is valid proof
+//! in a failover (I5 in docs/protocol.md).
 
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Change, NodeId};
@@ -7,8 +11,7 @@ use super::join::{joins, propose};
 use crate::mariadb::draft::Draft;
 use crate::mariadb::view::{View, facts};
 
-/// From an empty ack set back to one that protects: commits wait again, then a replica has received everything, then it joins. In another
-/// order what was committed without protection would be missing on a replica whose word is proof.
+/// Takes the next step towards a non-empty ack set, or lets commits continue unprotected again if no replica is ready.
 pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let mut ready = None;
     for report in view.others().filter_map(|node| view.fresh(node)) {

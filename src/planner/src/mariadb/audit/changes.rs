@@ -1,4 +1,4 @@
-//! Changes: each must be a step that the agreed state and the evidence allow.
+//! Audits the plan's changes: the committed state and the reports must justify each one.
 
 use std::collections::BTreeMap;
 
@@ -124,7 +124,8 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
     }
 }
 
-/// The one exception of a pause: the last primary was restarted, nobody stopped it, and it holds all that the ack set received.
+/// The only exception to a pause: the primary restarted without a deliberate stop, and has everything that the ack set
+/// received.
 fn came_back(case: &Case<'_>, cause: &Cause) -> bool {
     let state = case.state;
     let running = |node: &NodeId, incarnation: Option<&Incarnation>| {
@@ -191,6 +192,7 @@ fn row_is_held(case: &Case<'_>) -> bool {
     state.ack_set.is_empty() || state.ack_set.keys().any(holds)
 }
 
+/// The read fence: the old primary is fenced, every router has confirmed the epoch, or the last lease has expired.
 fn readers_gone(case: &Case<'_>) -> bool {
     let state = case.state;
     let Some(old) = state.deposed.as_ref() else {
@@ -264,7 +266,7 @@ fn protection(case: &Case<'_>, epoch: Epoch, on: bool, findings: &mut Findings) 
     });
 }
 
-/// What was committed without protection is on the first member of an empty set before its word counts.
+/// The first member of an empty ack set must have every write that was committed unprotected.
 fn first_member(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     let running = |node: &NodeId| match &report(case, node)?.server {
         ServerState::Running { facts, .. } => Some(facts),
@@ -283,7 +285,7 @@ fn first_member(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     });
 }
 
-/// Whether no member has the directory any more that its word would rest on.
+/// Whether every member's data directory was replaced since it joined.
 pub(super) fn all_replaced(case: &Case<'_>) -> bool {
     let gone = |(node, incarnation): (&NodeId, &Incarnation)| {
         report(case, node).is_some_and(|report| report.incarnation != *incarnation)
@@ -292,7 +294,8 @@ pub(super) fn all_replaced(case: &Case<'_>) -> bool {
 }
 
 fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>, findings: &mut Findings) {
-    // The supervisor proposes a removal only once the primary has taken such an order: without one it waits for ever.
+    // The supervisor proposes a removal only after the primary accepts an order without the member. Without that order
+    // it would wait forever.
     let order = case
         .state
         .primary
@@ -302,7 +305,7 @@ fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>,
     findings.require(!order.is_some_and(admits), "I3", || {
         format!("{node} would leave the ack set while the primary is ordered to count it")
     });
-    // No client has written under an epoch that was never open: what its primary must hold is agreed.
+    // No client has written in an epoch that never opened, and the position that its primary must hold is committed.
     if case.state.phase == Phase::Elected && rest.is_empty() && case.state.degrades() {
         return;
     }

@@ -1,14 +1,14 @@
-//! What the parts of the audit read and write.
+//! The input and output types of the audit.
 
 use quorate_model::mariadb::{AgentReport, Observations, Plan, State};
 use quorate_model::{Moment, NodeId};
 
-/// A plan that breaks an invariant.
+/// An invariant that a plan violates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
     /// Which invariant, for example `I4`.
     pub invariant: &'static str,
-    /// How.
+    /// A description of the violation.
     pub what: String,
 }
 
@@ -21,7 +21,7 @@ pub(super) struct Case<'a> {
     pub(super) now: Moment,
 }
 
-/// What was found so far.
+/// The violations found so far.
 #[derive(Debug, Default)]
 pub(super) struct Findings(pub(super) Vec<Violation>);
 

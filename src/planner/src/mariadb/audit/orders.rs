@@ -1,4 +1,4 @@
-//! Orders, lease and routes may only repeat what is agreed.
+//! Audits the orders, the lease and the route table: they must match the committed state.
 
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, Task};
@@ -84,7 +84,8 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
     }
 }
 
-/// Following discards nothing that is not elsewhere: who still follows or is gated, and has only what was written by right.
+/// Following must not discard the only copy of a write. The node must have no errant transaction, and be fenced or
+/// already a replica.
 fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     let Some(report) = case.seen.agents.get(node).map(|seen| &seen.value) else {
         return;

@@ -1,4 +1,5 @@
-//! Rebuilds: no directory is given up that a proof may rest on, that is sound, or that was not agreed upon.
+//! Audits rebuilds: a directory is replaced only after a commit, and only if no safety proof depends on it. The planner
+//! never selects a healthy one.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use quorate_model::{Incarnation, NodeId, OperationId};
 use super::findings::{Case, Findings, report};
 use super::seed;
 
-/// Other rebuilds count while their node was heard of within this.
+/// Another rebuild counts as active if its node has reported within this time.
 const PRESENT: Duration = Duration::from_secs(10);
 
-/// The planner gives up a directory: only one that is of no use, and no second one at the same time.
+/// An automatic rebuild must target an unusable directory, and only one may run at a time.
 pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, why: &str, findings: &mut Findings) {
     let state = case.state;
     let registered = state.nodes.get(node).map(|record| &record.incarnation);
@@ -19,7 +20,7 @@ pub(super) fn begun(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, w
         format!("the directory of {node} that would be given up is not the registered one")
     });
     if state.primary.as_ref() != Some(node) && primary_strayed(case) {
-        // Its data are the cluster's from its opening on, so everybody else's differ, whatever else speaks for them.
+        // Once this primary opens, its data is authoritative, so every other node differs, however healthy it appears.
         return;
     }
     findings.require(state.paused.is_none(), "I19", || {
@@ -67,7 +68,7 @@ fn is_automatic_in_maintenance(case: &Case<'_>, node: &NodeId) -> bool {
     case.state.maintenance.contains_key(node) && rebuild.is_some_and(|rebuild| rebuild.by == PLANNER)
 }
 
-/// Whether the primary alone carried out some statement: it leads because nobody else was left.
+/// Whether the primary has a change that no other node has. It was then elected as a last resort.
 fn primary_strayed(case: &Case<'_>) -> bool {
     let primary = case.state.primary.as_ref().and_then(|primary| report(case, primary));
     primary
@@ -85,7 +86,7 @@ fn sound(case: &Case<'_>, report: &AgentReport) -> bool {
     follows && same_data && facts.io == IoThread::Yes && facts.applier && errant.is_empty() && received.is_empty()
 }
 
-/// The planner calls a rebuild off only where it has lost its sense.
+/// The planner may cancel a rebuild only if the node has become the primary or is no longer declared.
 pub(super) fn called_off(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
     let declared = case.state.spec.iter().any(|spec| spec.nodes.contains_key(node));
     findings.require(case.state.primary.as_ref() == Some(node) || !declared, "I20", || {
@@ -93,7 +94,8 @@ pub(super) fn called_off(case: &Case<'_>, node: &NodeId, findings: &mut Findings
     });
 }
 
-/// Only a node that no proof rests on gives up its directory, only by agreement, and only for a copy of the agreed history.
+/// A rebuild order needs a committed rebuild, a node on which no proof depends, and a source without errant
+/// transactions.
 pub(super) fn ordered(
     case: &Case<'_>,
     node: &NodeId,

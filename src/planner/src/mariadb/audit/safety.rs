@@ -1,4 +1,7 @@
-//! Was the election safe? Derived again from the agreed state and the reports alone.
+//! Audits an election by deriving its safety proof again from the committed state and the reports.
+//!
+//! Invariant: the elected node has every acknowledged write, unless an operator accepted the loss (I4, I5 and I14 in
+//! docs/protocol.md).
 
 use quorate_model::mariadb::{AgentReport, DoorState, GtidSet, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};
@@ -73,7 +76,7 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
     });
 }
 
-/// An operator gave up whoever does not say what it has, and nobody else has more.
+/// An operator declared lost every node without a final position, and no other node has more than the candidate.
 fn others_given_up(case: &Case<'_>, candidate: &NodeId, facts: &ServerFacts) -> bool {
     let state = case.state;
     let consent = |node: &NodeId| state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
@@ -103,7 +106,7 @@ fn is_revoked(case: &Case<'_>, report: &AgentReport) -> bool {
             })
 }
 
-/// All of the old ack set promised, received nothing more, lost nothing, and has no more than the candidate.
+/// Every member of the old ack set is revoked, vouches for its relay log, and has received no more than the candidate.
 fn ack_set_revoked(case: &Case<'_>, candidate: &NodeId, own: &AgentReport, facts: &ServerFacts) -> bool {
     let members = &case.state.ack_set;
     let every = members.iter().all(|(node, incarnation)| {
@@ -117,7 +120,7 @@ fn ack_set_revoked(case: &Case<'_>, candidate: &NodeId, own: &AgentReport, facts
                 })
         })
     });
-    // A frozen handover may elect one that still follows; here it must be revoked itself.
+    // Only a frozen switchover may elect a node that still replicates. Here the candidate itself must be revoked.
     !members.is_empty() && every && (is_revoked(case, own) || members.contains_key(candidate))
 }
 
@@ -178,7 +181,8 @@ fn nobody_wrote(case: &Case<'_>, own: &AgentReport) -> bool {
     first && own.pristine && !touched && !case.state.seeded
 }
 
-/// The old primary of an aborted handover, in its role without a break: what bounds everything that it acknowledged.
+/// For the old primary of an aborted switchover that never left its role: a position that covers all its acknowledged
+/// writes.
 fn leads_on<'a>(
     case: &Case<'_>,
     candidate: &NodeId,

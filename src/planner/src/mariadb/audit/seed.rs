@@ -1,4 +1,4 @@
-//! Adopted data is never replaced or left out.
+//! Audits the start of a cluster: adopted data must never be overwritten or ignored.
 
 use std::collections::BTreeSet;
 

@@ -56,7 +56,7 @@ impl Ask for Plan {
         })
     }
 
-    /// The source that a node is told to copy.
+    /// The source in a node's rebuild order.
     fn copies(&self, name: &str) -> Option<&str> {
         match self.task(name) {
             Some(Task::Rebuild { source, .. }) => Some(source.as_str()),

@@ -1,4 +1,4 @@
-//! What nodes say, by what they are.
+//! Builders of agent reports for each node state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
