@@ -1,5 +1,5 @@
-//! What supervisors do in Kubernetes: sign routers' certificates ([`sign`]), and tell Kubernetes what they know ([`mirror`], [`news`]).
-//! From it they learn who shares a machine ([`apart`]).
+//! The supervisors' Kubernetes integration: signing router certificates ([`sign`]), publishing roles and events
+//! ([`mirror`], [`news`]), and keeping the leader off the primaries' machines ([`apart`]).
 
 mod apart;
 mod mirror;

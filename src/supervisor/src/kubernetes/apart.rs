@@ -1,5 +1,8 @@
-//! Keeps the leading supervisor off the primary's machine. If one power cut takes both, an election comes before the failover, and the new
-//! leader must wait out a whole lease: 3.8 s instead of 1.7 s.
+//! Keeps the Raft leader off the primary's machine.
+//!
+//! If one power cut stops both, a Raft election precedes the failover, and the new leader must wait for a whole lease:
+//! 3.8 s instead of 1.7 s. Rule: while the tier is idle, leadership moves to the voter whose machine has the fewest
+//! primaries.
 
 use quorate_api::clock::Clock;
 use quorate_kubernetes::PodView;
@@ -8,10 +11,12 @@ use quorate_model::{Moment, SupervisorId};
 use crate::engines::Engines;
 use crate::mariadb::lanes::Lanes;
 
-/// For about so long after a repair of SeaweedFS only the leader knows which volumes must rest, unless the record is replicated.
+/// For about this long after a SeaweedFS repair, only the leader knows which volumes are in their cooldown, unless the
+/// record is replicated.
 const REPAIR_REST_MS: u64 = 11 * 60 * 1000;
 
-/// The voter that should lead instead. None while anything is amiss: then the leader has better things to do.
+/// The voter that should take over the leadership. None if that would reduce connectivity, or during a failover, pause,
+/// job or repair.
 pub(super) fn successor(
     lanes: &mut Lanes,
     now: Moment,
@@ -55,7 +60,8 @@ fn is_idle(engines: &Engines) -> bool {
         })
 }
 
-/// A voter whose machine has fewer primaries than this one's, so that handovers come to an end. All voters must be ready.
+/// A voter whose machine has strictly fewer primaries than this one's, so that transfers cannot loop. All voters must
+/// be ready.
 fn with_fewer<'a>(pods: &[PodView], primaries: &[String], me: &str, voters: &'a [String]) -> Option<&'a str> {
     let machine = |name: &str| {
         pods.iter()

@@ -1,4 +1,5 @@
-//! Tells Kubernetes what the leading supervisor knows: roles, decisions, and which routers are lost. Nothing waits for it.
+//! Publishes the leader's state to Kubernetes: role labels, events and the readiness of routers. Failover never waits
+//! for it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,21 +26,21 @@ use crate::mariadb::core::Input;
 use crate::mariadb::lanes::{Directory, Lanes, Listed};
 use crate::runner::{Controller, Handle};
 
-/// By this label our pods are found.
+/// The label selector for Quorate's pods.
 const OURS: &str = "app.kubernetes.io/part-of=quorate";
-/// Label with the name of a part; `CLUSTER-router` for the routers behind a cluster's Services.
+/// The label with a component's name; `CLUSTER-router` for the routers behind a cluster's Services.
 const PART: &str = "app.kubernetes.io/name";
 const ROUND_EVERY: Duration = Duration::from_secs(1);
-/// How often pods are listed, and how long a failure is waited out.
+/// How often pods are listed, and the delay after a failure.
 const LIST_EVERY: Duration = Duration::from_secs(5);
-/// After a handover of the leadership that failed.
+/// The delay before another leadership transfer is attempted.
 const HANDOVER_RETRY: Duration = Duration::from_secs(600);
-/// A new leader publishes what is younger than this: its predecessor may not have. Kubernetes forgets events after an hour.
+/// A new leader publishes events up to this age, in case its predecessor did not. Kubernetes keeps events for an hour.
 const EVENT_AGE_MAX_MS: u64 = 30 * 60 * 1000;
-/// Decisions of a cluster that are published in one round.
+/// The most events published per cluster and round.
 const EVENTS_MAX: usize = 16;
 
-/// What it needs.
+/// The task that keeps Kubernetes up to date while this supervisor is the leader.
 #[derive(Debug)]
 pub(crate) struct Mirror {
     pub(crate) kubernetes: Kubernetes,
@@ -51,19 +52,20 @@ pub(crate) struct Mirror {
     pub(crate) core: mpsc::Sender<Input>,
 }
 
-/// What was told of a cluster while this supervisor leads.
+/// The state published for one cluster since this supervisor became the leader.
 #[derive(Debug, Default)]
 struct Told {
     /// Labels that were written since the pods were listed.
     roles: BTreeMap<String, &'static str>,
     /// Log index of the last decision that was published.
     published: Option<u64>,
-    /// Routers that were taken out and not heard since. If their kubelet takes them in again, it knows better.
+    /// Routers that were marked unready and have not reported since. If their kubelet marks them ready again, that is
+    /// left alone.
     silent: BTreeSet<String>,
 }
 
 impl Mirror {
-    /// Never ends.
+    /// Runs forever.
     pub(crate) async fn run(self) {
         loop {
             sleep(ROUND_EVERY).await;
@@ -101,7 +103,8 @@ impl Mirror {
         }
     }
 
-    /// Until the pods must be listed again, or something fails. A right that is missing for one duty does not stop the others.
+    /// Publishes until the pods must be listed again or a call fails. A missing permission for one task does not stop
+    /// the others.
     async fn rounds(
         &self,
         pods: &[PodView],
@@ -120,7 +123,7 @@ impl Mirror {
                     .iter()
                     .filter(|pod| cluster.nodes.contains(&pod.object.name))
                     .collect();
-                // One that has just begun may not have heard everybody.
+                // A new leader may not have a report from every router yet.
                 if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
                     failures.extend(self.take_out(id, &cluster.name, pods, told).await.err());
                 }
@@ -161,7 +164,7 @@ impl Mirror {
         failures
     }
 
-    /// During a failover the old labels stay.
+    /// Updates the role labels. During a failover the old labels stay.
     async fn label(&self, cluster: &Listed, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
         let primary = cluster
             .routes
@@ -203,7 +206,7 @@ impl Mirror {
         Ok(())
     }
 
-    /// The journal is the buffer while the API server is away.
+    /// Publishes new journal entries. The journal buffers them while the API server is unavailable.
     async fn publish(
         &self,
         journal: &VecDeque<JournalEntry>,
@@ -222,7 +225,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Kubernetes would lead connections to a router on a dead machine for forty seconds.
+    /// Marks silent routers unready. Kubernetes would otherwise send connections to a router on a dead machine for
+    /// forty seconds.
     async fn take_out(
         &self,
         id: &ClusterId,
@@ -268,7 +272,8 @@ impl Mirror {
         .await
     }
 
-    /// Hands the leadership to a supervisor that is further from the primaries. None if there is none.
+    /// Transfers the leadership to a supervisor that shares its machine with fewer primaries. Returns none if no
+    /// transfer was attempted.
     async fn give_way(&self, pods: &[PodView]) -> Option<()> {
         let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
         let voters: BTreeMap<String, _> = voters.map(|(id, member, _)| (member.name, id)).collect();
@@ -290,6 +295,7 @@ impl Mirror {
         Some(())
     }
 
+    /// Runs a closure on the core task, with access to the controllers.
     async fn look<T: Send + 'static>(
         &self,
         look: impl FnOnce(&mut Lanes, Moment) -> Option<T> + Send + 'static,

@@ -1,4 +1,4 @@
-//! What Kubernetes does not know yet of a cluster. No IO.
+//! Computes the labels, readiness changes and events to publish to Kubernetes. It does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -23,15 +23,15 @@ pub(super) fn roles(pods: &[&PodView], primary: &str) -> BTreeMap<String, &'stat
         .collect()
 }
 
-/// Of the ready routers behind a Service, each with whether it is heard, those that shall leave it. If none is heard the fault may be this
-/// supervisor's, and a Service without endpoints helps nobody.
+/// The routers to remove from a Service, given whether each ready one reports. If none reports, none is removed: the
+/// fault may be this supervisor's, and a Service without endpoints is useless.
 pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &String> {
     let one_is_left = routers.values().any(|heard| *heard);
     let silent = routers.iter().filter(move |(_, heard)| one_is_left && !**heard);
     silent.map(|(pod, _)| pod)
 }
 
-/// A decision as events: one on the set of the database pods, and one on each pod that it names.
+/// The Kubernetes events for a journal entry: one on the pods' owner, and one on each pod that its text names.
 pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
     let Some((reason, warning)) = reason(entry) else {
         return Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
         .collect()
 }
 
-/// Kubernetes' word for a decision, and whether it is a warning. None for bookkeeping.
+/// The Kubernetes event reason for an entry, and whether it is a warning. None for bookkeeping entries.
 fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
     let capital = |word: &str| {
         word.split_at_checked(1)

@@ -1,4 +1,4 @@
-//! Certificates for routers in pods, against their service accounts' tokens.
+//! Issues certificates to router pods, which authenticate with their service account tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use tracing::{info, warn};
 
 use crate::config::RouterCertificatesConfig;
 
-/// How often the API server's keys are fetched, and how soon again when that failed.
+/// How often the API server's keys are fetched, and the delay after a failure.
 const KEYS_EVERY: Duration = Duration::from_secs(600);
 const KEYS_RETRY: Duration = Duration::from_secs(30);
-/// Days that a certificate lasts if nobody could tell whether its pod still exists.
+/// The lifetime of a certificate, in days, if the API server could not confirm that its pod still exists.
 const UNREVIEWED_DAYS: u32 = 2;
 /// Longest DNS label, and so the longest router id.
 const NAME_MAX: usize = 63;
@@ -57,7 +57,7 @@ impl Signer {
         })
     }
 
-    /// Keeps the API server's keys at hand for when it is away. Never ends.
+    /// Caches the API server's token keys for use during its outages. Runs forever.
     pub(crate) fn keep_keys(&self) -> impl Future<Output = ()> + use<> {
         let (kubernetes, keys) = (self.kubernetes.clone(), self.keys.clone());
         async move {
@@ -79,7 +79,7 @@ impl Signer {
         }
     }
 
-    /// Whose token this is, and for how many days that is believed.
+    /// The pod that owns this token, and the lifetime of its certificate in days.
     async fn identify(&self, token: &str) -> Result<(PodIdentity, u32), KubernetesError> {
         let RouterCertificatesConfig { audience, days, .. } = &self.config;
         match (self.kubernetes.review(token, audience).await, self.keys.load_full()) {
@@ -90,7 +90,7 @@ impl Signer {
         }
     }
 
-    /// Signs the request of the pod whose token this is.
+    /// Signs the certificate request of the pod that owns this token.
     pub(crate) async fn sign(&self, token: &str, cluster: &str, request: &str) -> Result<RouterCertificate, SignError> {
         let (pod, days) = self.identify(token).await?;
         if !self.config.admits(&pod.namespace, &pod.service_account) {

@@ -1,4 +1,4 @@
-//! The task that owns the machine: events in, effects out.
+//! The task that owns the state machines: it feeds them events and executes their effects.
 
 mod lead;
 mod perform;
@@ -35,65 +35,65 @@ use crate::tier::TierRequest;
 
 use wake::Wake;
 
-/// Inputs that may wait; senders wait when it is full.
+/// The capacity of the input queue. Senders wait when it is full.
 pub(crate) const INPUTS_MAX: usize = 1024;
-/// How often time passes for the machine.
+/// The interval between the machines' ticks.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Gauges are set, and the leader checks that it hears the agents, this often, in ticks.
+/// The ticks between updates of the gauges and checks of the leader's connectivity.
 const OBSERVE_TICKS: u64 = 20;
 
-/// What the core is told.
+/// An input of the core task.
 pub(crate) enum Input {
-    /// A link did something.
+    /// A link came up, went down or delivered a frame.
     Link(LinkEvent),
-    /// This supervisor leads, and its state holds everything committed before.
+    /// This supervisor is the confirmed leader, and has applied all entries of earlier terms.
     Leading {
         /// The term.
         term: u64,
     },
     /// A proposal ended.
     Proposed {
-        /// The cluster that it is about.
+        /// The proposal's cluster.
         cluster: ClusterId,
         /// The command's key.
         key: OperationId,
-        /// How.
+        /// The outcome.
         outcome: ProposalOutcome,
     },
-    /// An operator asks for something.
+    /// An operator's request for one cluster.
     Ask {
-        /// In which cluster.
+        /// The cluster.
         cluster: ClusterId,
-        /// Who.
+        /// The operator.
         by: String,
-        /// What.
+        /// The request.
         request: Request,
-        /// Where the answer goes.
+        /// The channel for the reply.
         answer: oneshot::Sender<Result<Done, Denied>>,
     },
-    /// An operator requests something of the tier.
+    /// An operator's request for the tier.
     AskTier {
         by: String,
         request: TierRequest,
         answer: oneshot::Sender<Result<Done, Denied>>,
     },
-    /// The room on the disk that holds the log.
+    /// The space on the disk that holds the log.
     Disk(DiskSpace),
     /// A write to that disk has not returned for seconds. The next measurement ends it.
     DiskHangs,
-    /// Somebody wants to look at the machines.
+    /// Another task needs access to the machines.
     Look(Look),
 }
 
-/// A look at the machines.
+/// A closure that runs on the core task with access to the machines.
 pub(crate) type Look = Box<dyn FnOnce(&mut Lanes, Moment) + Send>;
 
-/// What is seen here of each cluster, for the other supervisors. The number tells a new view from one that was sent already.
+/// This supervisor's view of each cluster, for its peers. The number distinguishes a new view from one already sent.
 /// The tier's view has the empty id.
 pub(crate) type Views = BTreeMap<ClusterId, (u64, VoterView)>;
 
-/// Whose connection it is: agents and routers belong to a cluster, and their names are unique there.
+/// The key of a connection. Agent and router names are unique only within their cluster.
 pub(crate) type LiveKey = (Option<ClusterId>, PeerName);
 
 impl fmt::Debug for Input {
@@ -114,37 +114,37 @@ impl fmt::Debug for Input {
 pub(crate) struct Core {
     /// This supervisor's id.
     me: String,
-    /// The decisions, cluster by cluster.
+    /// The controller of each cluster.
     lanes: Lanes,
     /// The Raft term in which this supervisor leads.
     term: Option<u64>,
-    /// The agreement.
+    /// The Raft node.
     node: Node,
     /// The configured supervisors.
     peers: Vec<PeerConfig>,
-    /// What is told.
+    /// The input queue.
     inputs: mpsc::Receiver<Input>,
-    /// For tasks that report back.
+    /// The sender with which spawned tasks report their results.
     back: mpsc::Sender<Input>,
-    /// What the other supervisors are told.
+    /// The views to send to the other supervisors.
     views: watch::Sender<Views>,
     /// The leadership, for the threads of Redis and SeaweedFS clusters.
     confirmed: watch::Sender<Leadership>,
-    /// For tasks of its own.
+    /// Tracks the spawned tasks.
     tasks: TaskTracker,
-    /// For errors about the state in it.
+    /// The data directory, for error messages.
     data_dir: PathBuf,
     /// The clusters of the configuration file.
     declared: Vec<ClusterId>,
     /// The live connections.
     live: BTreeMap<LiveKey, Live>,
-    /// Operators who wait.
+    /// The reply channels of pending requests.
     answers: BTreeMap<RequestId, oneshot::Sender<Result<Done, Denied>>>,
-    /// Whether the machine slept.
+    /// Detects a suspend of the host.
     wake: Wake,
-    /// Requests so far.
+    /// The last request id.
     requests: RequestId,
-    /// Checks in a row at which another supervisor heard more agents than this leader.
+    /// Consecutive checks that found another supervisor better connected than this leader.
     outheard: u32,
     stragglers: Stragglers,
     /// Ticks so far.
@@ -152,7 +152,7 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    /// A core that has been told nothing. `inputs` are both ends of what it is told.
+    /// Creates the core. `back` and `inputs` are the two ends of its input queue.
     pub(crate) fn new(
         config: &Config,
         node: &Node,
@@ -185,10 +185,10 @@ impl Core {
         }
     }
 
-    /// Runs until `stop`, or until it cannot go on.
+    /// Runs until `stop` or a fatal error.
     ///
     /// # Errors
-    /// If Raft has stopped, or the state is another deployment's.
+    /// Raft has stopped, or the state belongs to another deployment.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Error> {
         let mut applied = self.node.watch_state();
         let mut leadership = self.node.leadership();
@@ -246,9 +246,9 @@ impl Core {
         self.ticks += 1;
     }
 
-    /// Gives a cluster's machine an event and carries out what it says.
+    /// Feeds an event to a cluster's machine and executes the effects.
     fn feed(&mut self, cluster: &ClusterId, event: Event) {
-        // A cluster that was removed meanwhile needs nothing any more.
+        // The cluster may have been removed meanwhile.
         let Some(lane) = self.lanes.get_mut(cluster) else {
             return;
         };
@@ -273,7 +273,7 @@ impl Core {
         }
     }
 
-    /// Gives every machine an event that is about the supervisors.
+    /// Feeds an event about the supervisors to every machine.
     fn feed_all(&mut self, event: &Event) {
         self.feed_tier(event.clone());
         for cluster in self.lanes.ids() {
@@ -340,7 +340,7 @@ impl Core {
                 reset,
             } => {
                 let key = live_key(&cluster, &peer);
-                // The end of a connection that was replaced already is no news.
+                // Ignore the end of a connection that was already replaced.
                 if self.live.get(&key).is_none_or(|live| live.id != id) {
                     return;
                 }

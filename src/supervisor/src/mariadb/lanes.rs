@@ -1,4 +1,4 @@
-//! One lane per cluster: a machine that decides alone, so that nothing in one cluster waits for another.
+//! One independent controller per MariaDB cluster, so that no cluster waits for another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,20 +17,20 @@ use crate::mariadb::machine::{Machine, Settings};
 use crate::runner::Voter as _;
 use crate::tier::TierMachine;
 
-/// The clusters as links and the API know them.
+/// The cluster list that the links and the API use.
 pub(crate) type Directory = BTreeMap<ClusterId, Listed>;
 
 /// A route table as it is published: encoded once, however many routers follow.
 #[derive(Debug, Clone)]
 pub(crate) struct Issued {
-    /// What it says.
+    /// The table.
     pub(crate) table: RouteTable,
     /// The frame that carries it.
     pub(crate) frame: Bytes,
 }
 
 impl Issued {
-    /// The table, ready to be sent.
+    /// Encodes the table for sending.
     pub(crate) fn new(table: RouteTable) -> Result<Self, LinkError> {
         let frame = encode(&FromSupervisor::Routes(table.clone()))?.into();
         Ok(Self { table, frame })
@@ -40,35 +40,36 @@ impl Issued {
 /// One cluster in the directory.
 #[derive(Debug, Clone)]
 pub(crate) struct Listed {
-    /// Its name for people.
+    /// Its display name.
     pub(crate) name: String,
     /// Declared nodes.
     pub(crate) nodes: BTreeSet<String>,
-    /// `host:port` of the agreed nodes' doors.
+    /// `host:port` of each committed node's proxy port.
     pub(crate) doors: BTreeMap<NodeId, String>,
     /// Routers, if they are declared.
     pub(crate) routers: Option<BTreeSet<String>>,
-    /// What its routers follow.
+    /// Its current route table.
     pub(crate) routes: watch::Receiver<Option<Issued>>,
 }
 
-/// One cluster's decisions, and what its routers follow.
+/// One cluster's state machine and published route table.
 #[derive(Debug)]
 pub(crate) struct Lane {
-    /// Who decides.
+    /// The state machine.
     pub(crate) machine: Machine,
-    /// Where route tables go.
+    /// The channel that publishes route tables.
     pub(crate) routes: watch::Sender<Option<Issued>>,
     routers: Option<BTreeSet<String>>,
 }
 
-/// All lanes, those of the configuration and those that were agreed on without it.
+/// The controllers of all clusters, whether configured here or only committed in Raft.
 #[derive(Debug)]
 pub(crate) struct Lanes {
     all: BTreeMap<ClusterId, Lane>,
     tier: TierMachine,
     directory: Arc<ArcSwap<Directory>>,
-    /// Clusters that another supervisor has in its file and that have no lane here: who said so last.
+    /// Clusters that have no controller here but are in another supervisor's file, with the supervisor that last
+    /// reported each.
     undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
     /// Clusters of this supervisor's file that an operator has removed.
     removed: Vec<ClusterId>,
@@ -86,7 +87,7 @@ pub(crate) struct Declared {
 }
 
 impl Lanes {
-    /// Lanes for the declared MariaDB clusters.
+    /// Creates controllers for the declared MariaDB clusters.
     pub(crate) fn new(tier: TierMachine, declared: Vec<Declared>, engines: Arc<Engines>, now: Moment) -> Self {
         let lanes = declared
             .into_iter()
@@ -113,7 +114,7 @@ impl Lanes {
         &self.engines
     }
 
-    /// The decisions that belong to no cluster.
+    /// The state machine for decisions that belong to no cluster.
     pub(crate) const fn tier(&self) -> &TierMachine {
         &self.tier
     }
@@ -126,7 +127,7 @@ impl Lanes {
         !self.all.is_empty()
     }
 
-    /// Begins and ends lanes as agreed, and says whose state has changed.
+    /// Creates and removes controllers to match the committed tier, and returns the clusters whose state has changed.
     pub(crate) fn adopt(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
         let before = self.all.len();
         self.all.retain(|id, lane| {
@@ -162,17 +163,17 @@ impl Lanes {
         changed
     }
 
-    /// One cluster's lane.
+    /// One cluster's controller.
     pub(crate) fn get(&self, cluster: &ClusterId) -> Option<&Lane> {
         self.all.get(cluster)
     }
 
-    /// One cluster's lane.
+    /// One cluster's controller.
     pub(crate) fn get_mut(&mut self, cluster: &ClusterId) -> Option<&mut Lane> {
         self.all.get_mut(cluster)
     }
 
-    /// Notes another supervisor's view if it is of a cluster that is unknown here.
+    /// Records another supervisor's view if its cluster is unknown here.
     pub(crate) fn hear_of(&mut self, view: &VoterView, now: Moment) {
         if !self.all.contains_key(&view.cluster) {
             self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);
@@ -186,7 +187,7 @@ impl Lanes {
         }
     }
 
-    /// Clusters that only others have in their files, each with one of them.
+    /// Clusters that are only in other supervisors' files, each with one of those supervisors.
     pub(crate) fn undeclared(&self, now: Moment) -> impl Iterator<Item = (&ClusterId, &SupervisorId)> {
         let lately = self
             .undeclared
@@ -210,13 +211,13 @@ impl Lanes {
         self.all.values_mut().map(|lane| &mut lane.machine)
     }
 
-    /// Replaces the directory. What was agreed is newer than what the lanes have seen.
+    /// Rebuilds the directory. It reads `tier`, which is newer than the controllers' state.
     fn list(&self, tier: &Tier) {
         let listed = self.all.iter().map(|(id, lane)| {
             let agreed = tier.mariadb(id).and_then(|state| state.spec.as_ref());
             let declared = &lane.machine.settings().spec;
             let spec = agreed.unwrap_or(declared);
-            // A node that is about to be added may dial before it is agreed on.
+            // A new node may connect before its declaration is committed.
             let nodes = spec.nodes.keys().chain(declared.nodes.keys());
             let listed = Listed {
                 name: spec.name.clone(),

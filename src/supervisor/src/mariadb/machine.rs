@@ -1,16 +1,17 @@
-//! The supervisor's decision code: events and time in, effects out. No IO, no clock, no randomness.
+//! The state machine that controls one MariaDB cluster: events and time in, effects out. It has no I/O, clock or
+//! randomness.
 //!
 //! ```text
 //!   Applied, Leadership, QuorumAcked (Raft) ┐                        ┌► Propose ──► Raft
 //!   Report, Connected, Disconnected (agents)┤                        ├► Send, Grant ──► agents
 //!   RouterReport (routers)                  ┼─► Machine::handle ─────┼► Routes ──► routers
 //!   VoterView (other supervisors)           │   observe → plan →     ├► View ──► other supervisors
-//!   Request (operators), Tick (the clock)   ┘   audit → effects      └► Answer ──► operators, Alarm ──► everybody
+//!   Request (operators), Tick (the clock)   ┘   audit → effects      └► Answer ──► operators, Alarm ──► log, metrics
 //! ```
 //!
-//! Every voter observes; only a leader whom a quorum acknowledged lately acts ([`Machine::may_act`]). It keeps nothing
-//! that a successor would need: a new leader forgets what was in flight, plans again and goes on. At most one proposal is in
-//! flight, so every change is planned on a state that holds all changes before it.
+//! Every voter observes, but only a leader that a quorum has recently acknowledged acts ([`Machine::may_act`]). A new
+//! leader needs nothing from its predecessor's memory: it plans again from the log (I17 in docs/protocol.md). At most one
+//! proposal is in flight, so each change is planned on a state that includes all earlier ones.
 
 mod decide;
 mod declaration;
@@ -47,42 +48,42 @@ use rhythm::Rhythm;
 use rivals::Rivalry;
 use routes::Published;
 
-/// A leader plans at least this often, at each tick.
+/// The maximum age of the plan shown to operators. A leader plans at least this often, at each tick.
 const SHOWN_MAX: Duration = Duration::from_millis(50);
 
-/// What a machine is told at its start.
+/// A machine's startup settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Who this is.
+    /// This supervisor's id.
     pub me: SupervisorId,
-    /// The cluster as this supervisor's file declares it; a leader makes that the agreed one, once a majority declares the same.
+    /// The cluster as this supervisor's file declares it. A leader commits it once a majority declares the same.
     pub spec: ClusterSpec,
-    /// Digest of that declaration; none if the file does not have the cluster, and `spec` is what was agreed.
+    /// The digest of that declaration; none if the file lacks the cluster, in which case `spec` is the committed one.
     pub declares: Option<String>,
     /// How many supervisors there are.
     pub supervisors: usize,
-    /// A number that no other start of any supervisor has; makes the keys of commands unique.
+    /// A number unique to this start of this supervisor, which makes command keys unique.
     pub nonce: u64,
-    /// How old a quorum's last acknowledgement may be while a leader still acts. Being leader is not a right to act.
+    /// The maximum age of the last quorum acknowledgement at which a leader may still act.
     pub authority: Duration,
 }
 
-/// One supervisor's decisions.
+/// One supervisor's state machine for one MariaDB cluster.
 #[derive(Debug)]
 pub struct Machine {
     settings: Settings,
     state: Arc<State>,
     seen: Observations,
     rhythms: BTreeMap<NodeId, Rhythm>,
-    /// When silence-caused epochs began, newest last.
+    /// When recent failovers without proof of death began, newest last.
     suspicions: VecDeque<Moment>,
-    /// When this supervisor last told the others what it sees, and whether all was calm then.
+    /// When this supervisor last sent its view, and whether all agents were reporting then.
     viewed: Option<(Moment, bool)>,
     authority: Authority,
-    /// Leases granted under a longer term than the present one have ended by then.
+    /// When all leases granted under an earlier, longer `lease_ttl` have expired.
     longer_leases_until: Moment,
     plan: Option<Arc<Plan>>,
-    /// What people are shown, and when it was planned.
+    /// The cached plan for status requests, and when it was made.
     shown: Option<(Moment, Arc<Plan>)>,
     violations: Vec<Violation>,
     proposals: Proposals<Proposed>,
@@ -92,7 +93,7 @@ pub struct Machine {
     rivalry: Rivalry,
     /// Routers that have closed their link since their last report.
     left: BTreeSet<RouterId>,
-    /// When any router last reported. Each single one is forgotten after a while.
+    /// When any router last reported. This outlasts the individual reports, which expire.
     router_heard: Option<Moment>,
     health: Health,
 }
@@ -116,7 +117,7 @@ impl Voter for Machine {
 }
 
 impl Machine {
-    /// A machine that has seen nothing.
+    /// A machine without state or observations.
     #[must_use]
     pub fn new(settings: Settings, now: Moment) -> Self {
         let seen = Observations::new(settings.me.clone(), now);
@@ -152,7 +153,7 @@ impl Machine {
         }
     }
 
-    /// Takes an event and answers with what is to be done, in this order.
+    /// Handles an event, and returns the effects to execute in order.
     pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
         let mut effects = Vec::new();
         match event {
@@ -183,19 +184,19 @@ impl Machine {
         self.authority.may_act(now)
     }
 
-    /// Peers that are there twice, by their full names: see [`Event::Replaced`].
+    /// The full names of peers that appear to run twice: see [`Event::Replaced`].
     #[must_use]
     pub fn rivals(&self, now: Moment) -> Vec<&str> {
         self.rivalry.names(now)
     }
 
-    /// For how long no router has reported; none if none ever has.
+    /// The time since any router last reported; none if none ever has.
     #[must_use]
     pub fn routers_silence(&self, now: Moment) -> Option<Duration> {
         self.router_heard.map(|at| now.since(at))
     }
 
-    /// Whether a router has ended: see [`Event::RouterLeft`].
+    /// Whether a router has shut down: see [`Event::RouterLeft`].
     #[must_use]
     pub fn has_left(&self, router: &RouterId) -> bool {
         self.left.contains(router)
@@ -213,9 +214,10 @@ impl Machine {
         self.authority.term()
     }
 
-    /// What would be planned on what is known here now; for whoever wants to look, follower or leader.
+    /// The current plan for display, on a follower or the leader.
     ///
-    /// Up to one tick old: any number of dashboards cost at most one plan per tick, and slow no failover.
+    /// It is cached for one tick, so any number of dashboards cost at most one plan per tick and cannot slow a
+    /// failover.
     pub fn look(&mut self, now: Moment) -> Arc<Plan> {
         let shown = self.shown.as_ref();
         if let Some((_, plan)) = shown.filter(|(at, _)| now.since(*at) < SHOWN_MAX) {
@@ -226,13 +228,13 @@ impl Machine {
         plan
     }
 
-    /// The agreed state, as far as it is known here.
+    /// The replicated state, as applied on this supervisor.
     #[must_use]
     pub const fn state(&self) -> &Arc<State> {
         &self.state
     }
 
-    /// What this supervisor has seen.
+    /// This supervisor's observations.
     #[must_use]
     pub const fn observations(&self) -> &Observations {
         &self.seen
@@ -244,13 +246,13 @@ impl Machine {
         self.plan.as_deref()
     }
 
-    /// What the audit found in the last plan. While there is anything, nothing is done.
+    /// The audit's violations in the last plan. While there are any, no plan is executed.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations
     }
 
-    /// What was given at the start.
+    /// The startup settings.
     #[must_use]
     pub const fn settings(&self) -> &Settings {
         &self.settings

@@ -1,4 +1,5 @@
-//! What Raft tells: the agreed state, who leads, how lately a quorum said so.
+//! Passes Raft's state, leadership and quorum acknowledgements to the machines, and transfers the leadership away from
+//! a poorly connected leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +18,12 @@ use crate::group::Group;
 use crate::mariadb::machine::{Event, Machine, ProposalOutcome, Standing};
 use crate::runner::{Voter as _, leads};
 
-/// Pause before leadership is proven again.
+/// The delay before retrying the confirmation of leadership.
 const PROOF_PAUSE: Duration = Duration::from_millis(20);
-/// A quorum of several voters is heard of more often than this.
+/// A quorum of several voters acknowledges more often than this.
 const ALONE_AFTER: Duration = Duration::from_millis(300);
-/// Checks, a second apart, before a leader gives way: agents need a moment to dial one that has just started.
+/// The checks, a second apart, before a leader steps aside. Agents need time to connect to a supervisor that has just
+/// started.
 const OUTHEARD_CHECKS: u32 = 3;
 
 impl Core {
@@ -46,7 +48,7 @@ impl Core {
         Ok(())
     }
 
-    /// The proof came: from here the machine may act, if Raft did not move on meanwhile.
+    /// Handles confirmed leadership. The machines may act from here on, unless the term has changed meanwhile.
     pub(super) fn leading(&mut self, term: u64) {
         if !leads(&self.node, term) {
             return;
@@ -66,7 +68,7 @@ impl Core {
         let awake = self.wake.awake_for(Clock.now());
         let age = match self.node.quorum_acked_age() {
             Some(age) if age < ALONE_AFTER => Some(age),
-            // A single voter is its own quorum, and Raft has nobody to ask.
+            // A single voter is its own quorum, so Raft has no acknowledgements to report.
             age => {
                 if self.is_only_voter() {
                     Some(Duration::ZERO)
@@ -75,6 +77,7 @@ impl Core {
                 }
             }
         };
+        // An acknowledgement from before a suspend is older than Raft's clock shows, so it is ignored.
         if let Some(age) = age.filter(|age| *age < awake) {
             if self.lanes.tier().is_founding(Clock.now()) {
                 return self.feed_tier(Event::QuorumAcked { age });
@@ -92,8 +95,8 @@ impl Core {
         });
     }
 
-    /// Hands the leadership to a supervisor that hears more agents, or as many and more routers. Each such handover is to a better
-    /// place, so they come to an end. A leader that hears nobody passes it on blindly, until it reaches one that does.
+    /// Transfers the leadership to a supervisor that reaches more agents, or as many agents and more routers. Each
+    /// transfer improves connectivity, so they cannot loop. A leader without any link tries the other voters in turn.
     pub(super) fn yield_if_cut_off(&mut self) {
         let Some((id, name)) = self
             .term
@@ -133,7 +136,7 @@ impl Core {
                 .machines()
                 .map(|it| it.compare_routers(&voter, now))
                 .collect();
-            // Not at the expense of another cluster's routers, which would hand it back.
+            // No cluster may lose routers, or the leadership would be transferred back.
             let more_routers = routers.iter().any(|it| it.is_lt()) && routers.iter().all(|it| it.is_le());
             Some(((there?, more_routers), id, member.name))
         });
@@ -143,7 +146,8 @@ impl Core {
             .map(|(_, id, name)| (id, name))
     }
 
-    /// The next voter in turn, if only Raft reaches this leader. The others' views come over links too, so none can be compared.
+    /// The next voter in turn, if only Raft reaches this leader. Peer views also travel over links, so there are none
+    /// to compare.
     fn next_if_deaf(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
         let is_deaf = |it: &Machine| it.agents_heard(now) == 0 && it.hindrance(now) == Some(Hindrance::Unlinked);
@@ -155,13 +159,13 @@ impl Core {
         let mut voters: Vec<(u64, String)> = voters.map(|(id, member, _)| (id, member.name)).collect();
         let own = voters.iter().position(|(_, name)| *name == self.me)?;
         voters.rotate_left(own);
-        // One that does not take over is passed by the next time.
+        // A voter that does not take over is skipped on the next attempt.
         let attempts = usize::try_from(self.outheard / OUTHEARD_CHECKS).ok()?;
         let next = attempts.checked_rem(voters.len() - 1)?;
         voters.into_iter().nth(1 + next)
     }
 
-    /// Tells the machines whether there is a quorum, and which voters the log does not reach.
+    /// Reports to the machines whether there is a quorum, and which voters lag behind the log.
     pub(super) fn tell_standing(&mut self, group: &Group) {
         let late = self.node.metrics().map(|raft| self.stragglers.of(&raft));
         let late = late.unwrap_or_default();
@@ -188,7 +192,8 @@ impl Core {
 
     pub(super) fn applied(&mut self, tier: &Arc<Tier>) -> Result<(), Error> {
         let known = |id: &ClusterId| tier.clusters.contains_key(id) || tier.removed.contains_key(id);
-        // Some may be new in the file, and others not in it any more. But if it has none of them, this is another tier's folder.
+        // The file may add or omit clusters. If it has none of the known ones, the data directory belongs to another
+        // tier.
         if let Some(found) = tier.clusters.keys().next()
             && !self.declared.iter().any(known)
         {
@@ -207,7 +212,7 @@ impl Core {
             self.perform(&ClusterId::default(), effect);
         }
         self.lanes.engines().publish_maps(tier);
-        // The lane ends with its cluster, so whoever asked for that gets the answer now.
+        // A controller ends with its cluster, so the removal request is answered first.
         for (cluster, removed) in &tier.removed {
             let reply = Reply::Applied { index: removed.index };
             let done = Event::ProposalDone {
@@ -218,7 +223,7 @@ impl Core {
         }
         for (cluster, state) in self.lanes.adopt(tier, Clock.now()) {
             self.feed(&cluster, Event::Applied(state));
-            // One that is new here does not know yet who leads.
+            // A newly created controller does not know the leadership yet.
             if let Some(term) = self.term {
                 self.feed(&cluster, Event::Leadership { leading: true, term });
             }
@@ -230,7 +235,7 @@ impl Core {
 async fn prove(node: Node, term: u64, back: mpsc::Sender<Input>) {
     while leads(&node, term) {
         if node.read_index().await.is_ok() {
-            // The core is gone only at the very end.
+            // The send fails only at shutdown.
             let _ = back.send(Input::Leading { term }).await;
             return;
         }

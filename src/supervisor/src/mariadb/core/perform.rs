@@ -1,4 +1,4 @@
-//! Carrying out what the machine says.
+//! Executes the effects of the state machines.
 
 use quorate_api::tls::{PeerName, Role};
 use quorate_model::{ClusterId, Command, NodeId};
@@ -44,7 +44,7 @@ impl Core {
                 });
             }
             Effect::Answer { request, answer } => {
-                // An operator who went away needs no answer.
+                // The operator may have disconnected.
                 let _ = self.answers.remove(&request).map(|waiting| waiting.send(answer));
             }
             Effect::Alarm(violations) => {
@@ -64,7 +64,7 @@ impl Core {
         self.tasks.spawn(async move {
             let outcome = commit(&node, term, &command).await;
             let Command { cluster, key, .. } = command;
-            // The core is gone only at shutdown.
+            // The send fails only at shutdown.
             let _ = back.send(Input::Proposed { cluster, key, outcome }).await;
         });
     }

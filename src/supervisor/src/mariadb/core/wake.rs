@@ -1,17 +1,17 @@
-//! Whether this machine slept.
+//! Detects that the host was suspended.
 //!
-//! Raft measures with a clock that stands still while the machine is suspended, so a quorum's word from before the sleep looks
-//! younger than it is. Leases must not be counted from it.
+//! Raft's clock stops during a suspend, so an earlier quorum acknowledgement appears more recent than it is. Leases
+//! must not be based on it.
 
 use std::time::Duration;
 
 use quorate_model::Moment;
 use tokio::time::Instant;
 
-/// The two clocks are read one after the other; a larger step between them is a sleep.
+/// The two clocks are read in sequence. A larger difference between their advances means a suspend.
 const STEP_MIN: Duration = Duration::from_millis(20);
 
-/// Compares the clock that counts sleep with the one that does not.
+/// Compares the clock that counts suspended time with the one that does not.
 #[derive(Debug)]
 pub(crate) struct Wake {
     last: (Moment, Instant),
@@ -26,7 +26,7 @@ impl Wake {
         }
     }
 
-    /// For how long the machine has not slept, at least.
+    /// The time since the last detected suspend.
     pub(crate) fn awake_for(&mut self, now: Moment) -> Duration {
         self.awake_at(now, Instant::now())
     }

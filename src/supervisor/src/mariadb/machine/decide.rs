@@ -1,4 +1,4 @@
-//! Plan, audit, act.
+//! The control loop's step: plan, audit, and execute the plan only if the audit passes.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use quorate_planner::{audit, plan};
 use super::{Effect, Machine};
 
 impl Machine {
-    /// Plans on what is known now and acts on it, if this supervisor may. A plan that breaks the audit is kept for explanation
-    /// and otherwise dropped whole: no proposal, no order, no lease and no route comes of it.
+    /// Plans and acts, if this supervisor has authority. A plan that fails the audit is kept only for `explain`: it
+    /// yields no proposal, order, lease or route.
     pub(super) fn decide(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         if !self.may_act(now) {
             return;

@@ -1,4 +1,7 @@
-//! Whether the cluster in this supervisor's file becomes the agreed one, and why not.
+//! Decides whether to commit the cluster declaration in this supervisor's file.
+//!
+//! Rule: a majority of the supervisors must have the same declaration, and it must include the primary, the deposed
+//! primary and every ack set member.
 
 use quorate_model::cluster::EngineKind;
 use quorate_model::{Finding, NodeId, Severity};
@@ -7,12 +10,12 @@ use super::Machine;
 use crate::runner::{differs, majority};
 
 impl Machine {
-    /// Whether the file differs from what is agreed, and may replace it.
+    /// Whether the file differs from the committed declaration, and may replace it.
     pub(super) fn is_declaration_due(&self) -> bool {
         self.declares_otherwise() && self.is_backed() && self.dropped().is_none()
     }
 
-    /// Why what somebody wrote into a supervisor's file is not in force.
+    /// A finding that explains why a supervisor's file is not in force.
     #[must_use]
     pub fn declaration_finding(&self) -> Option<Finding> {
         let me = &self.settings.me;
@@ -48,14 +51,15 @@ impl Machine {
         self.settings.declares.is_some() && self.state.spec.as_ref() != Some(&self.settings.spec)
     }
 
-    /// Whether a majority of the supervisors has the same declaration in its file. So leaders with different files do not undo each other's.
+    /// Whether a majority of the supervisors has the same declaration. This keeps leaders with different files from
+    /// undoing each other's.
     fn is_backed(&self) -> bool {
         let others = self.seen.voters.values().map(|seen| &seen.value.declares);
         let own = &self.settings.declares;
         majority([own].into_iter().chain(others), self.settings.supervisors) == Some(own)
     }
 
-    /// A node on which acknowledged writes rest, and which the file leaves out.
+    /// A node that holds acknowledged writes and that the file omits.
     fn dropped(&self) -> Option<&NodeId> {
         let state = &self.state;
         let mut needed = state.ack_set.keys().chain(&state.primary).chain(&state.deposed);

@@ -1,4 +1,4 @@
-//! What goes in and what comes out.
+//! The inputs and outputs of the state machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use quorate_planner::Violation;
 
 use super::{Asked, Denied, Done, ProposalOutcome, RequestId, Standing};
 
-/// Something happened.
+/// An input of the state machine.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// Raft applied something: the agreed state now.
+    /// The replicated state after Raft applied new entries.
     Applied(Arc<State>),
-    /// This supervisor began or ceased to lead. Sent with `leading` only after every entry of earlier terms was applied,
-    /// so that a new leader never plans on a state that lacks a command already in its log.
+    /// This supervisor gained or lost the leadership. `leading` is set only after all entries of earlier terms are
+    /// applied, so a new leader never plans on a state that lacks a command from its log.
     Leadership {
         /// Whether it leads.
         leading: bool,
@@ -27,7 +27,7 @@ pub enum Event {
         /// How long ago the acknowledged heartbeat was sent.
         age: Duration,
     },
-    /// An agent's link stands (again).
+    /// An agent connected or reconnected.
     AgentConnected {
         /// Its node.
         node: NodeId,
@@ -36,12 +36,12 @@ pub enum Event {
     AgentDisconnected {
         /// Its node.
         node: NodeId,
-        /// By a reset or an end of file rather than by silence.
+        /// Whether it ended with a reset or EOF, rather than a timeout.
         reset: bool,
     },
-    /// A router closed its link: it has ended, and is not cut off.
+    /// A router closed its link, so it has shut down rather than been partitioned.
     RouterLeft(RouterId),
-    /// A new connection took the place of one that was still open. Seen again and again, two processes run under one id.
+    /// A new connection replaced one that was still open. If this repeats, two processes are using the same id.
     Replaced {
         /// The peer's full name, as in its certificate.
         peer: String,
@@ -50,24 +50,24 @@ pub enum Event {
     Report(Box<AgentReport>),
     /// A router reports.
     RouterReport(RouterReport),
-    /// Another supervisor says what it sees.
+    /// Another supervisor's view.
     VoterView(VoterView),
-    /// The room on the disk that holds this supervisor's log.
+    /// The space on the disk that holds this supervisor's log.
     Disk(DiskSpace),
     /// A write to that disk has not returned for seconds. The next measurement ends it.
     DiskHangs,
-    /// Where this supervisor stopped to understand the log: its build is older than its peers'.
+    /// The point from which this supervisor cannot decode the log, because its build is older than its peers'.
     Outdated(Option<String>),
-    /// How this supervisor stands in its group, to be told to the others.
+    /// This supervisor's status in the Raft group, which it sends to its peers.
     Standing(Standing),
     /// A proposal ended.
     ProposalDone {
         /// The command's key.
         key: OperationId,
-        /// How.
+        /// The outcome.
         outcome: ProposalOutcome,
     },
-    /// An operator asks for something.
+    /// An operator's request.
     Request(Asked),
     /// Time passed; every 20 to 50 ms.
     Tick {
@@ -76,10 +76,10 @@ pub enum Event {
     },
 }
 
-/// Something is to be done.
+/// An action for the core task to execute.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Propose to Raft; its end comes back as [`Event::ProposalDone`].
+    /// Propose to Raft. The outcome returns as [`Event::ProposalDone`].
     Propose(Command),
     /// Send to an agent; a newer order replaces one that is still queued.
     Send {
@@ -106,6 +106,6 @@ pub enum Effect {
         /// The answer.
         answer: Result<Done, Denied>,
     },
-    /// The audit stopped a plan: a defect of this program. Sent when the findings change.
+    /// The audit rejected a plan, which indicates a bug in Quorate. Sent when the violations change.
     Alarm(Vec<Violation>),
 }

@@ -1,4 +1,8 @@
-//! Leadership's right to act, and the lease of the primary's door.
+//! Tracks the leader's authority to act, and grants the primary's lease.
+//!
+//! Rule: a lease ends at most `lease_ttl` after the last quorum acknowledgement, and none is granted while a new epoch
+//! is being proposed. Invariant: a lease expires for its holder before this leader or a successor considers it expired
+//! (I10 in docs/protocol.md).
 
 use std::time::Duration;
 
@@ -11,7 +15,7 @@ use super::{Effect, Machine};
 const LEASE_MIN: Duration = Duration::from_millis(50);
 
 impl Machine {
-    /// Leadership began, ended, or went through another election: what was in flight is another leader's business now.
+    /// Resets the leader's state when leadership begins, ends or changes term.
     pub(super) fn leadership(&mut self, now: Moment, term: Option<u64>, effects: &mut Vec<Effect>) {
         if !self.authority.set_term(term) {
             return;
@@ -28,7 +32,7 @@ impl Machine {
         self.seen.phase_since = now;
     }
 
-    /// The declared length of a lease may have become shorter: those granted before last as long as they did.
+    /// Accounts for a shortened `lease_ttl`: leases granted earlier keep their original duration.
     pub(super) fn policy_changed(&mut self, now: Moment, before: &State) {
         let wait = |state: &State| state.spec.as_ref().map(|spec| spec.policy.lease_wait());
         if wait(before) > wait(&self.state) {
@@ -37,7 +41,7 @@ impl Machine {
         }
     }
 
-    /// From when a wait of one lease outlives every grant of earlier leaders.
+    /// The time from which one `lease_wait` outlasts every earlier grant, including those under a longer `lease_ttl`.
     fn leases_begin(&self, lead: Moment) -> Moment {
         let wait = u64::try_from(self.policy().lease_wait().as_micros()).unwrap_or(u64::MAX);
         lead.max(Moment::from_micros(
@@ -51,8 +55,8 @@ impl Machine {
         }
     }
 
-    /// Answers a report of the leased primary. Nothing is granted beyond the time at which a quorum last acknowledged this
-    /// leader plus the lease: a successor waits that long from its own election, which was later (failover.md §3.4).
+    /// Grants a lease in reply to the primary's report. It ends at most `lease_ttl` after the last quorum
+    /// acknowledgement. A successor is elected later than that, and waits at least as long from its election (I10).
     pub(super) fn grant(&mut self, now: Moment, node: &NodeId, seq: u64, effects: &mut Vec<Effect>) {
         if !self.may_act(now) || !self.violations.is_empty() || self.is_proposing(is_begin) {
             return;

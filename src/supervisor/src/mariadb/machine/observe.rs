@@ -1,4 +1,5 @@
-//! What was seen: reports, links, views. Every voter observes, so that a new leader has its own evidence.
+//! Records reports, link changes and peer views, and sends this supervisor's view. Every voter observes, so a new
+//! leader already has its own evidence.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,11 +13,11 @@ use quorate_model::{Cause, Moment, NodeId, OperationId};
 use super::{Effect, Machine, Standing};
 use crate::runner::Voter as _;
 
-/// How often the other voters are told what is seen here: a little less than two ticks, lest a late tick cost a third one.
+/// How often this supervisor sends its view. It is slightly under two ticks, so that jitter does not make it three.
 const VIEW_EVERY: Duration = Duration::from_millis(90);
-/// The same while every agent is heard: such a view is evidence against nobody.
+/// The interval while every agent is reporting, when a view cannot be evidence of a failure.
 const VIEW_EVERY_CALM: Duration = Duration::from_millis(390);
-/// Over how long silence-caused failovers are counted.
+/// The window in which failovers count against the flap budget.
 const SUSPICION_WINDOW: Duration = Duration::from_secs(600);
 
 impl Machine {
@@ -32,7 +33,7 @@ impl Machine {
             self.seen.failures.clear();
         }
         self.policy_changed(now, &before);
-        // A first look at an old log is no news.
+        // Epochs in the first state loaded after a start are old, and do not count against the flap budget.
         if before.index > 0 {
             let news = self.state.history.iter().filter(|record| record.epoch > before.epoch);
             let suspected = news.filter(|record| {
@@ -72,7 +73,7 @@ impl Machine {
                 reset,
             },
         );
-        // At once: the leader may be waiting for a second voter's word.
+        // Send the view immediately: the leader may be waiting for a second supervisor's confirmation.
         self.view(now, effects);
         self.decide(now, effects);
     }
@@ -111,7 +112,7 @@ impl Machine {
             self.seen.failed(&report, *epoch, why);
         }
         self.seen.hear(now, report);
-        // While the epoch is open, positions move with every report and decide nothing until the next tick.
+        // In an open epoch, positions change with every report, and planning on them can wait for the next tick.
         if news || self.state.phase != Phase::Open {
             self.decide(now, effects);
         }
@@ -123,8 +124,8 @@ impl Machine {
         self.left.remove(&router);
         self.router_heard = Some(now);
         let confirmed = report.confirmed;
-        // A router that doors do not admit yet waits for that, and an epoch that is about to open waits for those that have a name. Everything
-        // else can wait for the next tick: ten thousand routers confirm at the same moment.
+        // Plan immediately only for a router that awaits admission, or a named one that an opening epoch may wait for.
+        // The rest wait for the next tick, because ten thousand routers may confirm at once.
         let matters = match &self.state.routers {
             Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
             Admission::Any => false,
@@ -140,7 +141,7 @@ impl Machine {
             return;
         }
         let voter = view.voter.clone();
-        // One that has just started has not measured it yet.
+        // A supervisor that has just started has not measured its disk yet.
         view.disk = view.disk.or_else(|| self.seen.voters.get(&voter)?.value.disk);
         let disconnected = view.disconnected.clone();
         let before = self.seen.voters.insert(voter, Seen { at: now, value: view });
@@ -151,7 +152,7 @@ impl Machine {
         }
     }
 
-    /// Routers come and go for as long as the cluster lives.
+    /// Drops the reports of silent routers, which would otherwise accumulate.
     fn forget_routers(&mut self, now: Moment) {
         let patience = self.policy().router_patience;
         self.seen.routers.retain(|_, seen| now.since(seen.at) <= patience);
@@ -175,7 +176,7 @@ impl Machine {
         }
     }
 
-    /// A change is told at once: the others show this supervisor by its last view.
+    /// Sends a changed status immediately, because peers display this supervisor from its last view.
     pub(super) fn stand(&mut self, now: Moment, standing: Standing, effects: &mut Vec<Effect>) {
         if self.health.standing != standing {
             self.health.standing = standing;
@@ -191,7 +192,7 @@ impl Machine {
             && self.unheard(now).is_empty()
     }
 
-    /// Declared nodes that were never heard of here, and for how long they could have been.
+    /// Declared nodes that never reported here, with the time since this supervisor started or their link came up.
     fn unheard(&self, now: Moment) -> BTreeMap<NodeId, Duration> {
         let spec = self.state.spec.as_ref().unwrap_or(&self.settings.spec);
         let nodes = spec.nodes.keys().filter(|node| !self.seen.agents.contains_key(*node));
@@ -227,7 +228,7 @@ impl Machine {
         }));
     }
 
-    /// Counts the suspicions of the last ten minutes.
+    /// Counts the failovers without proof of death in the last ten minutes.
     pub(super) fn age_suspicions(&mut self, now: Moment) {
         while self
             .suspicions
@@ -249,7 +250,7 @@ impl Machine {
     }
 }
 
-/// Whether a report says something that may change a decision at once. Positions and ages alone do not.
+/// Whether a report may change a decision immediately. Changed positions and ages alone do not.
 fn is_news(before: Option<&AgentReport>, after: &AgentReport) -> bool {
     before.is_none_or(|before| {
         before.progress != after.progress

@@ -1,4 +1,7 @@
-//! Orders: sent when they change, and again while a report shows that they are not carried out.
+//! Sends orders when they change, and resends them with backoff until a report shows them executed.
+//!
+//! Rule: an order's ack set excludes members that a proposal in flight removes, and never grows within one log index.
+//! Invariant: no delayed order can readmit a replica after its removal is committed (I3 in docs/protocol.md).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,9 +11,9 @@ use quorate_model::{Change, Incarnation, Moment, NodeId};
 
 use super::{Effect, Machine};
 
-/// First pause before an order that is not carried out is repeated.
+/// The initial delay before an unexecuted order is resent.
 const REPEAT_MIN: Duration = Duration::from_millis(100);
-/// Longest such pause.
+/// The maximum delay.
 const REPEAT_MAX: Duration = Duration::from_secs(1);
 
 /// The last order to one agent.
@@ -19,7 +22,7 @@ pub(super) struct Sent {
     order: Order,
     at: Moment,
     pause: Duration,
-    /// The link is new: it may not have arrived.
+    /// The agent has reconnected, so the order may have been lost.
     again: bool,
 }
 
@@ -57,15 +60,15 @@ impl Machine {
         self.sent.retain(|node, _| orders.contains_key(node));
     }
 
-    /// A new link: whatever was sent last is sent again.
+    /// Marks the last order for resending after a reconnect.
     pub(super) fn send_again(&mut self, node: &NodeId) {
         if let Some(sent) = self.sent.get_mut(node) {
             sent.again = true;
         }
     }
 
-    /// Of two orders with one index the later one never lets in whom the earlier one shut out: so whoever has taken the later one has
-    /// nothing on its way that lets it in (invariant I3).
+    /// Keeps the ack set from growing between two orders with the same index, which an agent cannot put in sequence.
+    /// Once the agent has accepted an order that excludes a member, no order in flight can readmit it (I3).
     fn never_back(&self, node: &NodeId, mut order: Order) -> Order {
         if let Some(Sent { order: last, .. }) = self.sent.get(node)
             && (last.epoch, last.index) == (order.epoch, order.index)
@@ -77,8 +80,8 @@ impl Machine {
         order
     }
 
-    /// A member that was shut out, and has recovered before its removal was committed, is let in again only under a new index. A quiet log
-    /// has none for months, so this makes one.
+    /// A member that was excluded, and recovered before its removal was committed, can be readmitted only under a new
+    /// log index. An idle log may have none for months, so this returns an entry to commit.
     pub(super) fn readmission(&self, orders: &BTreeMap<NodeId, Order>) -> Option<Change> {
         let primary = self.state.primary.as_ref()?;
         let planned = orders.get(primary)?;
@@ -96,7 +99,7 @@ impl Machine {
         })
     }
 
-    /// Whether the primary has taken the last order that it was sent, and that order shuts out everyone whom this ack set leaves out.
+    /// Whether the primary has accepted its last order, and that order excludes every member that `coming` removes.
     pub(super) fn cut_is_taken(&self, coming: &BTreeMap<NodeId, Incarnation>) -> bool {
         let primary = self.state.primary.as_ref();
         let sent = primary.and_then(|primary| self.sent.get(primary));
@@ -114,8 +117,8 @@ impl Machine {
             && leaving.all(|node| !ack_set.contains(node))
     }
 
-    /// An order must hold before and after the change that is under way: until it is applied, nobody is let in whom it shuts out
-    /// (invariant I3).
+    /// Restricts an order so that it is valid both before and after the proposal in flight: it admits no replica or
+    /// router that the proposal removes (I3).
     fn within_flight(&self, order: &Order) -> Order {
         let mut order = order.clone();
         match (&mut order.task, self.proposing()) {
@@ -132,12 +135,12 @@ impl Machine {
     }
 }
 
-/// Whether two orders ask for the same.
+/// Whether two orders are equal, apart from their index.
 fn same(one: &Order, other: &Order) -> bool {
     (one.epoch, one.unprotected, &one.kept, &one.task) == (other.epoch, other.unprotected, &other.kept, &other.task)
 }
 
-/// Whether a report says that an order is carried out.
+/// Whether a report shows that an order was executed.
 fn is_done(order: &Order, report: &AgentReport) -> bool {
     let epoch = &order.epoch;
     match (&order.task, &report.progress) {

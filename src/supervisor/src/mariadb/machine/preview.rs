@@ -1,4 +1,4 @@
-//! What a request would do now, or why it cannot: the dry run, and the check before it is proposed.
+//! Dry runs of operator requests, which are also the checks before a request is proposed.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use quorate_planner::{Refused, loss_precheck, rebuild_precheck, switchover_prech
 
 use super::{Denied, Machine, RebuildPreview, SwitchoverPreview};
 
-/// An agent that was not heard of for this long does not run: they speak several times a second.
+/// An agent that is silent for this long is considered stopped. Agents report several times a second.
 const LEFT_AFTER: Duration = Duration::from_secs(5);
 
 impl Machine {
@@ -67,7 +67,7 @@ impl Machine {
         })
     }
 
-    /// What giving up a node would mean now, or why that cannot be.
+    /// The consequences of declaring a node lost now, or why that is refused.
     pub(super) fn preview_loss(&self, now: Moment, node: &NodeId) -> Result<RebuildPreview, Denied> {
         self.must_not_be_paused()?;
         self.must_be_declared(node)?;
@@ -81,7 +81,6 @@ impl Machine {
         })
     }
 
-    /// Size of a node's data directory, once it was measured.
     /// The steps that begin or end a node's maintenance.
     pub(super) fn preview_maintenance(&self, now: Moment, node: &NodeId, on: bool) -> Result<Vec<String>, Denied> {
         self.must_be_declared(node)?;
@@ -91,12 +90,13 @@ impl Machine {
         quorate_planner::maintenance_precheck(&self.state, &self.seen, now, node, on).map_err(unfit)
     }
 
+    /// The size of a node's data directory, once it has been measured.
     fn data_bytes(&self, node: &NodeId) -> Option<u64> {
         let bytes = self.seen.report(node).map(|report| report.data_bytes);
         bytes.filter(|bytes| *bytes > 0)
     }
 
-    /// Nobody may still serve or replicate under the cluster's last epoch: no supervisor would answer for it any more.
+    /// Refuses a removal while agents still report: they would keep serving or replicating without supervision.
     pub(super) fn must_be_left(&self, now: Moment) -> Result<(), Denied> {
         let nodes = self.seen.agents.keys();
         let heard = |node: &&NodeId| self.seen.silence(node, now).is_some_and(|silence| silence < LEFT_AFTER);
@@ -110,7 +110,8 @@ impl Machine {
         })
     }
 
-    /// Agents that are only cut off from the supervisors are silent too, and their clients go on.
+    /// Refuses a removal while routers have clients. Silent agents may only be partitioned from the supervisors, and
+    /// still be serving.
     pub(super) fn must_be_unused(&self, now: Moment) -> Result<(), Denied> {
         let mut routers = self.seen.routers.iter();
         let used = routers.find(|(_, seen)| now.since(seen.at) <= RouterReport::AGE_MAX && seen.value.connections > 0);
@@ -122,7 +123,7 @@ impl Machine {
         })
     }
 
-    /// Whether a rebuild differs from the one that is agreed already: in its source, and in what an operator consents to.
+    /// Refuses a rebuild that equals the committed one in its source and options.
     pub(super) fn must_be_new(&self, node: &NodeId, asked: (Option<&NodeId>, bool, bool)) -> Result<(), Denied> {
         let known = self.state.rebuilds.get(node);
         let same = |known: &Rebuild| (known.source.as_ref(), known.unprotected, known.accept_loss) == asked;

@@ -1,4 +1,7 @@
-//! Which change is proposed next, and who is told of its outcome.
+//! Selects the next change to propose, and replies to its requester.
+//!
+//! One proposal is in flight at a time. The priority is: a new declaration, a step of an epoch, an operator's request,
+//! the expiry of a pause, and then the planner's other changes.
 
 use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};
@@ -6,10 +9,10 @@ use quorate_model::{Change, Moment, OperationId, UnixMillis};
 use super::{Asked, Denied, Done, Effect, Machine, ProposalOutcome};
 use crate::runner::{Completion, Draft};
 
-/// How far back in the journal a proposal's own entry is looked for.
+/// How many recent journal entries are searched for a proposal's own entry.
 const JOURNAL_LOOK: usize = 16;
 
-/// The proposal under way.
+/// The proposal in flight.
 #[derive(Debug)]
 pub(super) struct Proposed {
     change: Change,
@@ -37,7 +40,7 @@ impl Machine {
             self.propose(now, PLANNER, Change::PolicyChanged { spec }, None, effects);
             return;
         }
-        // Failover outranks everything that an operator may have asked for meanwhile.
+        // A failover takes priority over operator requests.
         let urgent = changes.first().filter(|change| {
             matches!(
                 change,
@@ -54,7 +57,7 @@ impl Machine {
         }
     }
 
-    /// The end that was agreed for the pause has come: in the name of who gave it.
+    /// Proposes the end of an expired pause, in the name of the operator who requested it.
     fn end_pause(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
         let over = |until: UnixMillis| self.proposals.unix(now) >= until;
         let Some(by) = self.state.paused.as_ref().and_then(|pause| {
@@ -68,7 +71,7 @@ impl Machine {
         true
     }
 
-    /// Nobody leaves the ack set while an order that lets it in may still be on its way.
+    /// Defers a removal from the ack set while an order that includes the member may still be in flight.
     fn is_due(&self, change: &Change) -> bool {
         match change {
             Change::AckSetChanged { ack_set, .. } => {
@@ -115,9 +118,9 @@ impl Machine {
         self.decide(now, effects);
     }
 
-    /// Ends the proposal once the agreed state holds it.
+    /// Completes the proposal once the replicated state includes it.
     pub(super) fn settle(&mut self, effects: &mut Vec<Effect>) {
-        // A removed cluster has no state that could hold it.
+        // A removed cluster has no state that could include it.
         let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
         let applied = if removed { u64::MAX } else { self.state.index };
         let mut journal = self.state.journal.iter().rev().take(JOURNAL_LOOK);
@@ -132,7 +135,7 @@ impl Machine {
         }
     }
 
-    /// The term is over: what was in flight is settled by the log, not by memory.
+    /// Fails all pending requests when the term ends. A proposal in flight may still commit; only the log decides that.
     pub(super) fn forget_proposals(&mut self, effects: &mut Vec<Effect>) {
         effects.extend(
             self.proposals
@@ -146,12 +149,12 @@ impl Machine {
         }));
     }
 
-    /// Whether such a change is under way.
+    /// Whether the change in flight matches `which`.
     pub(super) fn is_proposing(&self, which: impl Fn(&Change) -> bool) -> bool {
         self.proposing().is_some_and(which)
     }
 
-    /// The change under way.
+    /// The change in flight.
     pub(super) fn proposing(&self) -> Option<&Change> {
         self.proposals.in_flight().map(|flight| &flight.data.change)
     }

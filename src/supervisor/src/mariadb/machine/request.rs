@@ -1,4 +1,4 @@
-//! What operators may ask for, and the answers.
+//! Operator requests and their results.
 
 use std::time::Duration;
 
@@ -6,63 +6,63 @@ use quorate_model::{Epoch, NodeId, OperationId};
 
 use crate::runner::RequestId;
 
-/// A request and who made it.
+/// A request with its id and requester.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asked {
     /// Echoed in the answer.
     pub id: RequestId,
     /// The authenticated name of the operator.
     pub by: String,
-    /// What.
+    /// The request.
     pub request: Request,
 }
 
-/// What an operator may ask for.
+/// An operator's request for a MariaDB cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// Hand the primary role over.
+    /// Switch over to another primary.
     Switchover {
-        /// To whom; none means the best.
+        /// The new primary; none selects the best candidate.
         to: Option<NodeId>,
-        /// Why.
+        /// The operator's reason.
         why: String,
-        /// Only if this is still the epoch.
+        /// Refuse the request unless this is still the current epoch.
         epoch: Option<Epoch>,
-        /// Only say what would happen.
+        /// Only return the plan.
         dry_run: bool,
     },
-    /// Replace the data directory of a node by a copy of another one's.
+    /// Replace a node's data directory with a copy from another node.
     Rebuild {
         /// The node.
         node: NodeId,
-        /// From whom; none means the replica that serves least.
+        /// The source; none lets the planner choose.
         from: Option<NodeId>,
-        /// Commits may go on without protection meanwhile, if nobody else can acknowledge.
+        /// Commits may continue unprotected during the rebuild if no other replica can acknowledge.
         unprotected: bool,
-        /// The node is lost for good, and with it acknowledged writes that only it may have had.
+        /// The node is permanently lost, and the operator accepts losing acknowledged writes that only it had.
         accept_loss: bool,
-        /// Why.
+        /// The operator's reason.
         why: String,
-        /// Only say what would happen.
+        /// Only return the plan.
         dry_run: bool,
     },
-    /// Call a rebuild off that has not replaced anything yet.
+    /// Cancel a rebuild that has not replaced the directory yet.
     CancelRebuild {
         /// The node.
         node: NodeId,
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
-    /// No automatic action from now on.
+    /// Suspend automatic action.
     Pause {
-        /// Why.
+        /// The operator's reason.
         why: String,
-        /// It ends by itself after so long; none waits for [`Request::Resume`].
+        /// The duration of the pause; none lasts until [`Request::Resume`].
         lasts: Option<Duration>,
     },
-    /// Automatic action again.
+    /// Resume automatic action.
     Resume {
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
     /// Begin or end maintenance of a node.
@@ -76,26 +76,26 @@ pub enum Request {
         /// Only return the plan.
         dry_run: bool,
     },
-    /// Supervise this cluster no longer, for ever.
+    /// Permanently remove this cluster from supervision.
     Remove {
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
-    /// An audit entry for something that is done outside the agreed state.
+    /// Record an audit entry for an action outside the replicated state.
     Note {
-        /// What was done.
+        /// The action.
         what: String,
-        /// Why.
+        /// The operator's reason.
         why: String,
     },
 }
 
-/// A request was carried out.
+/// The result of a successful request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Done {
     /// It is committed.
     Committed {
-        /// The key under which the journal has it.
+        /// Its key in the journal.
         operation: OperationId,
         /// The epoch after it.
         epoch: Epoch,
@@ -110,29 +110,29 @@ pub enum Done {
     Plan(Vec<String>),
 }
 
-/// What a rebuild would do.
+/// The preview of a rebuild.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RebuildPreview {
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// Whose directory would be replaced.
+    /// The node whose directory would be replaced.
     pub node: NodeId,
-    /// Where the copy would come from.
+    /// The source of the copy.
     pub from: NodeId,
     /// Size of the source's data directory, once it was measured.
     pub bytes: Option<u64>,
-    /// Transactions that are known to be lost with the node, if it is given up.
+    /// The transactions known to be lost with the node, if it is declared lost.
     pub lost: Option<u64>,
 }
 
-/// What a switchover would do.
+/// The preview of a switchover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SwitchoverPreview {
-    /// The present epoch.
+    /// The current epoch.
     pub epoch: Epoch,
-    /// Who leads.
+    /// The current primary.
     pub from: NodeId,
-    /// Who would.
+    /// The new primary.
     pub to: NodeId,
     /// Transactions that the successor has not applied yet.
     pub backlog: u64,

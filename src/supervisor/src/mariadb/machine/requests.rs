@@ -1,4 +1,4 @@
-//! What operators ask for.
+//! Validates and queues operator requests, and turns them into changes.
 
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Cause, Change, Epoch, Moment, NodeId};
@@ -6,7 +6,7 @@ use quorate_model::{Cause, Change, Epoch, Moment, NodeId};
 use super::{Asked, Denied, Done, Effect, Machine, Request};
 use crate::runner::deadline;
 
-/// Requests that may wait for the proposal before them.
+/// The most requests that can be queued behind the proposal in flight.
 const WAITING_MAX: usize = 16;
 
 impl Machine {
@@ -58,13 +58,14 @@ impl Machine {
         }
         self.waiting.push_back(asked);
         self.decide(now, effects);
-        // A defective plan stops the planner, not the operator who wants to pause it.
+        // A failed audit stops the planner, but an operator must still be able to pause the cluster.
         if !self.violations.is_empty() && self.proposing().is_none() {
             self.propose_waiting(now, effects);
         }
     }
 
-    /// Proposes what was asked for first and is possible now; answers what is not. Says whether something was proposed.
+    /// Proposes the oldest queued request that is valid now, and rejects the invalid ones before it. Returns whether it
+    /// proposed one.
     pub(super) fn propose_waiting(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
         while let Some(asked) = self.waiting.pop_front() {
             match self.change_for(now, &asked) {
@@ -130,7 +131,7 @@ impl Machine {
                     node: node.clone(),
                     incarnation: self.state.nodes.get(node).ok_or_else(unknown)?.incarnation.clone(),
                     source: from.clone(),
-                    // Whoever is left may be alone.
+                    // Accepting loss implies unprotected commits, because only one node may be left.
                     unprotected: *unprotected || *accept_loss,
                     accept_loss: *accept_loss,
                     why: why.clone(),

@@ -1,4 +1,6 @@
-//! How often an agent is usually heard of, and so how long a silence is too long.
+//! Derives an agent's adaptive silence threshold from the intervals between its reports.
+//!
+//! The threshold is the mean plus six standard deviations, within the policy's floor and cap.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -6,13 +8,13 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::mariadb::Policy;
 
-/// Intervals remembered. At five reports a second this looks back over thirteen seconds.
+/// The number of intervals kept: thirteen seconds at five reports a second.
 const WINDOW: usize = 64;
-/// Standard deviations above the mean. A normal distribution passes six once in a thousand million (phi 9 in the terms of
-/// the accrual detector of Hayashibara et al., 2004).
+/// Standard deviations above the mean. A normal distribution exceeds six with a probability of 10^-9 (phi 9 in the
+/// accrual failure detector of Hayashibara et al., 2004).
 const DEVIATIONS: u64 = 6;
 
-/// One agent's reporting rhythm.
+/// The recent report intervals of one agent.
 #[derive(Debug, Default)]
 pub(super) struct Rhythm {
     last: Option<Moment>,
@@ -20,7 +22,7 @@ pub(super) struct Rhythm {
 }
 
 impl Rhythm {
-    /// A report arrived. A gap beyond the cap is an outage, not a rhythm, and is not learned from.
+    /// Records a report. A gap beyond the cap is an outage, and is excluded from the statistics.
     pub(super) fn beat(&mut self, now: Moment, policy: &Policy) {
         if let Some(last) = self.last {
             let gap = now.since(last);
@@ -35,12 +37,12 @@ impl Rhythm {
         self.last = Some(now);
     }
 
-    /// The link ended: the time until the next report says nothing.
+    /// Excludes the current interval, because the link has ended.
     pub(super) const fn interrupt(&mut self) {
         self.last = None;
     }
 
-    /// How long a silence is too long, within the policy's floor and cap.
+    /// The silence threshold, within the policy's floor and cap.
     pub(super) fn threshold(&self, policy: &Policy) -> Duration {
         let count = u64::try_from(self.intervals.len()).unwrap_or(u64::MAX);
         if count == 0 {

@@ -1,18 +1,19 @@
-//! Two processes under one id: each connection ends the other's, again and again.
+//! Detects two processes with the same id, whose connections keep replacing each other.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use quorate_model::Moment;
 
-/// Over how long replacements are counted.
+/// The window in which replacements are counted.
 const WINDOW: Duration = Duration::from_secs(30);
-/// A peer whose network broke off unseen replaces its own connection, but not so often.
+/// The replacements that indicate a duplicate. A peer also replaces its own connection after an undetected network
+/// failure, but less often.
 const TIMES: usize = 4;
-/// Peers that are remembered; there are no more links than that.
+/// The most peers tracked; there are no more links than that.
 const PEERS_MAX: usize = 1024;
 
-/// When connections were replaced that were still open, by the peer's full name.
+/// The times at which open connections were replaced, by the peer's full name.
 #[derive(Debug, Default)]
 pub(super) struct Rivalry(BTreeMap<String, VecDeque<Moment>>);
 

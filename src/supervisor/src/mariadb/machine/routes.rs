@@ -1,4 +1,4 @@
-//! Route tables: published when they change, numbered so that every router agrees on their order.
+//! Publishes route tables when they change, numbered so that all routers order them alike.
 
 use std::time::Duration;
 
@@ -7,13 +7,14 @@ use quorate_model::mariadb::RouteTable;
 
 use super::{Effect, Machine};
 
-/// Room for tables of one leader between two log entries.
+/// The low bits of a revision, which count one leader's tables. The Raft term is above them.
 const TERM_SHIFT: u32 = 24;
-/// Between two tables for very many routers that differ only in who may be read from: until one has reached ten thousand, the next would
-/// delay it, and a failover makes several.
+/// With very many routers, the minimum interval between tables that differ only in their replicas. A failover produces
+/// several, and each would delay the delivery of the previous one.
 const READERS_EVERY: Duration = Duration::from_millis(500);
-/// Longest that very many routers are not told of an epoch without a primary. Most failovers are over by then, and cost one table instead of
-/// two. Meanwhile doors refuse the old epoch, and routers hold their clients by themselves.
+/// With very many routers, the longest delay before publishing an epoch without a primary. Most failovers finish
+/// sooner, and then cost one table instead of two. Meanwhile agents refuse the old epoch, and routers hold their
+/// clients by themselves.
 const CLOSED_AFTER: Duration = Duration::from_millis(250);
 
 /// The table that was published last.
@@ -22,12 +23,12 @@ pub(super) struct Published {
     table: RouteTable,
     count: u64,
     at: Moment,
-    /// Since when its primary is deposed.
+    /// When its primary was first seen to be deposed.
     closed: Option<Moment>,
 }
 
 impl Published {
-    /// Whether a table leads routers elsewhere than this one, and cannot wait.
+    /// Whether `table` routes differently from this one, and must be published now.
     fn is_superseded(&mut self, table: &RouteTable, now: Moment) -> bool {
         let last = &self.table;
         if table.nobody_waits && last.writable.is_some() && table.writable.is_none() {
@@ -50,8 +51,8 @@ impl Published {
 }
 
 impl Machine {
-    /// Publishes a table unless the last one leads to the same places. The revision starts with the leader's term, so that the first table of a
-    /// new leader comes after the last of its predecessor even when the log did not move.
+    /// Publishes a table if it routes differently from the last one. The revision starts with the Raft term, so a new
+    /// leader's first table sorts after its predecessor's last, even at the same log index.
     pub(super) fn publish(&mut self, now: Moment, mut table: RouteTable, effects: &mut Vec<Effect>) {
         let last = self.published.as_mut();
         if last.is_some_and(|last| !last.is_superseded(&table, now)) {

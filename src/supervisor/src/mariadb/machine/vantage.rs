@@ -1,5 +1,7 @@
-//! Which supervisor hears most agents and routers. Raft elects by the links between supervisors alone, so a leader may be cut off from the databases.
-//! Routers may be cut off from them too.
+//! Compares the supervisors' connectivity to agents and routers, and describes network faults.
+//!
+//! Raft elects a leader by the links between supervisors alone, so the leader may be partitioned from the databases.
+//! Routers may be partitioned from them too.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -11,17 +13,19 @@ use quorate_model::{Moment, NodeId, SupervisorId};
 use super::Machine;
 use crate::runner::{SILENT_AFTER, Voter as _};
 
-/// An agent that was heard within this time counts as heard by another supervisor.
+/// An agent counts as connected to another supervisor if it reported there within this time.
 const HEARD_WITHIN: Duration = Duration::from_secs(1);
-/// The same here. It is longer, so that an agent which has just died speaks for nobody.
+/// The same limit for this supervisor. It is longer, so that an agent that has just died does not make a peer appear
+/// better connected.
 const HEARD_HERE_WITHIN: Duration = Duration::from_secs(2);
-/// An agent that was restarted has dialled every supervisor by then.
+/// A restarted agent has connected to every supervisor within this time.
 const CUT_AFTER: Duration = Duration::from_secs(5);
-/// Counts of routers that differ by no more than one in so many are alike.
+/// Router counts that differ by at most one in this many are treated as equal.
 const ROUTERS_MARGIN: usize = 16;
 
 impl Machine {
-    /// Doors that routers cannot reach although their nodes run, in words. A node runs if its agent reports, or a replica receives from it.
+    /// Describes the proxy ports that routers cannot reach although their nodes run. A node runs if its agent reports,
+    /// or a replica receives from it.
     pub(crate) fn unreachable_doors(&self, now: Moment) -> Vec<String> {
         let agents = self.observations().agents.iter();
         let mut running = BTreeSet::new();
@@ -40,7 +44,8 @@ impl Machine {
         doors.collect()
     }
 
-    /// How many doors keep refusing a router. That one is mostly cut off from the supervisors, and cannot tell of it itself.
+    /// How many agents keep refusing a router. Such a router is usually partitioned from the supervisors, and cannot
+    /// report this itself.
     pub(crate) fn refusing_doors(&self, now: Moment) -> usize {
         let agents = self.observations().agents.values();
         let heard = agents.filter(|heard| now.since(heard.at) < SILENT_AFTER);
@@ -49,19 +54,19 @@ impl Machine {
             .count()
     }
 
-    /// Routers that cannot write their state file, in words.
+    /// Describes the routers that cannot write their state file.
     pub(crate) fn router_disks(&self, now: Moment) -> Option<String> {
         let (who, why) = self.routers_that_say(now, |report| report.disk_fault.as_ref())?;
         Some(format!("{who} cannot write the state file: {why}"))
     }
 
-    /// Routers whose own login at the servers fails, in words.
+    /// Describes the routers whose own login to the servers fails.
     pub(crate) fn router_logins(&self, now: Moment) -> Option<String> {
         let (who, why) = self.routers_that_say(now, |report| report.login_fault.as_ref())?;
         Some(format!("{who} cannot check clients' logins: {why}"))
     }
 
-    /// The routers whose present report has a complaint, in words, and the complaint of the first.
+    /// Names the routers whose fresh report has a given fault, and returns the first one's message.
     fn routers_that_say<'a>(
         &'a self,
         now: Moment,
@@ -78,7 +83,7 @@ impl Machine {
         Some((who, why))
     }
 
-    /// Each supervisor that is there, with each agent that it misses while another supervisor hears it.
+    /// The pairs of a live supervisor and an agent that reports to another supervisor but not to that one.
     #[must_use]
     pub fn cuts(&self, now: Moment) -> Vec<(&SupervisorId, &NodeId)> {
         let here = self
@@ -101,7 +106,7 @@ impl Machine {
             all.iter()
                 .any(|(_, other, silence)| *other == node && *silence < HEARD_WITHIN)
         };
-        // The views of the others lag behind the return of an agent.
+        // Peer views lag behind an agent's reconnection.
         let is_new = |node| {
             self.seen
                 .links
@@ -114,7 +119,8 @@ impl Machine {
         cut.map(|(voter, node, _)| (*voter, *node)).collect()
     }
 
-    /// Whether this supervisor does not lead, and misses an agent that another one hears: its judgement of that node counts for nothing.
+    /// Whether this supervisor is a follower and misses an agent that reports to a peer. Its verdict on that node is
+    /// then unreliable.
     pub(crate) fn is_cut_from(&self, node: &NodeId, now: Moment) -> bool {
         let is_recent = |silence: Duration| silence < HEARD_WITHIN;
         let hears = |view: &Seen<VoterView>| {
@@ -124,7 +130,7 @@ impl Machine {
         !self.leads() && !self.seen.silence(node, now).is_some_and(is_recent) && self.seen.voters.values().any(hears)
     }
 
-    /// How many of this cluster's agents are heard here.
+    /// How many of this cluster's agents report to this supervisor.
     #[must_use]
     pub fn agents_heard(&self, now: Moment) -> usize {
         self.seen
@@ -134,7 +140,7 @@ impl Machine {
             .count()
     }
 
-    /// How many of them another supervisor hears; none if it could not lead.
+    /// How many report to another supervisor; none if that one is unfit to be the leader.
     #[must_use]
     pub fn agents_heard_by(&self, voter: &SupervisorId, now: Moment) -> Option<usize> {
         let view = self.seen.voters.get(voter)?;
@@ -152,8 +158,8 @@ impl Machine {
         heard.filter(|seen| now.since(seen.at) <= within).count()
     }
 
-    /// How this supervisor is placed for routers, beside another one. Only the leader sends route tables, so a router that does not reach
-    /// it stays in its epoch. Among many a few do not count: they come and go.
+    /// Compares the number of routers that report here and to `voter`. Only the leader sends route tables, so a router
+    /// that cannot reach it stays in its old epoch. Small differences are ignored, because routers come and go.
     #[must_use]
     pub fn compare_routers(&self, voter: &SupervisorId, now: Moment) -> Ordering {
         let view = self.seen.voters.get(voter);
@@ -161,7 +167,7 @@ impl Machine {
         let Some(there) = present.and_then(|view| view.value.routers) else {
             return Ordering::Equal;
         };
-        // For longer here, so that routers which have just died speak for nobody.
+        // The window is longer here, so that routers that have just died do not make the peer appear better connected.
         let here = self.routers_heard(now, RouterReport::AGE_MAX.saturating_add(HEARD_HERE_WITHIN));
         if there > here.saturating_add(here / ROUTERS_MARGIN) {
             Ordering::Less

@@ -63,7 +63,7 @@ fn nobody_but_the_primary_is_leased_and_not_once_its_term_may_be_over() {
     assert!(grants(&rig.report(replica)).is_empty());
     let dead = rig.dead("m1");
     rig.report(dead);
-    // Begin is under way: whoever says now that it serves gets no lease.
+    // `Begin` is in flight, so a node that reports that it serves gets no lease.
     let back = rig.healthy("m1");
     assert!(grants(&rig.report(back)).is_empty());
 }

@@ -34,7 +34,7 @@ fn silence_here_alone_is_no_death() {
     let cut = |since: Duration, report: &mut quorate_model::mariadb::AgentReport| report.source_silence = Some(since);
     for _ in 0..50 {
         assert!(proposed(&rig.run_with(Duration::from_millis(100), &["m2", "m3"], cut)).is_empty());
-        // The others hear it.
+        // It still reports to the other supervisors.
         rig.view("s2", Duration::from_millis(50));
         rig.view("s3", Duration::from_millis(50));
     }
@@ -182,7 +182,7 @@ fn the_silence_of_the_last_router_is_remembered() {
     assert!(rig.machine.routers_silence(rig.now) > Some(Duration::from_secs(600)));
 }
 
-/// It went on serving other routers, and nothing told that this one's applications could not write.
+/// The primary still serves other routers, so only this finding shows that this router's applications cannot write.
 #[test]
 fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
     for (source_silence, told) in [(Some(Duration::ZERO), 1), (None, 0)] {
@@ -237,7 +237,7 @@ fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
     assert!(rig.machine.compare_routers(&s2, rig.now).is_eq());
 }
 
-/// Its metrics called every node unhealthy, while the leader heard them all.
+/// A follower's metrics must not mark nodes unhealthy that still report to the leader.
 #[test]
 fn a_follower_knows_that_only_it_misses_an_agent() {
     let mut rig = Rig::following();

@@ -80,7 +80,7 @@ fn a_replica_that_is_being_removed_is_not_let_back_in() {
         evidence: Vec::new(),
     };
     rig.machine.propose(rig.now, "planner", removal, None, &mut Vec::new());
-    // A new link makes the leader say again what the primary shall be.
+    // A reconnect makes the leader resend the primary's order.
     let effects = rig.feed(Event::AgentConnected { node: "m1".into() });
     match sent(&effects, "m1").as_slice() {
         [Task::Serve { ack_set, .. }] => assert_eq!(ack_set, &["m3".into()].into()),
@@ -214,7 +214,8 @@ fn any_number_of_status_requests_cost_one_plan_per_tick() {
     assert!(!std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
 }
 
-/// It stayed shut out while `status` said "acknowledges". Without a quorum the other replica's failure then stopped all writes.
+/// If it stayed excluded while `status` showed it acknowledging, the other replica's failure would stop all writes when
+/// there is no quorum.
 #[test]
 fn a_member_whose_removal_is_called_off_acknowledges_again() {
     let lets_in = |effects: &[Effect]| match sent(effects, "m1").pop() {

@@ -90,14 +90,14 @@ fn open_state() -> State {
 }
 
 impl Rig {
-    /// A follower that has seen the state and reports of everybody.
+    /// A follower that has the state and a report from every agent.
     pub(super) fn following() -> Self {
         let mut rig = Self::restarted();
         rig.run(Duration::from_secs(1), &["m1", "m2", "m3"]);
         rig
     }
 
-    /// A follower that has seen the state and heard of nobody yet.
+    /// A follower that has the state and no report yet.
     pub(super) fn restarted() -> Self {
         Self::restarted_with(|_| {})
     }
@@ -190,7 +190,7 @@ impl Rig {
         effects
     }
 
-    /// What another voter says: `m1` is silent for so long.
+    /// Delivers another voter's view, in which `m1` has been silent for `silence`.
     pub(super) fn view(&mut self, voter: &str, silence: Duration) -> Vec<Effect> {
         self.feed(Event::VoterView(VoterView {
             unheard: BTreeMap::new(),
@@ -293,7 +293,7 @@ pub(super) fn proposed(effects: &[Effect]) -> Vec<&Command> {
     commands.collect()
 }
 
-/// Whether something is done to the world outside, rather than told to other supervisors.
+/// Whether any effect acts on the cluster, rather than only informing other supervisors.
 pub(super) fn acts(effects: &[Effect]) -> bool {
     effects
         .iter()
