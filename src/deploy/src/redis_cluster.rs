@@ -60,7 +60,7 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
                     let lonely = nodes
                         .iter()
                         .filter(|node| sights.get(*node).is_some_and(|it| !known(it)));
-                    let invited = lonely.map(|node| quorate_planner::redis::invite(&sights, node));
+                    let invited = lonely.map(|node| quorate_planner::redis::plan_join(&sights, node));
                     let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
                     steps.map_err(anyhow::Error::msg)?.concat()
                 }

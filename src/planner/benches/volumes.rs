@@ -20,8 +20,8 @@ use quorate_model::seaweedfs::{
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::seaweedfs::{
-    Follow, History, Limits, Restrictions, Silence, Situation, VolumeFacts, audit, compliance, deltas, disks, in_force,
-    plan, rule_changes,
+    HangDetector, History, Limits, Restrictions, RuleAdjustment, Situation, VolumeFacts, audit, compliance, deltas,
+    disks, in_force, plan, rule_changes,
 };
 
 const SERVERS: u32 = 20;
@@ -33,7 +33,7 @@ struct Cluster {
     topology: Topology,
     file: PolicyFile,
     history: History,
-    silence: Silence,
+    silence: HangDetector,
     state: State,
     largest_commit: usize,
     slowest_apply: Duration,
@@ -120,7 +120,7 @@ impl Cluster {
             .collect();
         black_box(disks(&mut topology, &room));
         self.silence.observe(&topology, now);
-        self.history.inventory.note(&topology, now);
+        self.history.inventory.record(&topology, now);
         let policies = in_force(&self.file, true, Some(&config), &topology);
         let situation = Situation {
             topology: &topology,
@@ -137,7 +137,9 @@ impl Cluster {
         let plan = plan(&mut self.history, &situation);
         assert!(audit(&situation, &plan.due).is_empty());
         assert_eq!(plan.due.len(), plan.found.volumes - plan.found.complete);
-        plan.due.iter().for_each(|(step, _)| self.silence.tried(step, now));
+        plan.due
+            .iter()
+            .for_each(|(step, _)| self.silence.step_attempted(step, now));
         black_box((
             self.silence.withheld(&topology, now),
             compliance(&topology, &policies, &config),
@@ -148,7 +150,7 @@ impl Cluster {
             &policies,
             &config,
             &BTreeSet::new(),
-            Follow::Fully,
+            RuleAdjustment::Fully,
         ));
         started.elapsed()
     }

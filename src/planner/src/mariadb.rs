@@ -13,6 +13,7 @@
 //! Each module has one concern, reads a `View` and writes to a `Draft`. `readiness` estimates how soon a candidate could
 //! open, and `versions` has the rules for rolling upgrades. The invariants I1 to I20 are in docs/protocol.md.
 
+mod accepted_loss;
 mod ackset;
 mod audit;
 mod begin;
@@ -22,21 +23,21 @@ mod draft;
 mod elect;
 mod forecast;
 mod forming;
-mod given_up;
-mod ground;
 mod handover;
 mod loss;
 mod maintenance;
 mod needs;
 mod open;
 mod plan;
-mod reach;
+mod proof;
+mod reachability;
 mod readiness;
 mod rebuild;
+mod recovered;
 mod refused;
 mod register;
 mod rejoin;
-mod returned;
+mod remediation;
 mod revoke;
 mod routers;
 mod routes;
@@ -52,7 +53,6 @@ mod tail;
 mod verdict;
 mod versions;
 mod view;
-mod way_out;
 
 pub use audit::{Violation, audit};
 pub use loss::{Loss, loss_precheck};
@@ -60,5 +60,5 @@ pub use maintenance::maintenance_precheck;
 pub use plan::plan;
 pub use rebuild::rebuild_precheck;
 pub use refused::Refused;
-pub use stale::{doubt, if_behind};
+pub use stale::{plan_if_log_behind, unknown_without_quorum};
 pub use switchover::switchover_precheck;

@@ -14,10 +14,12 @@ mod agreement;
 mod audit;
 mod candidate;
 mod capacity;
+mod cluster_view;
 mod creation;
 mod disks;
 mod examine;
 mod fence;
+mod finding;
 mod following;
 mod gate;
 mod joining;
@@ -31,13 +33,11 @@ mod migrations;
 mod observer;
 mod offsets;
 mod ownership;
-mod picture;
 mod placement;
 mod plan;
 mod recovery;
 mod replicas;
 mod stalls;
-mod trouble;
 mod users;
 
 pub use acl::{AclState, UserChanges, UserRules};
@@ -50,16 +50,16 @@ pub use disks::{has_room, is_nearly_full, room_for_rewrite};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
-    Gate, Standstill, believe, deserted, gate, is_expendable, is_given_away, is_replaced, standstill, successor,
-    successor_of,
+    FrozenAction, Gate, clear_fail_flag, frozen_action, gate, is_expendable, is_given_away, is_replaced, successor,
+    successor_of, vanished_masters,
 };
-pub use joining::{dismiss, emptied, follow, further_replica, invite, outsider, replaced_by};
-pub use layout::{Wanted, find, rebalance, reshard, resume, resume_rebalance, vacate};
+pub use joining::{emptied, follow, further_replica, non_member_keys, plan_join, plan_removal, replaced_by};
+pub use layout::{SlotSelection, find, rebalance, reshard, resume, resume_rebalance, vacate};
 pub use maintenance::{respect_maintenance, switchover_target};
-pub use map::is_still_there;
+pub use map::is_at_address;
 pub use migrations::open_migrations;
 pub use observer::PollHistory;
-pub use offsets::{Gap, Offsets, answers};
+pub use offsets::{Gap, Offsets, reachable_views};
 pub use plan::{Hold, Planned, assess, plan, urgent_bars};
 pub use quorate_model::redis::Grace;
 pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble, Volume, VolumeId, VolumeServer};
 use quorate_model::{Finding, Severity};
 
+mod anti_entropy;
 mod audit;
-mod compared;
 mod coverage;
 mod damage;
 mod deltas;
@@ -23,6 +23,7 @@ mod drain;
 mod failover;
 mod filer_rules;
 mod grace;
+mod hang_detector;
 mod incidents;
 mod irregular;
 mod locations;
@@ -34,30 +35,29 @@ mod schedule;
 mod scrub;
 mod servers;
 mod shards;
-mod silence;
 mod withheld;
 
+pub use anti_entropy::{AntiEntropyState, differ};
 pub use audit::{Violation, audit, audit_rules};
-pub use compared::{Compared, differ};
 pub use coverage::growth;
 pub use deltas::{DELTA_BYTES_MAX, VolumeFacts, deltas};
 pub use drain::{Restrictions, drain_steps};
 pub use failover::{FailureDetector, abandoned};
-pub use filer_rules::{Follow, describe_rules, in_force, policy_gaps, rule_changes};
+pub use filer_rules::{RuleAdjustment, describe_rules, in_force, policy_gaps, rule_changes};
 pub use grace::{Grace, Limits};
-pub use incidents::{Change, Ongoing};
+pub use hang_detector::HangDetector;
+pub use incidents::{Change, OpenIncidents};
 use irregular::Irregular;
-pub use lost::{Memory, safe_id, spare_id};
+pub use lost::{VolumeInventory, safe_id, spare_id};
 pub use operations::{Compliance, Forecast, Rejection, compliance, forecast, policy_edit};
 pub use plan::{History, Plan, RETRY_AFTER, Situation, SpaceBudget, Wait, plan};
 pub use policy::{default_rule, rules};
 pub use schedule::{Estimate, duration, estimate};
 pub use scrub::{Check, Depth, Scrub};
 pub use servers::{
-    Front, Unread, disks, exhausted, filers, gateways, gone_servers, hangs, last_one, masters, new_leader, scripts,
-    unheard,
+    FilerReadError, FrontendKind, disks, exhausted, filers, gateways, gone_servers, hangs, masters, new_leader,
+    scripts, single_frontend, unregistered_finding,
 };
-pub use silence::Silence;
 pub use withheld::{released, withheld};
 
 /// The free volume slots of each server, less those reserved by planned steps.
@@ -71,10 +71,10 @@ fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> O
     Some(server)
 }
 
-/// Checks all volumes, and whether each bucket meets its policy. `compared` must have been updated with the same
+/// Checks all volumes, and whether each bucket meets its policy. `anti_entropy` must have been updated with the same
 /// topology.
 #[must_use]
-pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) -> Examination {
+pub fn examine(topology: &Topology, policies: &Policies, compared: &AntiEntropyState) -> Examination {
     examine_with(topology, policies, compared, &Restrictions::default())
 }
 
@@ -83,7 +83,7 @@ pub fn examine(topology: &Topology, policies: &Policies, compared: &Compared) ->
 pub fn examine_with(
     topology: &Topology,
     policies: &Policies,
-    compared: &Compared,
+    compared: &AntiEntropyState,
     restrictions: &Restrictions,
 ) -> Examination {
     if topology.servers.is_empty() {
@@ -109,7 +109,7 @@ pub fn examine_with(
         let is_torn = copies.iter().any(|(_, _, copy)| copy.is_torn());
         match copies.len().cmp(&volume.placement.copies()) {
             // Without an intact copy, a torn one is replicated as it is.
-            order if is_torn && (order.is_ge() || damage::has_sound_copy(topology, id)) => torn.push(id),
+            order if is_torn && (order.is_ge() || damage::has_intact_copy(topology, id)) => torn.push(id),
             std::cmp::Ordering::Less => lacking.push((copies.len(), id)),
             std::cmp::Ordering::Equal => {
                 found.complete += 1;
@@ -122,31 +122,31 @@ pub fn examine_with(
     // finish soonest. Empty volumes go last, or they would take slots that data needs.
     lacking.sort_by_cached_key(|(copies, id)| {
         let size = topology.copies(*id).map(|(_, _, copy)| copy.size).max();
-        (size <= Some(coverage::EMPTY), *copies, size)
+        (size <= Some(coverage::EMPTY_VOLUME_BYTES), *copies, size)
     });
     let mut free = restrictions.slots(topology);
     found.troubles.extend(damage::corrupt(topology));
-    found.troubles.extend(missing(topology, &lacking, &mut free));
+    found.troubles.extend(missing_copies(topology, &lacking, &mut free));
     found
         .troubles
         .extend(damage::torn(topology, &torn, compared, &mut free));
     found
         .troubles
-        .extend(too_many(topology, &surplus, compared, restrictions));
+        .extend(surplus_copies(topology, &surplus, compared, restrictions));
     found.troubles.extend(
         irregular
             .iter()
-            .map(|(kind, volumes)| kind.trouble(topology, volumes, &mut free)),
+            .map(|(kind, volumes)| kind.finding(topology, volumes, &mut free)),
     );
     found.troubles.extend(policy::examine(topology, policies, &mut free));
     found.troubles.extend(drain::examine(topology, &leaving, &mut free));
     found.troubles.extend(coverage::examine(topology, policies));
     found.troubles.extend(shards::examine(topology));
-    found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
+    found.troubles.sort_by_key(|finding| Reverse(finding.severity));
     found
 }
 
-fn missing<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut Slots<'a>) -> Option<Trouble> {
+fn missing_copies<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut Slots<'a>) -> Option<Trouble> {
     let (fewest, _) = lacking.iter().min()?;
     let (mut steps, mut stuck) = (Vec::new(), Vec::new());
     for (_, id) in lacking {
@@ -223,15 +223,15 @@ fn copy<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Optio
     })
 }
 
-fn too_many(
+fn surplus_copies(
     topology: &Topology,
     surplus: &[VolumeId],
-    compared: &Compared,
+    compared: &AntiEntropyState,
     restrictions: &Restrictions,
 ) -> Option<Trouble> {
     let steps = surplus
         .iter()
-        .filter_map(|id| put_aside(topology, *id, compared, restrictions));
+        .filter_map(|id| quarantine_step(topology, *id, compared, restrictions));
     let steps: Vec<Step> = steps.collect();
     (!surplus.is_empty()).then(|| Trouble {
         finding: Finding::new(
@@ -249,14 +249,19 @@ fn too_many(
 
 /// Plans to quarantine one surplus copy whose removal leaves a valid placement. It prefers a draining server, then the
 /// one with the fewest free slots.
-fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restrictions: &Restrictions) -> Option<Step> {
+fn quarantine_step(
+    topology: &Topology,
+    id: VolumeId,
+    compared: &AntiEntropyState,
+    restrictions: &Restrictions,
+) -> Option<Step> {
     let copies: Vec<_> = topology.copies(id).collect();
     // A damaged copy's index lists objects that may be unreadable, so the others would wrongly seem complete. Corrupt
     // objects are restored first.
     if copies.iter().any(|(_, _, copy)| copy.damage.is_some()) {
         return None;
     }
-    let stands = |without: &String, volume: &Volume| {
+    let keeps_placement = |without: &String, volume: &Volume| {
         let others = copies.iter().filter(|(address, _, _)| *address != without);
         let others: Vec<_> = others.map(|(_, server, _)| &server.place).collect();
         volume.placement.allows(&others)
@@ -266,7 +271,7 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restriction
     let several = copies.len() > wanted + 1;
     let candidates = copies
         .iter()
-        .filter(|(address, _, volume)| several || stands(address, volume));
+        .filter(|(address, _, volume)| several || keeps_placement(address, volume));
     let mut candidates: Vec<_> = candidates.map(|(address, server, _)| (server.free, *address)).collect();
     candidates.sort_unstable();
     if candidates
@@ -279,7 +284,7 @@ fn put_aside(topology: &Topology, id: VolumeId, compared: &Compared, restriction
         volume: id,
         holders: topology.holders(id),
         any_of: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
-        valued: compared.valued(id).into_iter().cloned().collect(),
+        valued: compared.protected_servers(id).into_iter().cloned().collect(),
     })
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_api::rest::{MemberRole, MemberView, RaftView};
 use quorate_model::mariadb::{Hindrance, Plan};
 use quorate_model::{Moment, SupervisorId};
-use quorate_planner::mariadb::{doubt, if_behind};
+use quorate_planner::mariadb::{plan_if_log_behind, unknown_without_quorum};
 use quorate_raft::Node;
 
 use crate::config::PeerConfig;
@@ -191,10 +191,10 @@ impl Group {
             return (group, voters, plan);
         }
         let (state, seen) = (machine.state(), machine.observations());
-        let behind = if_behind(state, &machine.settings().spec, seen, now);
+        let behind = plan_if_log_behind(state, &machine.settings().spec, seen, now);
         group.is_behind = behind.is_some();
         let qualified = behind.or_else(|| {
-            let blocked = doubt(&plan, state, seen, now).filter(|_| !group.has_majority())?;
+            let blocked = unknown_without_quorum(&plan, state, seen, now).filter(|_| !group.has_majority())?;
             Some(Plan {
                 blocked: Some(blocked),
                 ..Plan::clone(&plan)

@@ -197,7 +197,7 @@ impl Agent {
             .checkpoint
             .filter(|(history, _)| *history == server.history)
             .map(|(history, seen)| AofExtent {
-                history: history.to_string(),
+                replication_id: history.to_string(),
                 seen,
                 covered: seen.min(server.offset),
                 has_unobserved: server.offset > seen,

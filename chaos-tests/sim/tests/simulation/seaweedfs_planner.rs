@@ -8,7 +8,7 @@ use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Busy, Placement, Policies, Step, VolumeId};
-use quorate_planner::seaweedfs::{Compared, examine};
+use quorate_planner::seaweedfs::{AntiEntropyState, examine};
 use quorate_sim::seaweedfs::model::{Model, Server};
 
 const VOLUMES: u32 = 3;
@@ -86,7 +86,7 @@ fn event() -> impl Strategy<Value = Event> {
 struct Cluster {
     model: Model,
     wanted: Placement,
-    compared: Compared,
+    compared: AntiEntropyState,
     seconds: u64,
     /// When copies of each volume were last made or unmounted.
     moved: BTreeMap<VolumeId, u64>,
@@ -103,7 +103,7 @@ impl Cluster {
         Self {
             model,
             wanted,
-            compared: Compared::default(),
+            compared: AntiEntropyState::default(),
             seconds: 0,
             moved: BTreeMap::new(),
         }
@@ -176,7 +176,7 @@ impl Cluster {
         let found = examine(&topology, &Policies::new(), &self.compared);
         let mend = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
-        let doubtful = self.compared.doubtful(&topology, self.now());
+        let doubtful = self.compared.routine_comparisons(&topology, self.now());
         let steps = compare.iter().chain(due).chain(&doubtful);
         Busy::default().begin_all(&mut steps.map(|step| (step.clone(), 0)).collect())
     }
@@ -194,7 +194,7 @@ impl Cluster {
                 self.moved.insert(step.volume(), self.seconds);
             }
             if !fails {
-                self.compared.note(step, &topology, self.now());
+                self.compared.record(step, &topology, self.now());
             }
         }
     }
@@ -220,7 +220,7 @@ impl Cluster {
                 }
             }
             Event::Look { patient, fail } => self.look(patient, fail),
-            Event::Forget => self.compared = Compared::default(),
+            Event::Forget => self.compared = AntiEntropyState::default(),
         }
     }
 

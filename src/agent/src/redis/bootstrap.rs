@@ -7,7 +7,7 @@
 
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
-use quorate_planner::redis::deserted;
+use quorate_planner::redis::vanished_masters;
 use quorate_redis::{AskError, Client, Peer};
 use tokio::time::sleep;
 
@@ -66,7 +66,7 @@ async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Resu
     seeds.extend(followers.iter().cloned());
     let sights = client.look(&seeds).await;
     // Include masters whose replicas are suspended and have not connected yet.
-    let mut lost = deserted(&home.address, &sights);
+    let mut lost = vanished_masters(&home.address, &sights);
     // Add the master IDs that the connected replicas expect at this address.
     let asked = followers.iter().filter_map(|address| master_of(&sights, address));
     lost.extend(asked.filter(|id| !nodes.contains_key(id)));

@@ -87,7 +87,7 @@ impl<'a> Recovery<'a> {
             covered: covered(self.home, &checkpoint)?,
             has_unobserved: self.home.has_unobserved_writes(&checkpoint),
             seen: checkpoint.seen,
-            history: checkpoint.history,
+            replication_id: checkpoint.history,
         })
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeLine, Sights, TakeoverCause};
-use quorate_planner::redis::{believe, is_replaced, successor_of};
+use quorate_planner::redis::{clear_fail_flag, is_replaced, successor_of};
 use quorate_redis::{Client, Home};
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -110,7 +110,7 @@ pub(super) async fn clear_failure_flags(client: &Client, home: &Home) {
     let (client, begun) = (client.polling(), Clock.now());
     while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
         let sights = client.look(&all).await;
-        for step in believe(&own.id, &sights) {
+        for step in clear_fail_flag(&own.id, &sights) {
             // Supervisors do the same, and may have been first.
             if let Err(error) = client.carry_out(&step, &sights).await {
                 info!("{step}: {}", chain(&error));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::redis::{Sight, Step};
-use quorate_planner::redis::{is_still_there, replicas_of};
+use quorate_planner::redis::{is_at_address, replicas_of};
 use quorate_redis::SyncStatus;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -86,7 +86,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
         _ => None,
     });
     if let Some(Step::HandOver { node, .. }) = agent.decide(|rules| rules.hand_over(&own.id, &sights)) {
-        let (address, _) = sights.iter().find(|(_, sight)| is_still_there(&node, sight))?;
+        let (address, _) = sights.iter().find(|(_, sight)| is_at_address(&node, sight))?;
         let replica = status(address).await;
         let until = if replica
             .as_ref()

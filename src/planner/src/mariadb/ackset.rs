@@ -15,10 +15,10 @@ use std::time::Duration;
 use quorate_model::mariadb::{Phase, Progress, ServerState};
 use quorate_model::{Incarnation, NodeId};
 
-use join::{joins, propose};
+use join::{check_join, propose};
 
 use super::draft::Draft;
-use super::stream::{needed, receives, streams};
+use super::stream::{is_only_acknowledger, receives, streams};
 use super::versions::outdated;
 use super::view::{View, facts, ms};
 
@@ -27,35 +27,35 @@ const TO_REBUILD: &str = "it is to be rebuilt";
 
 /// A member to remove, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failing {
+pub(crate) struct Removal {
     pub(crate) node: NodeId,
     why: String,
 }
 
-/// The next member to remove, if any. Except for `nobody_left` and `all_replaced`, a healthy member must remain.
-pub(crate) fn failing(view: &View<'_>) -> Option<Failing> {
+/// The next member to remove, if any. Except for `all_members_lost` and `all_replaced`, a healthy member must remain.
+pub(crate) fn next_removal(view: &View<'_>) -> Option<Removal> {
     if view.state.phase != Phase::Open || view.state.paused.is_some() {
         return None;
     }
-    if let Some((node, why)) = nobody_left(view).or_else(|| all_replaced(view)) {
-        return Some(Failing { node, why });
+    if let Some((node, why)) = all_members_lost(view).or_else(|| all_replaced(view)) {
+        return Some(Removal { node, why });
     }
     let members = || view.state.ack_set.keys();
-    let sound = |other: &NodeId| fault(view, other).is_none() && receives(view, other);
+    let is_healthy = |other: &NodeId| fault(view, other).is_none() && receives(view, other);
     // Failed members leave first: a member that awaits a rebuild still acknowledges, and may have to remain.
     let (node, why, remains) = match members().find_map(|node| Some((node, fault(view, node)?))) {
         Some((node, why)) => {
-            let remains = members().any(|other| other != node && sound(other));
+            let remains = members().any(|other| other != node && is_healthy(other));
             (node, why, remains)
         }
         None => {
             let to_rebuild = |node: &NodeId| view.state.rebuilds.contains_key(node);
             let node = members().find(|node| to_rebuild(node))?;
-            let remains = members().any(|other| other != node && sound(other) && !to_rebuild(other));
+            let remains = members().any(|other| other != node && is_healthy(other) && !to_rebuild(other));
             (node, TO_REBUILD.to_owned(), remains)
         }
     };
-    remains.then(|| Failing {
+    remains.then(|| Removal {
         node: node.clone(),
         why,
     })
@@ -63,8 +63,8 @@ pub(crate) fn failing(view: &View<'_>) -> Option<Failing> {
 
 /// Returns one member and its fault if all members are lost and unprotected commits are allowed. All then leave at
 /// once: a single remaining member would be accepted as proof of writes that only another one acknowledged.
-fn nobody_left(view: &View<'_>) -> Option<(NodeId, String)> {
-    if !view.degrades() {
+fn all_members_lost(view: &View<'_>) -> Option<(NodeId, String)> {
+    if !view.allows_unprotected() {
         return None;
     }
     let consented = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.unprotected);
@@ -93,10 +93,10 @@ fn all_replaced(view: &View<'_>) -> Option<(NodeId, String)> {
 
 /// The replicas whose acknowledgements the primary should accept: the committed set without the member being removed.
 pub(crate) fn wanted(view: &View<'_>) -> BTreeSet<NodeId> {
-    if view.state.paused.is_none() && !is_about_to_open(view) && nobody_left(view).is_some() {
+    if view.state.paused.is_none() && !is_about_to_open(view) && all_members_lost(view).is_some() {
         return BTreeSet::new();
     }
-    let failing = failing(view);
+    let failing = next_removal(view);
     view.state
         .ack_set
         .keys()
@@ -119,7 +119,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     if view.state.paused.is_some() {
-        let is_member = |node| view.state.ack_set.contains_key(node) && failure(view, node).is_none();
+        let is_member = |node| view.state.ack_set.contains_key(node) && removal_reason(view, node).is_none();
         if !view.others().all(is_member) {
             draft.hold("changes of the ack set", "resume: the cluster is paused", None);
         }
@@ -135,14 +135,14 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         return;
     }
     if view.state.phase != Phase::Open {
-        open_alone(view, draft);
+        open_unprotected(view, draft);
         return;
     }
-    match failing(view) {
+    match next_removal(view) {
         Some(failing) => remove(view, primary, &failing, draft),
         None => {
             for node in view.state.ack_set.keys() {
-                if let Some(why) = failure(view, node) {
+                if let Some(why) = removal_reason(view, node) {
                     draft.hold(
                         format!("removal of {node} from the ack set ({why})"),
                         "another healthy member: the last one may hold the only copy",
@@ -156,8 +156,8 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
 
 /// Empties the ack set if no member can acknowledge the epoch row and unprotected commits are allowed. No client has
 /// written in this epoch yet, so no proof depends on the members that leave.
-fn open_alone(view: &View<'_>, draft: &mut Draft) {
-    if let Some((node, why)) = nobody_left(view) {
+fn open_unprotected(view: &View<'_>, draft: &mut Draft) {
+    if let Some((node, why)) = all_members_lost(view) {
         let why = format!("{why}: no replica can acknowledge the epoch row, and commits continue without protection");
         propose(view, BTreeMap::new(), &node, why, draft);
     }
@@ -168,7 +168,7 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
         let Some(report) = view.fresh(node) else {
             continue;
         };
-        match joins(view, primary, report) {
+        match check_join(view, primary, report) {
             Ok(why) => {
                 let mut ack_set = view.state.ack_set.clone();
                 ack_set.insert(node.clone(), report.incarnation.clone());
@@ -183,9 +183,9 @@ fn add(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> bool {
 
 /// Proposes the removal once the primary has disconnected the member and, normally, another member has the primary's
 /// whole binlog.
-fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draft) {
-    let node = &failing.node;
-    let what = format!("removal of {node} from the ack set ({})", failing.why);
+fn remove(view: &View<'_>, primary: &NodeId, next_removal: &Removal, draft: &mut Draft) {
+    let node = &next_removal.node;
+    let what = format!("removal of {node} from the ack set ({})", next_removal.why);
     let Some(report) = view.fresh(primary) else {
         draft.hold(what, format!("a report from {primary}"), None);
         return;
@@ -195,7 +195,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
         draft.hold(what, format!("{primary} to serve"), None);
         return;
     };
-    let all = nobody_left(view).is_some();
+    let all = all_members_lost(view).is_some();
     if report.ackable.contains(node) || (all && !report.ackable.is_empty()) {
         draft.hold(
             what,
@@ -207,7 +207,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     if all {
         let why = format!(
             "{}: no replica can acknowledge, and commits continue without protection",
-            failing.why
+            next_removal.why
         );
         propose(view, BTreeMap::new(), node, why, draft);
         return;
@@ -215,7 +215,13 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
     if all_replaced(view).is_some() {
         let mut rest = view.state.ack_set.clone();
         rest.remove(node);
-        propose(view, rest, node, format!("leaves the ack set: {}", failing.why), draft);
+        propose(
+            view,
+            rest,
+            node,
+            format!("leaves the ack set: {}", next_removal.why),
+            draft,
+        );
         return;
     }
     let mut ack_set = view.state.ack_set.clone();
@@ -231,7 +237,7 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
         Some(holder) => {
             let why = format!(
                 "leaves the ack set ({}): it can no longer acknowledge, and {holder} has received everything up to {end}",
-                failing.why
+                next_removal.why
             );
             propose(view, ack_set, node, why, draft);
         }
@@ -244,20 +250,20 @@ fn remove(view: &View<'_>, primary: &NodeId, failing: &Failing, draft: &mut Draf
 }
 
 /// Why a member should leave.
-fn failure(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn removal_reason(view: &View<'_>, node: &NodeId) -> Option<String> {
     let to_rebuild = view.state.rebuilds.contains_key(node);
     fault(view, node).or_else(|| to_rebuild.then(|| TO_REBUILD.to_owned()))
 }
 
 /// The member's fault, if any. Faults that may be transient count only after `replica_patience`.
 fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
-    let patience = view.policy().replica_patience;
-    let over = |since: Duration| since > patience && view.in_phase() > patience;
+    let timeout = view.policy().replica_patience;
+    let exceeds_timeout = |since: Duration| since > timeout && view.time_in_phase() > timeout;
     let silence = view.silence(node);
     let Some(report) = view.report(node) else {
-        return over(silence).then(|| format!("no report for {}", ms(silence)));
+        return exceeds_timeout(silence).then(|| format!("no report for {}", ms(silence)));
     };
-    if over(silence) {
+    if exceeds_timeout(silence) {
         return Some(format!("silent for {}", ms(silence)));
     }
     if view.state.ack_set.get(node) != Some(&report.incarnation) {
@@ -266,14 +272,14 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     if !view.spec.nodes.contains_key(node) {
         return Some("it is no longer declared".to_owned());
     }
-    let strayed = facts(report).and_then(|facts| facts.strayed.as_ref());
-    if let Some(strayed) = strayed.filter(|_| !needed(view, node)) {
-        return Some(format!("only this node {strayed}"));
+    let local_change = facts(report).and_then(|facts| facts.strayed.as_ref());
+    if let Some(local_change) = local_change.filter(|_| !is_only_acknowledger(view, node)) {
+        return Some(format!("only this node {local_change}"));
     }
     if let Some(why) = outdated(view, node) {
         return Some(why);
     }
-    if !report.vouch && view.in_phase() > patience {
+    if !report.vouch && view.time_in_phase() > timeout {
         // There is no reason to wait longer: its received transactions are unavailable until they are salvaged.
         return Some(match &report.server {
             ServerState::Running { .. } => "its received position is not reliable".to_owned(),
@@ -283,16 +289,16 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     if let Some(why) = view.stuck(node) {
         return Some(why);
     }
-    let streamless = view.seen.streamless.get(node).copied().unwrap_or(view.seen.phase_since);
-    let without = match report.source_silence {
-        Some(_) if !view.quiet(node) => return None,
+    let no_stream_since = view.seen.streamless.get(node).copied().unwrap_or(view.seen.phase_since);
+    let idle_for = match report.source_silence {
+        Some(_) if !view.is_stream_idle(node) => return None,
         Some(silence) => silence,
-        None => view.now.since(streamless.max(view.seen.phase_since)),
+        None => view.now.since(no_stream_since.max(view.seen.phase_since)),
     };
-    if over(without) {
+    if exceeds_timeout(idle_for) {
         return Some(match &report.server {
-            ServerState::Down { .. } | ServerState::Starting => format!("server down for {}", ms(without)),
-            ServerState::Running { .. } => format!("nothing received for {}", ms(without)),
+            ServerState::Down { .. } | ServerState::Starting => format!("server down for {}", ms(idle_for)),
+            ServerState::Running { .. } => format!("nothing received for {}", ms(idle_for)),
         });
     }
     None

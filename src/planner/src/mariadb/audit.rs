@@ -13,15 +13,15 @@ mod seed;
 use quorate_model::Moment;
 use quorate_model::mariadb::{Observations, Plan, State};
 
-use findings::{Case, Findings};
+use findings::{AuditInput, Violations};
 
 pub use findings::Violation;
 
 /// Returns every invariant violation in the plan. A plan with any violation must not be executed.
 #[must_use]
 pub fn audit(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Vec<Violation> {
-    let case = Case { plan, state, seen, now };
-    let mut findings = Findings::default();
+    let case = AuditInput { plan, state, seen, now };
+    let mut findings = Violations::default();
     orders::check(&case, &mut findings);
     changes::check(&case, &mut findings);
     findings.0

@@ -10,7 +10,7 @@ use quorate_model::{Change, Moment};
 
 use super::draft::Draft;
 use super::forecast;
-use super::returned::returned;
+use super::recovered::check_recovered;
 use super::suspect::Suspicion;
 use super::view::View;
 
@@ -18,7 +18,7 @@ use super::view::View;
 /// a real outage still ends within seconds.
 const FLAPPING_WAIT: Duration = Duration::from_secs(3);
 /// The wait also exceeds the policy's `silence_cap` by at least this much.
-const FLAPPING_MORE: Duration = Duration::from_secs(1);
+const FLAPPING_MARGIN: Duration = Duration::from_secs(1);
 
 /// Begins the next epoch, or records why it is deferred.
 pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
@@ -34,7 +34,7 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
         seen.join("; ")
     );
     if view.state.paused.is_some() {
-        match returned(view) {
+        match check_recovered(view) {
             Ok(evidence) if suspicion.proven => {
                 draft.because("cluster", "paused, but the primary has recovered: it reopens");
                 draft.change(Change::Begin {
@@ -49,11 +49,11 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
         return;
     }
     if !suspicion.proven {
-        if let Some((why, until)) = flapping(view, &suspicion) {
+        if let Some((why, until)) = flap_delay(view, &suspicion) {
             draft.hold(what, why, Some(until));
             return;
         }
-        if let Some(why) = forecast::dead_end(view).filter(|_| !view.state.accepts_loss()) {
+        if let Some(why) = forecast::no_successor_reason(view).filter(|_| !view.state.accepts_loss()) {
             draft.hold(what, format!("a successor: {why}"), None);
             return;
         }
@@ -73,12 +73,12 @@ pub(crate) fn begin(view: &View<'_>, suspicion: Suspicion, draft: &mut Draft) {
 
 /// The reason and deadline for deferring a failover beyond the flap budget. Each plan evaluates the suspicion again, so
 /// a fault that clears earlier causes no failover.
-fn flapping(view: &View<'_>, suspicion: &Suspicion) -> Option<(String, Moment)> {
+fn flap_delay(view: &View<'_>, suspicion: &Suspicion) -> Option<(String, Moment)> {
     let (recent, budget) = (view.seen.recent_suspicions, view.policy().flap_budget);
     if recent < budget {
         return None;
     }
-    let wait = FLAPPING_WAIT.max(view.policy().silence_cap.saturating_add(FLAPPING_MORE));
+    let wait = FLAPPING_WAIT.max(view.policy().silence_cap.saturating_add(FLAPPING_MARGIN));
     let until = suspicion.since.after(wait);
     (view.now < until).then(|| {
         let why = format!(

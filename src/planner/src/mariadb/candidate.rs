@@ -11,9 +11,9 @@ use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
 use super::forecast::alternatives;
-use super::reach::failed_elections;
-use super::readiness::{Readiness, lacking, obstacle, readiness};
-use super::suspect::{Suspicion, down, here, reset, there};
+use super::reachability::failed_elections;
+use super::readiness::{Readiness, missing_privilege, obstacle, readiness};
+use super::suspect::{Suspicion, describe_exit, link_reset_evidence, local_silence_evidence, peer_silence_evidence};
 use super::view::{View, facts, ms};
 
 /// A candidate whose promotion fails for this long is abandoned if there is an alternative.
@@ -21,7 +21,7 @@ const STUCK_MAX: Duration = Duration::from_secs(5);
 /// A candidate that is still applying its relay log after this long is abandoned for a ready one.
 const APPLYING_MAX: Duration = Duration::from_secs(2);
 /// A replica without a stream for this long has failed two connection attempts.
-const UNFED_MAX: Duration = Duration::from_secs(4);
+const NO_STREAM_MAX: Duration = Duration::from_secs(4);
 /// A node that replicas could not reach is tried again after this long, if the current candidate is unreachable too.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
@@ -30,21 +30,21 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
     let candidate = view.state.primary.as_ref()?;
     let Some(report) = view.fresh(candidate) else {
         let threshold = view.threshold(candidate);
-        let evidence = reset(view, candidate).or_else(|| {
+        let evidence = link_reset_evidence(view, candidate).or_else(|| {
             let (voter, silence) = view.second_witness(candidate, threshold)?;
             Some(vec![
-                here(view, candidate, threshold),
-                there(&voter.voter, candidate, silence),
+                local_silence_evidence(view, candidate, threshold),
+                peer_silence_evidence(&voter.voter, candidate, silence),
             ])
         })?;
         return Some(Suspicion::new(
             Cause::CandidateLost,
             evidence,
-            view.last_heard(candidate),
+            view.last_report_at(candidate),
         ));
     };
     let gone = match &report.server {
-        ServerState::Down { exit } => Some(down(exit.as_deref())),
+        ServerState::Down { exit } => Some(describe_exit(exit.as_deref())),
         ServerState::Starting => Some("its server was restarted".to_owned()),
         ServerState::Running { .. } if !view.known_directory(report) => {
             Some("its data directory was replaced".to_owned())
@@ -54,40 +54,53 @@ pub(crate) fn candidate(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion>
     if let Some(fact) = gone {
         return Some(Suspicion::proven(Cause::CandidateLost, candidate, fact, view.now));
     }
-    reset(view, candidate)
-        .map(|evidence| Suspicion::new(Cause::CandidateLost, evidence, view.last_heard(candidate)))
+    link_reset_evidence(view, candidate)
+        .map(|evidence| Suspicion::new(Cause::CandidateLost, evidence, view.last_report_at(candidate)))
         .or_else(|| stalled(view, candidate, draft))
-        .or_else(|| busy(view, candidate, report, draft))
-        .or_else(|| stuck(view, candidate, report, draft))
-        .or_else(|| unreached(view, candidate, report, draft))
+        .or_else(|| slow_to_apply(view, candidate, report, draft))
+        .or_else(|| promotion_failing(view, candidate, report, draft))
+        .or_else(|| unreachable_by_replicas(view, candidate, report, draft))
 }
 
 /// The candidate waits for an acknowledgement, but no ack set member can replicate from it. Each other node is tried
 /// once, then every `RETRY_AFTER`.
-fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
+fn unreachable_by_replicas(
+    view: &View<'_>,
+    candidate: &NodeId,
+    report: &AgentReport,
+    draft: &mut Draft,
+) -> Option<Suspicion> {
     let waits = matches!(report.progress, Progress::Busy { .. }) && facts(report)?.waiting_commits > 0;
-    if !waits || view.in_phase() <= STUCK_MAX || view.state.ack_set.is_empty() {
+    if !waits || view.time_in_phase() <= STUCK_MAX || view.state.ack_set.is_empty() {
         return None;
     }
-    let door = &view.spec.nodes.get(candidate)?.door;
-    let unfed = |member: &NodeId| {
+    let address = &view.spec.nodes.get(candidate)?.door;
+    let lacks_stream = |member: &NodeId| {
         let without = view.now.since(*view.seen.unfed.get(member)?);
-        (without >= UNFED_MAX).then(|| {
-            let fact = format!("no stream from the candidate {candidate} at {door} for {}", ms(without));
+        (without >= NO_STREAM_MAX).then(|| {
+            let fact = format!(
+                "no stream from the candidate {candidate} at {address} for {}",
+                ms(without)
+            );
             Evidence::new(member, fact).with_code(EvidenceCode::CandidateUnreachable, view.state)
         })
     };
-    let evidence = view.state.ack_set.keys().map(unfed).collect::<Option<Vec<_>>>()?;
+    let evidence = view
+        .state
+        .ack_set
+        .keys()
+        .map(lacks_stream)
+        .collect::<Option<Vec<_>>>()?;
     let worth_a_try = |(node, facts): &(&NodeId, &ServerFacts)| {
         readiness(view, node, facts) == Readiness::Soon
-            && (failed_elections(view, node) == 0 || view.in_phase() >= RETRY_AFTER)
+            && (failed_elections(view, node) == 0 || view.time_in_phase() >= RETRY_AFTER)
     };
     if alternatives(view).iter().any(worth_a_try) {
         return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
     }
     draft.hold(
         format!("opening of epoch {} on {candidate}", view.epoch()),
-        format!("a replica to connect to {door}: check that address and the firewalls"),
+        format!("a replica to connect to {address}: check that address and the firewalls"),
         None,
     );
     None
@@ -97,7 +110,7 @@ fn unreached(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &
 /// the epoch row.
 fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Suspicion> {
     let (why, wanted) = if let Some(why) = view.bad_disk(candidate) {
-        (view.in_phase() >= APPLYING_MAX).then_some((why, "free space on its disk"))?
+        (view.time_in_phase() >= APPLYING_MAX).then_some((why, "free space on its disk"))?
     } else {
         let why = view.hangs(candidate)?;
         (view.answer_age(candidate)? > STUCK_MAX).then_some((why, "its server"))?
@@ -116,13 +129,13 @@ fn stalled(view: &View<'_>, candidate: &NodeId, draft: &mut Draft) -> Option<Sus
 }
 
 /// The candidate needs long to apply its relay log, and an equally advanced node is ready.
-fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
+fn slow_to_apply(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
     let held = facts(report).filter(|facts| !facts.applied.covers(&view.state.required))?;
     let slow = matches!(
         readiness(view, candidate, held),
-        Readiness::Applying(_) | Readiness::Halted | Readiness::Stopped
+        Readiness::Applying(_) | Readiness::ApplierStopped | Readiness::ApplierFailed
     );
-    if !slow || view.in_phase() < APPLYING_MAX {
+    if !slow || view.time_in_phase() < APPLYING_MAX {
         return None;
     }
     let waits = obstacle(view, candidate, held).unwrap_or_default();
@@ -140,7 +153,7 @@ fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut D
     let evidence = vec![
         Evidence::new(
             candidate,
-            format!("not ready after {}: waits for {waits}", ms(view.in_phase())),
+            format!("not ready after {}: waits for {waits}", ms(view.time_in_phase())),
         ),
         Evidence::new(other, format!("holds {} and is ready", theirs.received)),
     ];
@@ -149,12 +162,17 @@ fn busy(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut D
 
 /// The candidate's promotion keeps failing. Another node is tried unless it already failed for the same reason. If
 /// there is no other node, the candidate is retried once, because a new epoch clears some errors.
-fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut Draft) -> Option<Suspicion> {
+fn promotion_failing(
+    view: &View<'_>,
+    candidate: &NodeId,
+    report: &AgentReport,
+    draft: &mut Draft,
+) -> Option<Suspicion> {
     let Progress::Stuck { epoch, why } = &report.progress else {
         return None;
     };
     let applies = facts(report).is_some_and(|facts| !facts.applied.covers(&view.state.required) && facts.applier);
-    if *epoch != view.epoch() || view.in_phase() <= STUCK_MAX || applies {
+    if *epoch != view.epoch() || view.time_in_phase() <= STUCK_MAX || applies {
         return None;
     }
     let failed = |node: &NodeId| {
@@ -162,11 +180,11 @@ fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut 
         failure.is_some_and(|failure| failure.why == why.text && failure.epoch < view.epoch())
     };
     let others = alternatives(view);
-    let soon = |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Soon | Readiness::Tried);
+    let soon = |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Soon | Readiness::FailedBefore);
     let another = others.iter().any(|(node, facts)| soon(node, facts) && !failed(node));
-    let again = others.is_empty() && !failed(candidate) && lacking(report).is_none();
-    if another || again {
-        let fact = format!("not ready after {}: {why}", ms(view.in_phase()));
+    let should_retry = others.is_empty() && !failed(candidate) && missing_privilege(report).is_none();
+    if another || should_retry {
+        let fact = format!("not ready after {}: {why}", ms(view.time_in_phase()));
         let evidence = vec![Evidence::new(candidate, fact)];
         return Some(Suspicion::new(Cause::CandidateLost, evidence, view.seen.phase_since));
     }
@@ -174,7 +192,9 @@ fn stuck(view: &View<'_>, candidate: &NodeId, report: &AgentReport, draft: &mut 
         format!("opening of epoch {} on {candidate}", view.epoch()),
         format!(
             "this error to clear: {why}; there is no better candidate, so it keeps retrying{}",
-            lacking(report).map(|remedy| format!(" ({remedy})")).unwrap_or_default()
+            missing_privilege(report)
+                .map(|remedy| format!(" ({remedy})"))
+                .unwrap_or_default()
         ),
         None,
     );

@@ -6,12 +6,12 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, Progress, ServerFacts, ServerState};
 
-use super::stream::needed;
+use super::stream::is_only_acknowledger;
 use super::versions::outdated;
 use super::view::{View, facts};
 
 /// The next step for a node that should become a replica.
-pub(crate) enum Step {
+pub(crate) enum RejoinStep {
     /// It must first restart behind the boot gate.
     Gate(String),
     Follow,
@@ -21,9 +21,9 @@ pub(crate) enum Step {
     Diverged(String),
 }
 
-pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step {
+pub(crate) fn rejoin_step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> RejoinStep {
     let Some(facts) = facts(report) else {
-        return Step::Gate(match &report.server {
+        return RejoinStep::Gate(match &report.server {
             ServerState::Down { exit: Some(exit) } => format!("its server exited ({exit}): restarts read-only"),
             _ => "starts read-only".to_owned(),
         });
@@ -32,42 +32,44 @@ pub(crate) fn step(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Step
     // Until it is fenced, a former primary may have a tail that is truncated at restart, so its errant GTIDs are not
     // final.
     if report.fenced < view.epoch() && !replicates {
-        return Step::Gate(format!(
+        return RejoinStep::Gate(format!(
             "not known to be fenced for epoch {}: restarts read-only first",
             view.epoch()
         ));
     }
     if let Some(gtid) = view.errant(facts).first() {
-        return Step::Diverged(format!("{node} holds {gtid}, an errant transaction"));
+        return RejoinStep::Diverged(format!("{node} holds {gtid}, an errant transaction"));
     }
     if let Some(why) = outdated(view, node) {
-        return Step::Outdated(why);
+        return RejoinStep::Outdated(why);
     }
-    match strayed(node, facts) {
-        Some(why) if !needed(view, node) => Step::Diverged(why),
-        Some(_) | None => Step::Follow,
+    match local_change(node, facts) {
+        Some(why) if !is_only_acknowledger(view, node) => RejoinStep::Diverged(why),
+        Some(_) | None => RejoinStep::Follow,
     }
 }
 
 /// Describes a change that makes the node's data differ although its positions match.
-pub(crate) fn strayed(node: &NodeId, facts: &ServerFacts) -> Option<String> {
-    let strayed = facts.strayed.as_ref()?;
-    Some(format!("{node} alone {strayed}"))
+pub(crate) fn local_change(node: &NodeId, facts: &ServerFacts) -> Option<String> {
+    let local_change = facts.strayed.as_ref()?;
+    Some(format!("{node} alone {local_change}"))
 }
 
 /// Why the node needs a rebuild, if it is known to have diverged.
 pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
     let report = view.report(node)?;
     let facts = facts(report);
-    match step(view, node, report) {
-        Step::Diverged(why) => Some(why),
-        Step::Gate(_) | Step::Outdated(_) => None,
-        Step::Follow => facts.and_then(|facts| strayed(node, facts).or_else(|| unappliable(node, facts))),
+    match rejoin_step(view, node, report) {
+        RejoinStep::Diverged(why) => Some(why),
+        RejoinStep::Gate(_) | RejoinStep::Outdated(_) => None,
+        RejoinStep::Follow => {
+            facts.and_then(|facts| local_change(node, facts).or_else(|| describe_apply_failure(node, facts)))
+        }
     }
 }
 
 /// Describes a permanent applier failure.
-pub(crate) fn unappliable(node: &NodeId, facts: &ServerFacts) -> Option<String> {
+pub(crate) fn describe_apply_failure(node: &NodeId, facts: &ServerFacts) -> Option<String> {
     let error = facts.unappliable.as_ref()?;
     Some(format!(
         "{node} is permanently stuck and needs a rebuild: it cannot apply the primary's changes: {error}"

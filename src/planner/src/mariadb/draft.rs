@@ -62,7 +62,7 @@ impl Draft {
     }
 
     /// Adds the binlog position that a crashed server keeps to the order that restarts it.
-    pub(crate) fn keep(&mut self, node: &NodeId, end: GtidSet) {
+    pub(crate) fn keep_binlog(&mut self, node: &NodeId, end: GtidSet) {
         self.because(
             node,
             format!("restarts with its binlog up to {end}, which is replicated"),

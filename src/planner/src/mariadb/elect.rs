@@ -1,6 +1,6 @@
 //! Chooses the node to promote, and its ack set.
 //!
-//! Inputs: the safety proofs from [`super::safe`] and the reports of the nodes. Rule: among the nodes that satisfy a
+//! Inputs: the safety proofs from [`super::check_safe`] and the reports of the nodes. Rule: among the nodes that satisfy a
 //! proof, the best by `rank` is elected, once it can open soon and another node can acknowledge its writes (unless
 //! unprotected commits are allowed). Invariant: ranking only orders candidates that are already safe (I4 in
 //! docs/protocol.md).
@@ -13,14 +13,14 @@ use quorate_model::mariadb::{AgentReport, Evidence, GtidSet, Progress, ServerFac
 use quorate_model::{Cause, Change, Incarnation, NodeId};
 
 use super::draft::Draft;
-use super::ground::{Ground, Kind};
 use super::maintenance::delays_election;
-use super::reach::{failed_elections, missed_by, unreachable};
+use super::proof::{ProofKind, SafetyProof};
+use super::reachability::{failed_elections, failing_router_count, unreachable};
 use super::readiness::{is_delayed, is_sound, obstacle, readiness};
-use super::returned::only;
-use super::safe::{grounds, safe};
+use super::recovered::sole_candidate_in_pause;
+use super::safe::{check_safe, safety_proofs};
 use super::versions::{older, series};
-use super::view::{View, extent, facts, revoked};
+use super::view::{View, facts, max_seq, revoked};
 
 /// A node with a local change is elected only as a last resort, after waiting this long for nodes that have not
 /// reported.
@@ -32,21 +32,21 @@ const FIRST_WAIT: Duration = Duration::from_secs(2);
 struct Candidate<'a> {
     node: &'a NodeId,
     facts: &'a ServerFacts,
-    ground: &'a Ground,
+    proof: &'a SafetyProof,
 }
 
 /// Proposes an election if one is safe; otherwise records the missing conditions.
 pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
-    let grounds = grounds(view);
+    let proofs = safety_proofs(view);
     let mut unfit = Vec::new();
     let mut candidates = Vec::new();
-    for node in view.spec.nodes.keys().filter(|node| wanted(view, node)) {
+    for node in view.spec.nodes.keys().filter(|node| is_allowed(view, node)) {
         let mut why = None;
-        let found = grounds
+        let found = proofs
             .holding
             .iter()
-            .find_map(|ground| match safe(view, node, ground) {
-                Ok(facts) => Some(Candidate { node, facts, ground }),
+            .find_map(|proof| match check_safe(view, node, proof) {
+                Ok(facts) => Some(Candidate { node, facts, proof }),
                 Err(reason) => {
                     why.get_or_insert(reason);
                     None
@@ -58,28 +58,28 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
             (None, None) => {}
         }
     }
-    set_strayed_aside(view, &mut candidates, &mut unfit);
+    exclude_locally_changed(view, &mut candidates, &mut unfit);
     candidates.sort_by_key(|candidate| rank(view, candidate.node, candidate.facts));
-    if all_busy(view, &candidates, draft) {
+    if waits_for_ready_candidate(view, &candidates, draft) {
         return;
     }
     let Some(best) = candidates.first() else {
-        let mut waiting = if grounds.holding.is_empty() {
-            grounds.missing
+        let mut waiting = if proofs.holding.is_empty() {
+            proofs.missing
         } else {
             vec![format!("an eligible candidate: {}", unfit.join("; "))]
         };
-        if only(view).is_some() {
+        if sole_candidate_in_pause(view).is_some() {
             waiting.push("or resume: no other node is promoted during a pause".to_owned());
         }
         draft.hold(format!("election in epoch {}", view.epoch()), waiting.join("; "), None);
         return;
     };
-    if first_waits(view, best, &candidates, draft) || delays_election(view, best.node, draft) {
+    if waits_for_all_nodes(view, best, &candidates, draft) || delays_election(view, best.node, draft) {
         return;
     }
     let ack_set = next_ack_set(view, best);
-    if ack_set.is_empty() && !view.degrades() {
+    if ack_set.is_empty() && !view.allows_unprotected() {
         draft.hold(
             format!("election of {} in epoch {}", best.node, view.epoch()),
             "another node on the same history, revoked, that can acknowledge its writes",
@@ -92,18 +92,18 @@ pub(crate) fn elect(view: &View<'_>, draft: &mut Draft) {
 
 /// Removes candidates with a local change, unless no other is left. In that case the other nodes are rebuilt from the
 /// winner ([`super::open`]).
-fn set_strayed_aside(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit: &mut Vec<String>) {
+fn exclude_locally_changed(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit: &mut Vec<String>) {
     let sound = candidates.iter().any(|candidate| is_sound(candidate.facts));
     let settled = view.spec.nodes.keys().all(|node| {
         view.fresh(node)
             .is_some_and(|report| revoked(report, view.epoch()) && facts(report).is_some())
     });
-    if !sound && (settled || view.in_phase() >= LAST_RESORT_AFTER) {
+    if !sound && (settled || view.time_in_phase() >= LAST_RESORT_AFTER) {
         return;
     }
     candidates.retain(|candidate| match &candidate.facts.strayed {
-        Some(strayed) => {
-            unfit.push(format!("{} alone {strayed}", candidate.node));
+        Some(local_change) => {
+            unfit.push(format!("{} alone {local_change}", candidate.node));
             false
         }
         None => true,
@@ -112,7 +112,7 @@ fn set_strayed_aside(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>, unfit
 
 /// Whether the node may stand in this election. During a pause only the recovered primary may. While the old primary is
 /// frozen, a switchover with a named target allows only that target.
-fn wanted(view: &View<'_>, node: &NodeId) -> bool {
+fn is_allowed(view: &View<'_>, node: &NodeId) -> bool {
     let frozen = || {
         view.state
             .deposed
@@ -120,7 +120,7 @@ fn wanted(view: &View<'_>, node: &NodeId) -> bool {
             .and_then(|old| view.fresh(old))
             .is_some_and(|report| matches!(report.progress, Progress::Frozen { .. }))
     };
-    if let Some(only) = only(view) {
+    if let Some(only) = sole_candidate_in_pause(view) {
         return node == only;
     }
     match view.state.operation.as_ref().map(|operation| &operation.cause) {
@@ -135,7 +135,7 @@ fn wanted(view: &View<'_>, node: &NodeId) -> bool {
 
 /// Defers the election if the best candidate cannot open soon. Candidates keep applying meanwhile and the first to
 /// finish is elected. A more advanced node may also return, and no epoch is spent on a slow one.
-fn all_busy(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
+fn waits_for_ready_candidate(view: &View<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
     let best = candidates.first();
     if best.is_none_or(|best| readiness(view, best.node, best.facts).is_electable() || is_delayed(view, best.node)) {
         return false;
@@ -167,8 +167,8 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
         unreachable(view, node).is_some(),
         (failed_elections(view, node), view.in_maintenance(node)),
         series(view, node),
-        missed_by(view, node),
-        Reverse(extent(&facts.received)),
+        failing_router_count(view, node),
+        Reverse(max_seq(&facts.received)),
         facts.applied.missing(&facts.received),
         Some(node) == view.state.deposed.as_ref(),
         leaving,
@@ -178,10 +178,10 @@ pub(crate) fn rank<'a>(view: &View<'_>, node: &'a NodeId, facts: &ServerFacts) -
 }
 
 /// Whether the first election still waits for a declared node.
-fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
-    let waits = matches!(best.ground.kind, Kind::Pristine | Kind::Seeded)
+fn waits_for_all_nodes(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_>], draft: &mut Draft) -> bool {
+    let waits = matches!(best.proof.kind, ProofKind::Pristine | ProofKind::Seeded)
         && candidates.len() < view.spec.nodes.values().filter(|spec| spec.priority > 0).count()
-        && view.in_phase() < FIRST_WAIT;
+        && view.time_in_phase() < FIRST_WAIT;
     if waits {
         draft.hold(
             format!("first election: {} could become primary", best.node),
@@ -197,7 +197,7 @@ fn first_waits(view: &View<'_>, best: &Candidate<'_>, candidates: &[Candidate<'_
 /// would make errant.
 fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incarnation> {
     let on_history = |facts: &ServerFacts| view.errant(facts).is_empty() && best.facts.received.covers(&facts.received);
-    let frozen = best.ground.kind == Kind::Frozen;
+    let frozen = best.proof.kind == ProofKind::Frozen;
     let ready = |report: &AgentReport| {
         let in_place = revoked(report, view.epoch())
             || (frozen && matches!(report.progress, Progress::Following { .. }) && report.vouch);
@@ -217,16 +217,16 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
         let member = |report: &AgentReport| (report.node.clone(), report.incarnation.clone());
         reports.into_iter().map(member).collect::<BTreeMap<_, _>>()
     };
-    let strayed = |report: &AgentReport| facts(report).is_some_and(|facts| facts.strayed.is_some());
+    let local_change = |report: &AgentReport| facts(report).is_some_and(|facts| facts.strayed.is_some());
     let older = |report: &AgentReport| older(view, &report.node, best.node).is_some();
     let among = |fits: &dyn Fn(&AgentReport) -> bool| {
         members(others().filter(|report| ready(report) && fits(report)).collect())
     };
-    let mut found = among(&|report| !strayed(report) && !older(report));
+    let mut found = among(&|report| !local_change(report) && !older(report));
     // A node with an older version or a local change still stores received transactions safely, so it serves until a
     // better one joins.
     if found.is_empty() {
-        found = among(&|report| !strayed(report));
+        found = among(&|report| !local_change(report));
     }
     if found.is_empty() {
         found = among(&|_| true);
@@ -248,12 +248,12 @@ fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Inca
     let names: Vec<&str> = ack_set.keys().map(NodeId::as_str).collect();
     let chosen = format!(
         "holds {required}, {backlog} transactions to apply; safe because {}; ack set {{{}}}",
-        words(best.ground),
+        describe_proof(best.proof),
         names.join(", ")
     );
-    let mut evidence = best.ground.evidence.clone();
+    let mut evidence = best.proof.evidence.clone();
     evidence.push(Evidence::new(best.node, chosen.clone()));
-    let mut positions: BTreeMap<NodeId, GtidSet> = best.ground.floors.iter().cloned().collect();
+    let mut positions: BTreeMap<NodeId, GtidSet> = best.proof.floors.iter().cloned().collect();
     positions.insert(best.node.clone(), required.clone());
     draft.because(best.node, format!("elected: {chosen}"));
     draft.change(Change::Elect {
@@ -266,15 +266,15 @@ fn propose(view: &View<'_>, best: &Candidate<'_>, ack_set: BTreeMap<NodeId, Inca
     });
 }
 
-const fn words(ground: &Ground) -> &'static str {
-    match ground.kind {
-        Kind::Revoked => {
+const fn describe_proof(proof: &SafetyProof) -> &'static str {
+    match proof.kind {
+        ProofKind::Revoked => {
             "every member of the ack set is revoked and has confirmed its position, and none has received more"
         }
-        Kind::Dead => "the old primary is down and its whole binlog was received",
-        Kind::Frozen => "the old primary is frozen, and this node has received all of its writes",
-        Kind::GivenUp => "an operator declared the missing nodes lost, and no other node has received more",
-        Kind::Seeded => "it holds the adopted data, and nothing has been written since",
-        Kind::Pristine => "nothing has been written yet",
+        ProofKind::Dead => "the old primary is down and its whole binlog was received",
+        ProofKind::Frozen => "the old primary is frozen, and this node has received all of its writes",
+        ProofKind::LossAccepted => "an operator declared the missing nodes lost, and no other node has received more",
+        ProofKind::Seeded => "it holds the adopted data, and nothing has been written since",
+        ProofKind::Pristine => "nothing has been written yet",
     }
 }

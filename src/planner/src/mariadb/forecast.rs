@@ -10,20 +10,20 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ServerFacts};
 
 use super::elect::rank;
-use super::ground::Ground;
-use super::reach::{cut, unreachable};
-use super::readiness::{Readiness, applying, is_sound, obstacle, readiness};
-use super::safe::grounds;
+use super::proof::SafetyProof;
+use super::reachability::{partition_between, unreachable};
+use super::readiness::{Readiness, apply_time, is_sound, obstacle, readiness};
+use super::safe::safety_proofs;
 use super::stream::cannot_attach;
 use super::view::{View, facts, ms};
 
 /// How long a silent primary or hung server gets to recover, before a node with a local change may replace it or a
 /// failover restarts it.
-const COMES_BACK_WITHIN: Duration = Duration::from_secs(10);
+const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 
 /// The expected successor, or why there is none. There is none during a pause.
 pub(crate) fn forecast(view: &View<'_>) -> Forecast {
-    let able = despite_failures(view, despite_cuts(view, able(view)));
+    let able = account_for_failures(view, account_for_partitions(view, base_forecast(view)));
     let Some(pause) = &view.state.paused else {
         return able;
     };
@@ -40,25 +40,26 @@ pub(crate) fn forecast(view: &View<'_>) -> Forecast {
 }
 
 /// Removes the successor from the forecast if it could not open.
-fn despite_failures(view: &View<'_>, able: Forecast) -> Forecast {
-    let failure = |node| cannot_apply(view, node).or_else(|| has_failed_alike(view, node));
-    match able.successor.as_ref().and_then(failure) {
+fn account_for_failures(view: &View<'_>, base_forecast: Forecast) -> Forecast {
+    let failure = |node| cannot_apply(view, node).or_else(|| failed_with_same_error(view, node));
+    match base_forecast.successor.as_ref().and_then(failure) {
         Some(note) => Forecast {
             note,
             successor: None,
-            ..able
+            ..base_forecast
         },
-        None => able,
+        None => base_forecast,
     }
 }
 
 fn cannot_apply(view: &View<'_>, node: &NodeId) -> Option<String> {
-    let facts = there(view, node).filter(|facts| matches!(readiness(view, node, facts), Readiness::Stopped))?;
+    let facts =
+        available_facts(view, node).filter(|facts| matches!(readiness(view, node, facts), Readiness::ApplierFailed))?;
     Some(format!("the best node is {}", obstacle(view, node, facts)?))
 }
 
 /// While the elected node is stuck, a node that recently failed with the same error would not open either.
-fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
+fn failed_with_same_error(view: &View<'_>, node: &NodeId) -> Option<String> {
     let elected = view
         .state
         .primary
@@ -71,22 +72,22 @@ fn has_failed_alike(view: &View<'_>, node: &NodeId) -> Option<String> {
 
 /// Accounts for a successor from which no other node can replicate. It would be elected, then abandoned for lack of an
 /// acknowledgement.
-fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
+fn account_for_partitions(view: &View<'_>, base_forecast: Forecast) -> Forecast {
     let isolation = |node: &NodeId| {
-        let witnesses = view
-            .others()
-            .filter(|other| *other != node && (there(view, other).is_some() || is_back_after_restart(view, other)));
-        let hindrance = |witness: &NodeId| match cut(view, witness, node) {
+        let witnesses = view.others().filter(|other| {
+            *other != node && (available_facts(view, other).is_some() || is_back_after_restart(view, other))
+        });
+        let blocker = |witness: &NodeId| match partition_between(view, witness, node) {
             Some(why) => Some(format!("{why}; check the firewalls between them")),
             // Its orders fail only because it hangs, and the failover restarts it.
             None if is_back_after_restart(view, witness) => None,
             None => cannot_attach(view, witness).map(|why| format!("{witness} is stuck: {why}")),
         };
-        let cuts: Option<Vec<String>> = witnesses.map(hindrance).collect();
-        cuts?.pop().filter(|_| !view.degrades())
+        let cuts: Option<Vec<String>> = witnesses.map(blocker).collect();
+        cuts?.pop().filter(|_| !view.allows_unprotected())
     };
-    let Some(why) = able.successor.as_ref().and_then(isolation) else {
-        return able;
+    let Some(why) = base_forecast.successor.as_ref().and_then(isolation) else {
+        return base_forecast;
     };
     let next = alternatives(view)
         .into_iter()
@@ -98,14 +99,14 @@ fn despite_cuts(view: &View<'_>, able: Forecast) -> Forecast {
     Forecast {
         successor: next.map(|(node, _)| node.clone()),
         backlog: next.map_or(0, |(_, facts)| facts.applied.missing(&facts.received)),
-        applying: next.map_or(Duration::ZERO, |(node, facts)| applying(view, node, facts)),
+        applying: next.map_or(Duration::ZERO, |(node, facts)| apply_time(view, node, facts)),
         note,
-        ..able
+        ..base_forecast
     }
 }
 
 /// The forecast without regard to pauses, network partitions and failed promotions.
-pub(crate) fn able(view: &View<'_>) -> Forecast {
+pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
     let silence_threshold = view.state.primary.as_ref().map(|primary| view.threshold(primary));
     let restarted = view.others().find(|node| is_back_after_restart(view, node));
     let found = match (successor(view, false), restarted) {
@@ -138,16 +139,16 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
             if let Some(why) = unreachable(view, node) {
                 note.push_str(&format!(", but most routers cannot connect to it at {why}"));
             }
-            if let Some(strayed) = &facts.strayed {
+            if let Some(local_change) = &facts.strayed {
                 note.push_str(&format!(
-                    ", as the last resort after half a minute: only this node {strayed}"
+                    ", as the last resort after half a minute: only this node {local_change}"
                 ));
             }
             Forecast {
                 note,
                 successor: Some(node.clone()),
                 backlog: facts.applied.missing(&facts.received),
-                applying: applying(view, node, facts),
+                applying: apply_time(view, node, facts),
                 silence_threshold,
             }
         }
@@ -165,17 +166,20 @@ pub(crate) fn able(view: &View<'_>) -> Forecast {
 /// successor's binlog may also lack the transactions that they need.
 fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a str)> {
     let others = view.others().filter(|other| *other != successor);
-    let witnesses = others.filter_map(|other| Some((other, there(view, other)?)));
+    let witnesses = others.filter_map(|other| Some((other, available_facts(view, other)?)));
     let errors = witnesses.map(|(other, facts)| {
         let error = facts.replication_error.as_deref()?;
         (facts.io == IoThread::No).then_some((other, error))
     });
-    errors.collect::<Option<Vec<_>>>()?.pop().filter(|_| !view.degrades())
+    errors
+        .collect::<Option<Vec<_>>>()?
+        .pop()
+        .filter(|_| !view.allows_unprotected())
 }
 
 /// Why a new epoch could not get a primary, if so. A candidate that never opened counts as a possible primary or
 /// replica.
-pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
+pub(crate) fn no_successor_reason(view: &View<'_>) -> Option<String> {
     let elected = view.state.phase == Phase::Elected;
     let found = if returns_as_replica(view) {
         best(view, elected)
@@ -188,11 +192,12 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
             "only {node} is left, whose data differ: the primary has some seconds to recover"
         )),
         // Even the best candidate could not finish its promotion, and the primary may still be alive.
-        Ok((node, facts)) if !elected => {
-            matches!(readiness(view, node, facts), Readiness::Hindered | Readiness::Stopped)
-                .then(|| obstacle(view, node, facts))
-                .flatten()
-        }
+        Ok((node, facts)) if !elected => matches!(
+            readiness(view, node, facts),
+            Readiness::MissingPrivilege | Readiness::ApplierFailed
+        )
+        .then(|| obstacle(view, node, facts))
+        .flatten(),
         Ok(_) => None,
     }
 }
@@ -201,13 +206,13 @@ pub(crate) fn dead_end(view: &View<'_>) -> Option<String> {
 /// short stall is waited out, because crash recovery can take longer.
 fn returns_as_replica(view: &View<'_>) -> bool {
     let mut nodes = view.spec.nodes.keys();
-    nodes.any(|node| is_restartable(view, node, COMES_BACK_WITHIN))
+    nodes.any(|node| is_restartable(view, node, RECOVERY_WAIT))
 }
 
 /// Whether a failover would restart this hung server, so that it could acknowledge. The forecast assumes that the hang
 /// persists.
 fn is_back_after_restart(view: &View<'_>, node: &NodeId) -> bool {
-    is_restartable(view, node, Duration::ZERO) && with_our_data(view, node).is_some()
+    is_restartable(view, node, Duration::ZERO) && consistent_facts(view, node).is_some()
 }
 
 /// Whether a server has hung for longer than `least`, and nothing else is wrong with its machine.
@@ -216,10 +221,10 @@ fn is_restartable(view: &View<'_>, node: &NodeId, least: Duration) -> bool {
     hangs && view.bad_disk(node).is_none()
 }
 
-/// Whether the primary has been silent for longer than `COMES_BACK_WITHIN`.
+/// Whether the primary has been silent for longer than `RECOVERY_WAIT`.
 fn is_away(view: &View<'_>) -> bool {
     let primary = view.state.primary.as_ref();
-    primary.is_none_or(|primary| view.silence(primary) > COMES_BACK_WITHIN)
+    primary.is_none_or(|primary| view.silence(primary) > RECOVERY_WAIT)
 }
 
 /// The nodes that could replace the elected candidate, best first.
@@ -230,22 +235,23 @@ pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFa
 }
 
 /// The nodes that may take part in the next epoch.
-fn participants<'a>(view: &View<'a>, present_too: bool) -> impl Iterator<Item = &'a NodeId> {
+fn participants<'a>(view: &View<'a>, include_primary: bool) -> impl Iterator<Item = &'a NodeId> {
     view.others()
-        .chain(view.state.primary.iter().filter(move |_| present_too))
+        .chain(view.state.primary.iter().filter(move |_| include_primary))
 }
 
 /// The best candidate for the next epoch, whether or not a replica could acknowledge its writes.
-fn best<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
+fn best<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
     let full = |node: &NodeId| Some(format!("{node}: {}", view.bad_disk(node)?));
-    let first = successors(view, present_too)?.first().copied();
-    first.ok_or_else(|| nobody(participants(view, present_too).find_map(full)))
+    let first = successors(view, include_primary)?.first().copied();
+    first.ok_or_else(|| no_candidate_message(participants(view, include_primary).find_map(full)))
 }
 
-fn successor<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
-    let best = best(view, present_too)?;
-    let witness = participants(view, present_too).any(|node| node != best.0 && there(view, node).is_some());
-    if !witness && !view.degrades() {
+fn successor<'a>(view: &View<'a>, include_primary: bool) -> Result<(&'a NodeId, &'a ServerFacts), String> {
+    let best = best(view, include_primary)?;
+    let witness =
+        participants(view, include_primary).any(|node| node != best.0 && available_facts(view, node).is_some());
+    if !witness && !view.allows_unprotected() {
         return Err(format!(
             "{} could become primary, but no replica could acknowledge its writes until another node is back, the old primary or a replica",
             best.0
@@ -255,7 +261,7 @@ fn successor<'a>(view: &View<'a>, present_too: bool) -> Result<(&'a NodeId, &'a 
 }
 
 /// All candidates for the next epoch, best first, or why the ack set could not prove any of them safe.
-fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, String> {
+fn successors<'a>(view: &View<'a>, include_primary: bool) -> Result<Vec<(&'a NodeId, &'a ServerFacts)>, String> {
     if !matches!(view.state.phase, Phase::Elected | Phase::Open) {
         return Err(format!("there is no primary in epoch {}", view.epoch()));
     }
@@ -264,11 +270,11 @@ fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId,
     }
     let mut floors = Vec::new();
     for member in view.state.ack_set.keys() {
-        floors.push(living(view, member).map(|facts| &facts.received)?);
+        floors.push(vouching_member(view, member).map(|facts| &facts.received)?);
     }
-    let mut fit: Vec<(&NodeId, &ServerFacts)> = participants(view, present_too)
+    let mut fit: Vec<(&NodeId, &ServerFacts)> = participants(view, include_primary)
         .filter(|node| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0))
-        .filter_map(|node| Some((node, there(view, node)?)))
+        .filter_map(|node| Some((node, available_facts(view, node)?)))
         .filter(|(_, facts)| floors.iter().all(|floor| facts.received.covers(floor)))
         .filter(|(_, facts)| facts.received.covers(&view.state.required))
         .collect();
@@ -280,24 +286,24 @@ fn successors<'a>(view: &View<'a>, present_too: bool) -> Result<Vec<(&'a NodeId,
     Ok(fit)
 }
 
-fn nobody(bad_disk: Option<String>) -> String {
+fn no_candidate_message(bad_disk: Option<String>) -> String {
     let why = "no eligible node holds everything that may have been acknowledged";
     bad_disk.map_or_else(|| why.to_owned(), |disk| format!("{why} and can take writes ({disk})"))
 }
 
 /// The facts of a node that could be promoted or acknowledge now. That excludes a failed disk and a hung server.
-pub(crate) fn there<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
-    with_our_data(view, node).filter(|_| view.stuck(node).is_none())
+pub(crate) fn available_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+    consistent_facts(view, node).filter(|_| view.stuck(node).is_none())
 }
 
 /// The facts of a reporting node whose directory is registered and has no errant transaction.
-fn with_our_data<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
+fn consistent_facts<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ServerFacts> {
     let report = view.fresh(node).filter(|report| view.known_directory(report))?;
     facts(report).filter(|facts| view.errant(facts).is_empty())
 }
 
 /// A member of the ack set that could be revoked and vouch now.
-fn living<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, String> {
+fn vouching_member<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, String> {
     let report = view.fresh(member).ok_or_else(|| {
         format!(
             "{member} may hold acknowledged writes and is silent for {}",
@@ -321,7 +327,7 @@ fn living<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFacts, Strin
 }
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.
-pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
+pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
     let applies = |facts: &ServerFacts| facts.unappliable.is_none() || facts.applied.covers(&facts.received);
     let holds = |node: &&NodeId| {
         let facts = view.fresh(node).and_then(facts);
@@ -332,7 +338,7 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
     let found = match view.state.phase {
         Phase::Forming => None,
         Phase::Revoking => {
-            let grounds = grounds(view);
+            let grounds = safety_proofs(view);
             if grounds.holding.is_empty() {
                 return Err(format!(
                     "acknowledged writes could be lost: epoch {} waits for {}",
@@ -341,12 +347,12 @@ pub(crate) fn last_one<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
                 ));
             }
             // A crashed primary may have had more transactions than it has after its restart.
-            let reaches = |node: &&NodeId, ground: &Ground| {
+            let reaches = |node: &&NodeId, proof: &SafetyProof| {
                 let facts = view.fresh(node).and_then(facts);
-                facts.is_some_and(|facts| ground.floors.iter().all(|(_, floor)| facts.received.covers(floor)))
+                facts.is_some_and(|facts| proof.floors.iter().all(|(_, floor)| facts.received.covers(floor)))
             };
             let mut holders = view.spec.nodes.keys().filter(holds);
-            holders.find(|node| grounds.holding.iter().any(|ground| reaches(node, ground)))
+            holders.find(|node| grounds.holding.iter().any(|proof| reaches(node, proof)))
         }
         Phase::Elected => match &view.state.primary {
             Some(elected) if view.fresh(elected).is_none() => {

@@ -26,16 +26,16 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
         if view.report(node).is_some() && view.copying(node).is_none() && !draft.orders.contains_key(node) {
             draft.order(node, Task::Revoke, "no primary yet: starts read-only and waits");
         }
-        match untouched(view, node, is_seeded) {
+        match check_initial_state(view, node, is_seeded) {
             Ok(seen) => evidence.push(seen),
             Err(why) => missing.push(why),
         }
     }
-    let leads = view.spec.nodes.values().any(|spec| spec.priority > 0);
-    if !leads {
+    let has_eligible_node = view.spec.nodes.values().any(|spec| spec.priority > 0);
+    if !has_eligible_node {
         missing.push("every declared node has priority 0: none can become primary".to_owned());
     }
-    if view.spec.nodes.len() < 2 && !view.degrades() {
+    if view.spec.nodes.len() < 2 && !view.allows_unprotected() {
         missing.push("only one node is declared: no replica could acknowledge its writes".to_owned());
     }
     if !missing.is_empty() {
@@ -54,7 +54,7 @@ pub(crate) fn form(view: &View<'_>, draft: &mut Draft) {
     });
 }
 
-fn untouched(view: &View<'_>, node: &NodeId, is_seeded: bool) -> Result<Evidence, String> {
+fn check_initial_state(view: &View<'_>, node: &NodeId, is_seeded: bool) -> Result<Evidence, String> {
     let Some(report) = view.fresh(node) else {
         return Err(if view.report(node).is_some() {
             format!("{node}, silent for {}", ms(view.silence(node)))

@@ -10,14 +10,14 @@ use quorate_model::mariadb::{Evidence, EvidenceCode};
 use quorate_model::{Cause, Change, NodeId, legacy};
 
 use super::draft::Draft;
-use super::reach::{UNREACHED_FOR, is_alternative, unheard_router, unreachable, unreached_since};
+use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, silent_router, unreachable, unreachable_since};
 use super::switchover::precheck;
 use super::versions::{older, outdated};
 use super::view::{View, ms};
 
 /// The longer wait if the new primary is unreachable too. The routers are then the likely cause, and repeated
 /// switchovers would not help.
-const UNREACHED_AGAIN_FOR: Duration = Duration::from_secs(60);
+const REPEAT_UNREACHABLE_WAIT: Duration = Duration::from_secs(60);
 
 /// Begins a switchover if the primary's agent is shutting down.
 pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
@@ -55,7 +55,7 @@ pub(crate) fn on_planned_stop(view: &View<'_>, draft: &mut Draft) {
 
 /// After a failover to a newer major version, switches back to an older replica that had to follow it. A primary chosen
 /// by a switchover stays.
-pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
+pub(crate) fn to_older_version(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref().filter(|_| view.state.paused.is_none()) else {
         return;
     };
@@ -71,7 +71,7 @@ pub(crate) fn hand_back(view: &View<'_>, draft: &mut Draft) {
         return;
     };
     let leaving = view.report(target).is_none_or(|report| report.wants_handover);
-    let is_cut_off = unreachable(view, primary).is_some() && !is_alternative(view, target);
+    let is_cut_off = unreachable(view, primary).is_some() && !is_reachable_alternative(view, target);
     if leaving || is_cut_off || precheck(view, Some(target)).is_err() {
         return;
     }
@@ -101,12 +101,12 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     if has_begun {
         return;
     }
-    let Some(since) = unreached_since(view, primary) else {
-        if let Some(router) = unheard_router(view, primary) {
+    let Some(since) = unreachable_since(view, primary) else {
+        if let Some(router) = silent_router(view, primary) {
             let what = format!("handover, since no reporting router can connect to {primary}");
-            let patience = ms(view.policy().router_patience);
+            let grace_period = ms(view.policy().router_patience);
             let waiting = format!(
-                "router {router}, which may still write there and is forgotten after {patience} of silence; or `quorate switchover`"
+                "router {router}, which may still write there and is forgotten after {grace_period} of silence; or `quorate switchover`"
             );
             draft.hold(what, waiting, None);
         }
@@ -117,12 +117,18 @@ pub(crate) fn to_reachable(view: &View<'_>, draft: &mut Draft) {
     let again = view.state.history.back().is_some_and(|epoch| {
         matches!(epoch.cause, Cause::Switchover { .. }) && epoch.evidence.iter().any(|it| it.code() == Some(code))
     });
-    let patience = if again { UNREACHED_AGAIN_FOR } else { UNREACHED_FOR };
-    let due = since.after(patience);
+    let grace_period = if again {
+        REPEAT_UNREACHABLE_WAIT
+    } else {
+        UNREACHABLE_GRACE
+    };
+    let due = since.after(grace_period);
     let what = format!("handover, since {why}");
     let target = precheck(view, None).map(|best| {
         let eligible = view.others().filter(|node| precheck(view, Some(node)).is_ok());
-        once(best).chain(eligible).find(|node| is_alternative(view, node))
+        once(best)
+            .chain(eligible)
+            .find(|node| is_reachable_alternative(view, node))
     });
     match target {
         _ if view.state.paused.is_some() => draft.hold(what, "resume: the cluster is paused", None),

@@ -4,9 +4,9 @@ use quorate_model::mariadb::{Observations, Phase, State};
 use quorate_model::{Moment, NodeId};
 
 use super::refused::Refused;
+use super::remediation::{is_lost, keeps_its_directory, most_advanced};
 use super::service;
 use super::view::{View, facts};
-use super::way_out::{is_lost, keeps_its_directory, leader};
 
 /// The consequences of declaring a node lost now.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub struct Loss {
     pub leader: NodeId,
     /// The transactions that the lost node is known to have had and the new primary lacks. There may be more, received
     /// after its last report.
-    pub known: u64,
+    pub known_lost: u64,
 }
 
 /// Estimates the loss if an operator declared `node` lost now. This is the dry run and the check before the commit.
@@ -30,8 +30,8 @@ pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &Nod
     };
     let view = View::new(state, seen, now).filter(|view| view.state.phase != Phase::Forming);
     // Declaring the first of two nodes lost begins an epoch, which is not reported as blocked for some seconds.
-    let goes_on = state.phase == Phase::Revoking && state.accepts_loss();
-    let Some(view) = view.filter(|view| goes_on || service::blocked(view).is_some()) else {
+    let loss_in_progress = state.phase == Phase::Revoking && state.accepts_loss();
+    let Some(view) = view.filter(|view| loss_in_progress || service::blocked(view).is_some()) else {
         let why = "writes continue, or a failover is in progress: no data needs to be given up".to_owned();
         return Err(refused(
             why,
@@ -54,14 +54,14 @@ pub fn loss_precheck(state: &State, seen: &Observations, now: Moment, node: &Nod
             &hint,
         ));
     }
-    let leader = leader(&view).ok_or_else(|| {
+    let leader = most_advanced(&view).ok_or_else(|| {
         let why = "no reachable node can become primary".to_owned();
         refused(why, "start the machine or the agent of a node that has its data")
     })?;
     let received = |node: &NodeId| view.report(node).and_then(facts).map(|facts| &facts.received);
-    let known = received(leader).zip(received(node));
+    let known_lost = received(leader).zip(received(node));
     Ok(Loss {
         leader: leader.clone(),
-        known: known.map_or(0, |(ours, theirs)| ours.missing(theirs)),
+        known_lost: known_lost.map_or(0, |(ours, theirs)| ours.missing(theirs)),
     })
 }

@@ -81,7 +81,9 @@ fn enter(view: &View<'_>, node: &NodeId) -> Result<Vec<String>, Refused> {
         0 => lines.push(format!(
             "while {node} is stopped, writes have one copy (`empty_ack_set: degrade`)"
         )),
-        1 if !view.degrades() => lines.push(format!("while {node} is stopped, losing another node stops writes")),
+        1 if !view.allows_unprotected() => {
+            lines.push(format!("while {node} is stopped, losing another node stops writes"))
+        }
         _ => {}
     }
     Ok(lines)
@@ -183,7 +185,7 @@ pub(crate) fn delays_election(view: &View<'_>, best: &NodeId, draft: &mut Draft)
                 .fresh(node)
                 .is_some_and(|report| facts(report).is_some() && !revoked(report, view.epoch()))
     };
-    let delays = view.in_maintenance(best) && view.in_phase() < ELECTION_WAIT && view.others().any(is_pending);
+    let delays = view.in_maintenance(best) && view.time_in_phase() < ELECTION_WAIT && view.others().any(is_pending);
     if delays {
         draft.hold(
             format!("election of {best}, which is in maintenance"),

@@ -59,7 +59,7 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
         draft.hold(what, format!("the epoch row of epoch {}", view.epoch()), None);
         return;
     }
-    if !held(view, barrier) {
+    if !epoch_row_is_replicated(view, barrier) {
         draft.hold(
             what,
             format!("a member of the ack set to hold the epoch row {barrier}"),
@@ -90,7 +90,7 @@ pub(crate) fn open(view: &View<'_>, draft: &mut Draft) {
 
 /// Whether an ack set member has the epoch row, or the set is empty. An acknowledgement does not prove this: replicas
 /// also acknowledge events that they are configured to ignore.
-fn held(view: &View<'_>, barrier: &Gtid) -> bool {
+fn epoch_row_is_replicated(view: &View<'_>, barrier: &Gtid) -> bool {
     let row: GtidSet = [*barrier].into_iter().collect();
     let has = |node: &NodeId| {
         view.report(node)
@@ -103,7 +103,7 @@ fn held(view: &View<'_>, barrier: &Gtid) -> bool {
 /// Rebuilds all other nodes if the primary was elected as a last resort with a local change. Once it opens, its data is
 /// authoritative.
 fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
-    let Some(strayed) = view
+    let Some(local_change) = view
         .report(primary)
         .and_then(facts)
         .and_then(|facts| facts.strayed.as_ref())
@@ -112,7 +112,7 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     };
     for (node, record) in &view.state.nodes {
         if node != primary && !view.state.rebuilds.contains_key(node) {
-            let why = format!("{primary} is the primary and alone {strayed}");
+            let why = format!("{primary} is the primary and alone {local_change}");
             draft.because(node, why.clone());
             draft.change(Change::RebuildBegan {
                 node: node.clone(),
@@ -185,7 +185,7 @@ fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
         return None;
     };
     let recent = |at: Moment| view.now.since(at) <= view.policy().router_patience.max(Duration::from_secs(1));
-    let heard = view
+    let reporting = view
         .seen
         .routers
         .iter()
@@ -193,7 +193,7 @@ fn unconfirmed<'a>(view: &View<'a>) -> Option<Vec<&'a RouterId>> {
         .map(|(router, _)| router);
     let unconfirmed = agreed
         .iter()
-        .chain(heard)
+        .chain(reporting)
         .filter(|router| {
             view.seen
                 .routers

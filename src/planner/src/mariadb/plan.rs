@@ -39,7 +39,7 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
             forecast: Forecast::default(),
         };
     };
-    let lost_memory = lost_memory(&view, &mut draft);
+    let lost_memory = log_is_stale(&view, &mut draft);
     if !lost_memory {
         decide(&view, &mut draft);
         keep_tails(&view, &mut draft);
@@ -67,7 +67,7 @@ pub fn plan(state: &State, seen: &Observations, now: Moment) -> Plan {
 
 /// Whether an agent has promised an epoch beyond the committed one. This log is then stale, and no decision based on it
 /// is safe.
-fn lost_memory(view: &View<'_>, draft: &mut Draft) -> bool {
+fn log_is_stale(view: &View<'_>, draft: &mut Draft) -> bool {
     let ours = |node: &NodeId| {
         view.spec.nodes.contains_key(node)
             || view.state.ack_set.contains_key(node)
@@ -123,7 +123,7 @@ fn decide(view: &View<'_>, draft: &mut Draft) {
                 Some(suspicion) => begin::begin(view, suspicion, draft),
                 None => open::open(view, draft),
             }
-            alone(view, draft);
+            maintain_replicas(view, draft);
         }
         Phase::Open => {
             serve(view, draft);
@@ -132,12 +132,12 @@ fn decide(view: &View<'_>, draft: &mut Draft) {
                 Some(suspicion) => begin::begin(view, suspicion, draft),
                 None => {
                     handover::on_planned_stop(view, draft);
-                    handover::hand_back(view, draft);
+                    handover::to_older_version(view, draft);
                     handover::to_reachable(view, draft);
                     maintenance::switch_away(view, draft);
                 }
             }
-            alone(view, draft);
+            maintain_replicas(view, draft);
         }
     }
 }
@@ -149,14 +149,14 @@ const fn is_about_routers(change: &Change) -> bool {
 fn keep_tails(view: &View<'_>, draft: &mut Draft) {
     let ordered: Vec<NodeId> = draft.orders.keys().cloned().collect();
     for node in ordered {
-        if let Some(end) = tail::kept(view, &node) {
-            draft.keep(&node, end);
+        if let Some(end) = tail::binlog_to_keep(view, &node) {
+            draft.keep_binlog(&node, end);
         }
     }
 }
 
 /// Plans ack set changes and rebuilds, unless this plan begins or opens an epoch.
-fn alone(view: &View<'_>, draft: &mut Draft) {
+fn maintain_replicas(view: &View<'_>, draft: &mut Draft) {
     let moves = draft
         .changes
         .iter()

@@ -16,7 +16,7 @@ const SOON: Duration = Duration::from_secs(2);
 const QUEUE_MAX: u64 = 1_000;
 
 /// The finding codes of missing agent privileges that prevent a promotion.
-const NEEDED: [&str; 8] = [
+const REQUIRED_PRIVILEGES: [&str; 8] = [
     "privilege.reload",
     "privilege.super",
     "privilege.binlog_monitor",
@@ -33,15 +33,15 @@ pub(crate) enum Readiness {
     /// At once, or in a moment.
     Soon,
     /// Ready, but its last promotion failed. The cause may have cleared.
-    Tried,
+    FailedBefore,
     /// It needs about this long to apply its relay log.
     Applying(Duration),
     /// An operator or a transient error stopped its applier. Its agent restarts it once there is no primary.
-    Halted,
+    ApplierStopped,
     /// Its agent lacks a privilege that the role needs.
-    Hindered,
+    MissingPrivilege,
     /// Its applier has failed permanently.
-    Stopped,
+    ApplierFailed,
 }
 
 /// How soon `node` could open.
@@ -49,21 +49,21 @@ pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> 
     if !facts.applied.covers(&facts.received) {
         if !facts.applier {
             return if facts.unappliable.is_some() {
-                Readiness::Stopped
+                Readiness::ApplierFailed
             } else {
-                Readiness::Halted
+                Readiness::ApplierStopped
             };
         }
-        let needs = applying(view, node, facts);
+        let needs = apply_time(view, node, facts);
         if needs >= SOON {
             return Readiness::Applying(needs);
         }
     }
-    if view.report(node).and_then(lacking).is_some() {
-        return Readiness::Hindered;
+    if view.report(node).and_then(missing_privilege).is_some() {
+        return Readiness::MissingPrivilege;
     }
     if view.seen.failures.contains_key(node) {
-        return Readiness::Tried;
+        return Readiness::FailedBefore;
     }
     Readiness::Soon
 }
@@ -72,7 +72,7 @@ impl Readiness {
     /// Whether to elect it now. That includes a node that lacks a privilege: its agent retries until the privilege is
     /// granted.
     pub(crate) const fn is_electable(self) -> bool {
-        matches!(self, Self::Soon | Self::Tried | Self::Hindered)
+        matches!(self, Self::Soon | Self::FailedBefore | Self::MissingPrivilege)
     }
 }
 
@@ -84,12 +84,12 @@ pub(crate) fn is_sound(facts: &ServerFacts) -> bool {
 }
 
 /// The estimated time to apply the node's backlog.
-pub(crate) fn applying(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
+pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Duration {
     let missing = facts.applied.missing(&facts.received);
     if missing == 0 {
         return Duration::ZERO;
     }
-    let standing = |node: &NodeId| {
+    let stalled_for = |node: &NodeId| {
         let since = view.seen.standing.get(node);
         since.map(|since| view.now.since(*since)).unwrap_or_default()
     };
@@ -100,22 +100,22 @@ pub(crate) fn applying(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> D
             theirs.applier && theirs.applied.covers(&facts.applied) && !theirs.applied.covers(&facts.received)
         })
     });
-    let standing = ahead.map(standing).fold(standing(node), Duration::max);
+    let stalled_for = ahead.map(stalled_for).fold(stalled_for(node), Duration::max);
     let behind = facts.lag_ms.filter(|_| missing > QUEUE_MAX).map(Duration::from_millis);
-    standing.max(behind.unwrap_or_default())
+    stalled_for.max(behind.unwrap_or_default())
 }
 
 /// Describes a privilege that the agent lacks for a promotion, with the remedy.
-pub(crate) fn lacking(report: &AgentReport) -> Option<String> {
+pub(crate) fn missing_privilege(report: &AgentReport) -> Option<String> {
     let finding = report
         .findings
         .iter()
-        .find(|finding| NEEDED.contains(&finding.code.as_str()))?;
+        .find(|finding| REQUIRED_PRIVILEGES.contains(&finding.code.as_str()))?;
     Some(format!("{}; {}", finding.problem, finding.remedy))
 }
 
 /// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
-pub(crate) fn lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
+pub(crate) fn blocking_lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
     view.fresh(node)?.finding(Finding::APPLIER_LOCKED)
 }
 
@@ -129,9 +129,9 @@ pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
 /// The condition that `node` must meet before it could open; none if it is ready.
 pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Option<String> {
     match readiness(view, node, facts) {
-        Readiness::Soon | Readiness::Tried => None,
+        Readiness::Soon | Readiness::FailedBefore => None,
         Readiness::Applying(needs) => {
-            let outlook = match lock(view, node) {
+            let outlook = match blocking_lock(view, node) {
                 Some(lock) => format!("; {}; a failover ends that within seconds", lock.problem),
                 None if is_delayed(view, node) => {
                     "; MASTER_DELAY holds them back, and a failover lifts that".to_owned()
@@ -143,14 +143,14 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
                 "{node} to apply what it has received ({missing} transactions{outlook})"
             ))
         }
-        Readiness::Hindered => Some(format!(
+        Readiness::MissingPrivilege => Some(format!(
             "{node} to get its privileges back: {}",
-            view.report(node).and_then(lacking).unwrap_or_default()
+            view.report(node).and_then(missing_privilege).unwrap_or_default()
         )),
-        Readiness::Halted => Some(format!(
+        Readiness::ApplierStopped => Some(format!(
             "{node}, whose applier was stopped before the end of its relay log, and starts again once there is no primary"
         )),
-        Readiness::Stopped => Some(format!(
+        Readiness::ApplierFailed => Some(format!(
             "{node}, whose applier cannot reach the end of its relay log: {}",
             facts.unappliable.as_deref().unwrap_or_default()
         )),

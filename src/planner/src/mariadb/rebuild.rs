@@ -14,10 +14,10 @@ use quorate_model::mariadb::{Observations, PLANNER, Phase, RebuildPolicy, State,
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
-use super::forecast::last_one;
-use super::needs::{Need, need};
+use super::forecast::standalone_candidate;
+use super::needs::{RebuildNeed, rebuild_need};
 use super::refused::Refused;
-use super::register::still_counts;
+use super::register::proof_dependency;
 use super::seed;
 use super::service;
 use super::source::choose;
@@ -29,7 +29,7 @@ const AWAY_AFTER: Duration = Duration::from_secs(30);
 
 /// Cancels an obsolete rebuild or begins the next one, and records why the others are deferred.
 pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
-    if call_off(view, draft) {
+    if cancel_obsolete(view, draft) {
         return;
     }
     for node in view.state.rebuilds.keys().filter(|node| view.fresh(node).is_none()) {
@@ -37,7 +37,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
     }
     let mut begun = false;
     for node in view.others().filter(|node| !view.state.rebuilds.contains_key(*node)) {
-        let Some((need, record)) = need(view, node).zip(view.state.nodes.get(node)) else {
+        let Some((need, record)) = rebuild_need(view, node).zip(view.state.nodes.get(node)) else {
             continue;
         };
         let what = format!("rebuild of {node} ({})", need.why);
@@ -61,7 +61,7 @@ pub(crate) fn begin(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// The condition that defers an automatic rebuild, and its deadline.
-fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Option<Moment>)> {
+fn obstacle(view: &View<'_>, node: &NodeId, need: &RebuildNeed) -> Option<(String, Option<Moment>)> {
     if view.in_maintenance(node) {
         return Some((format!("the end of its maintenance, or `quorate rebuild {node}`"), None));
     }
@@ -78,21 +78,21 @@ fn obstacle(view: &View<'_>, node: &NodeId, need: &Need) -> Option<(String, Opti
     }
     let record = view.state.nodes.get(node);
     if view.state.spared.get(node) == record.map(|record| &record.incarnation) {
-        let called_off = format!("an operator, who cancelled it: `quorate rebuild {node}` restarts it");
-        return Some((called_off, None));
+        let cancelled = format!("an operator, who cancelled it: `quorate rebuild {node}` restarts it");
+        return Some((cancelled, None));
     }
     if view.state.paused.is_some() {
         return Some(("resume: the cluster is paused".to_owned(), None));
     }
     if need.until.is_some() {
-        let waiting = if need.again {
+        let waiting = if need.backoff {
             format!("the minimum interval between automatic rebuilds (`quorate rebuild {node}` begins at once)")
         } else {
             "the grace period for transient faults".to_owned()
         };
         return Some((waiting, need.until));
     }
-    if let Some(other) = present(view).next() {
+    if let Some(other) = active_rebuilds(view).next() {
         return Some((format!("the rebuild of {other} to end: one at a time"), None));
     }
     if let Err(why) = may_leave(view, node) {
@@ -115,7 +115,7 @@ fn may_leave(view: &View<'_>, node: &NodeId) -> Result<(), String> {
 }
 
 /// The nodes with a committed rebuild that are reporting and not deferred.
-fn present<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
+fn active_rebuilds<'a>(view: &View<'a>) -> impl Iterator<Item = &'a NodeId> {
     let view = *view;
     let agreed = view.state.rebuilds.keys();
     agreed.filter(move |node| view.silence(node) <= AWAY_AFTER && !is_deferred(&view, node))
@@ -132,12 +132,13 @@ fn is_deferred(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Cancels the rebuild of a node that has become the primary or is no longer declared. Returns whether it did.
-fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
+fn cancel_obsolete(view: &View<'_>, draft: &mut Draft) -> bool {
     // A node that was declared lost and is silent is the primary only nominally.
-    let given_up = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
-    let leads =
-        |node: &NodeId| view.state.primary.as_ref() == Some(node) && (view.fresh(node).is_some() || !given_up(node));
-    let obsolete = |node: &&NodeId| leads(node) || !view.spec.nodes.contains_key(*node);
+    let is_declared_lost = |node: &NodeId| view.state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
+    let is_primary = |node: &NodeId| {
+        view.state.primary.as_ref() == Some(node) && (view.fresh(node).is_some() || !is_declared_lost(node))
+    };
+    let obsolete = |node: &&NodeId| is_primary(node) || !view.spec.nodes.contains_key(*node);
     let Some(node) = view
         .state
         .rebuilds
@@ -147,7 +148,7 @@ fn call_off(view: &View<'_>, draft: &mut Draft) -> bool {
     else {
         return false;
     };
-    let why = if leads(node) {
+    let why = if is_primary(node) {
         "it has become the primary"
     } else {
         "it is no longer declared"
@@ -167,7 +168,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
         return false;
     };
     let what = format!("rebuild of {node} ({})", rebuild.why);
-    if let Some(why) = still_counts(view, node) {
+    if let Some(why) = proof_dependency(view, node) {
         draft.hold(what, why, None);
         return false;
     }
@@ -182,7 +183,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     let copy = view.copying(node);
     let waiting = if is_deferred(view, node) {
         Err("the end of its maintenance".to_owned())
-    } else if let Some(first) = turn(view).filter(|first| *first != node) {
+    } else if let Some(first) = next_in_turn(view).filter(|first| *first != node) {
         Err(format!("the rebuild of {first} to end: one at a time"))
     } else if view.state.paused.is_some() && copy.is_none() {
         Err("resume: the cluster is paused".to_owned())
@@ -202,7 +203,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
             return false;
         }
     };
-    let Some(door) = view.spec.nodes.get(source).map(|spec| spec.door.clone()) else {
+    let Some(address) = view.spec.nodes.get(source).map(|spec| spec.door.clone()) else {
         draft.hold(
             what,
             format!("{source} to be declared: its `door` address is not known"),
@@ -213,7 +214,7 @@ pub(crate) fn order(view: &View<'_>, node: &NodeId, draft: &mut Draft) -> bool {
     let task = Task::Rebuild {
         operation: rebuild.operation.clone(),
         source: source.clone(),
-        source_door: door,
+        source_door: address,
     };
     let because = format!("is rebuilt from {source}, as {} requested: {}", rebuild.by, rebuild.why);
     draft.order(node, task, because);
@@ -227,8 +228,8 @@ fn waits_for(view: &View<'_>, source: &NodeId) -> bool {
 }
 
 /// The node whose turn it is: one that is already copying, otherwise the oldest rebuild.
-fn turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
-    let free = present(view).filter(|node| still_counts(view, node).is_none());
+fn next_in_turn<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+    let free = active_rebuilds(view).filter(|node| proof_dependency(view, node).is_none());
     free.min_by_key(|node| {
         let rebuild = view.state.rebuilds.get(*node);
         let copies = view.copying(node).is_some();
@@ -260,15 +261,15 @@ pub fn rebuild_precheck(
             "wait until the first epoch is open; `explain` shows what it waits for",
         ));
     };
-    let leads = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
-    if !state.primary.as_ref().is_some_and(leads) {
+    let is_primary = |primary: &NodeId| view.state.phase == Phase::Open && view.fresh(primary).is_some();
+    if !state.primary.as_ref().is_some_and(is_primary) {
         let hint = if unprotected {
             "`explain` shows what the next primary waits for. `--accept-loss` is for nodes that are permanently lost"
         } else {
             "wait for the next primary; `explain` shows what it waits for. If no replica is left to acknowledge, `--unprotected` lets \
              it open alone"
         };
-        return alone(&view, node, from, unprotected).map_err(|why| refused(why, hint));
+        return standalone_source(&view, node, from, unprotected).map_err(|why| refused(why, hint));
     }
     if state.primary.as_ref() == Some(node) {
         return Err(refused(
@@ -282,8 +283,8 @@ pub fn rebuild_precheck(
         may_leave(&view, node).map_err(|why| refused(format!("it waits for {why}"), hint))?;
     }
     // With `unprotected`, the node may be absent: it is rebuilt when its machine returns.
-    let there = view.fresh(node).is_some_and(|report| view.known_directory(report));
-    if !unprotected && !there {
+    let is_present = view.fresh(node).is_some_and(|report| view.known_directory(report));
+    if !unprotected && !is_present {
         return Err(refused(
             format!(
                 "the agent of {node} has not reported for {}, or its directory is not registered",
@@ -298,7 +299,7 @@ pub fn rebuild_precheck(
     // While writes are blocked, `unprotected` ends the outage, and the copy can wait for space. The disk of an absent
     // node is unknown.
     let ends_outage = unprotected && service::blocked(&view).is_some();
-    match lacking_room(&view, node, &source).filter(|_| there && !ends_outage) {
+    match lacking_space(&view, node, &source).filter(|_| is_present && !ends_outage) {
         // The rebuild would only wait for space, possibly with unprotected commits all that time.
         Some(why) => Err(refused(
             why,
@@ -310,14 +311,19 @@ pub fn rebuild_precheck(
 
 /// The node that becomes primary without a replica, if the failover is blocked and the operator allows unprotected
 /// commits. It is the source once its epoch opens.
-fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: bool) -> Result<NodeId, String> {
+fn standalone_source(
+    view: &View<'_>,
+    node: &NodeId,
+    from: Option<&NodeId>,
+    unprotected: bool,
+) -> Result<NodeId, String> {
     let Some(blocked) = service::blocked(view) else {
         return Err("no node can be copied from now: the primary does not report, or is being changed".to_owned());
     };
     if !unprotected {
         return Err(blocked.why);
     }
-    let leader = last_one(view)?;
+    let leader = standalone_candidate(view)?;
     if leader == node {
         return Err(format!("{node} would become the primary"));
     }
@@ -328,7 +334,7 @@ fn alone(view: &View<'_>, node: &NodeId, from: Option<&NodeId>, unprotected: boo
 }
 
 /// Why a copy of `source` does not fit beside the current data of `node`, if that is known.
-fn lacking_room(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
+fn lacking_space(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
     let needed = room_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;

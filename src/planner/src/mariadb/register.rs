@@ -18,7 +18,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
             continue;
         }
         let what = format!("registration of the data directory {} of {node}", report.incarnation);
-        if let Some(other) = taken(view, node, report) {
+        if let Some(other) = conflicting_node(view, node, report) {
             draft.hold(
                 what,
                 format!(
@@ -30,7 +30,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
             continue;
         }
         if known.is_some_and(|known| known.incarnation != report.incarnation)
-            && let Some(why) = still_counts(view, node)
+            && let Some(why) = proof_dependency(view, node)
         {
             draft.hold(what, why, None);
             continue;
@@ -51,7 +51,7 @@ pub(crate) fn register(view: &View<'_>, draft: &mut Draft) {
 }
 
 /// Another node that has the same directory or `server_id`.
-fn taken<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a NodeId> {
+fn conflicting_node<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a NodeId> {
     let registered = view.state.nodes.iter().find(|(other, record)| {
         *other != node && (record.incarnation == report.incarnation || record.server_id == report.server_id)
     });
@@ -69,7 +69,7 @@ fn taken<'a>(view: &View<'a>, node: &NodeId, report: &AgentReport) -> Option<&'a
 
 /// Why a safety proof may still depend on the node's directory. Until none does, the directory is neither rebuilt nor
 /// registered as replaced.
-pub(crate) fn still_counts(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn proof_dependency(view: &View<'_>, node: &NodeId) -> Option<String> {
     if view.state.primary.as_ref() == Some(node) {
         return Some(format!("the end of the term of {node}"));
     }

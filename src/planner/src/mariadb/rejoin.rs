@@ -3,7 +3,7 @@
 
 use quorate_model::mariadb::Task;
 
-use super::diverged::{Step, step};
+use super::diverged::{RejoinStep, rejoin_step};
 use super::draft::Draft;
 use super::rebuild;
 use super::view::{View, facts};
@@ -13,7 +13,7 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
     let Some(primary) = view.state.primary.as_ref() else {
         return;
     };
-    let Some(door) = view.spec.nodes.get(primary).map(|spec| spec.door.clone()) else {
+    let Some(address) = view.spec.nodes.get(primary).map(|spec| spec.door.clone()) else {
         draft.hold(
             format!("replication from {primary}"),
             format!("{primary} to be declared: its `door` address is not known"),
@@ -33,12 +33,12 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
         if rebuild::order(view, node, draft) {
             continue;
         }
-        match step(view, node, report) {
-            Step::Gate(why) => draft.order(node, Task::Revoke, why),
-            Step::Follow => {
+        match rejoin_step(view, node, report) {
+            RejoinStep::Gate(why) => draft.order(node, Task::Revoke, why),
+            RejoinStep::Follow => {
                 let task = Task::Follow {
                     source: primary.clone(),
-                    source_door: door.clone(),
+                    source_door: address.clone(),
                     source_local: view
                         .report(primary)
                         .and_then(facts)
@@ -52,11 +52,11 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
                     format!("replicates from {primary} under epoch {}", view.epoch()),
                 );
             }
-            Step::Outdated(why) => {
+            RejoinStep::Outdated(why) => {
                 draft.hold(format!("{node} as a replica"), format!("its upgrade: {why}"), None);
                 draft.order(node, Task::Revoke, why);
             }
-            Step::Diverged(why) => {
+            RejoinStep::Diverged(why) => {
                 draft.hold(format!("{node} as a replica"), format!("a rebuild: {why}"), None);
                 draft.order(node, Task::Revoke, why);
             }

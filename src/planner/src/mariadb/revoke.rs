@@ -43,14 +43,14 @@ pub(crate) fn orders(view: &View<'_>, draft: &mut Draft) {
 }
 
 fn revoke_all(view: &View<'_>, draft: &mut Draft) {
-    let everybody: BTreeSet<&NodeId> = view
+    let all_nodes: BTreeSet<&NodeId> = view
         .spec
         .nodes
         .keys()
         .chain(view.state.ack_set.keys())
         .chain(view.state.deposed.as_ref())
         .collect();
-    for node in everybody {
+    for node in all_nodes {
         let Some(report) = view.report(node) else {
             draft.hold(
                 format!("revocation of {node}"),

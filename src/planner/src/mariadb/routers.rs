@@ -27,25 +27,25 @@ fn named_max(view: &View<'_>) -> usize {
     usize::try_from(view.policy().routers_named_max).unwrap_or(usize::MAX)
 }
 
-/// The reporting routers; none if there are more than `most`.
-fn present(view: &View<'_>, most: usize) -> Option<BTreeSet<RouterId>> {
-    let patience = view.policy().router_patience;
-    let heard = view.seen.routers.keys();
-    let mut present = heard.filter(|router| silence(view, router) <= patience);
-    let listed: BTreeSet<RouterId> = present.by_ref().take(most).cloned().collect();
+/// The reporting routers; none if there are more than `limit`.
+fn present(view: &View<'_>, limit: usize) -> Option<BTreeSet<RouterId>> {
+    let timeout = view.policy().router_patience;
+    let known = view.seen.routers.keys();
+    let mut present = known.filter(|router| silence(view, router) <= timeout);
+    let listed: BTreeSet<RouterId> = present.by_ref().take(limit).cloned().collect();
     present.next().is_none().then_some(listed)
 }
 
 /// The routers that agents should admit: the committed ones, without those that have been silent for too long.
 pub(crate) fn wanted(view: &View<'_>) -> Admission {
-    let patience = view.policy().router_patience;
+    let timeout = view.policy().router_patience;
     match &view.state.routers {
         Admission::Named(agreed) => {
-            let stay = agreed.iter().filter(|router| silence(view, router) <= patience);
+            let stay = agreed.iter().filter(|router| silence(view, router) <= timeout);
             Admission::Named(stay.cloned().collect())
         }
         // A new leader has not received a report from every router yet.
-        Admission::Any if view.now.since(view.seen.leader_since) <= patience => Admission::Any,
+        Admission::Any if view.now.since(view.seen.leader_since) <= timeout => Admission::Any,
         Admission::Any => {
             // Half the limit, as hysteresis: otherwise each router that comes or goes could cost a commit again.
             present(view, named_max(view) / 2).map_or(Admission::Any, Admission::Named)
@@ -57,13 +57,13 @@ pub(crate) fn wanted(view: &View<'_>) -> Admission {
 pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
     let agreed = &view.state.routers;
     if let Admission::Named(names) = agreed {
-        let most = named_max(view);
-        let all = present(view, most).map(|present| names | &present);
-        let Some(all) = all.filter(|all| all.len() <= most) else {
+        let limit = named_max(view);
+        let all = present(view, limit).map(|present| names | &present);
+        let Some(all) = all.filter(|all| all.len() <= limit) else {
             draft.because(
                 "routers",
                 format!(
-                    "there are more than {most}: agents may admit any, and none of them is waited for by name any more"
+                    "there are more than {limit}: agents may admit any, and none of them is waited for by name any more"
                 ),
             );
             draft.change(Change::RoutersAdmitted {

@@ -21,15 +21,15 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
             door: spec.door.clone(),
         })
     };
-    let leader = |phase| {
+    let primary_in_phase = |phase| {
         let primary = view.state.primary.as_ref().filter(|_| view.state.phase == phase);
         primary.and_then(endpoint)
     };
-    let nobody_waits = view.state.routers == Admission::Any;
+    let lazy_confirmation = view.state.routers == Admission::Any;
     let lost = failover_is_held(view);
-    let (readers, mut standby): (Vec<_>, Vec<_>) = view
-        .others()
-        .partition(|node| !view.in_maintenance(node) && (readable(view, node) || survives(view, node, lost)));
+    let (readers, mut standby): (Vec<_>, Vec<_>) = view.others().partition(|node| {
+        !view.in_maintenance(node) && (readable(view, node) || readable_without_primary(view, node, lost))
+    });
     // A primary that is also in `standby` is lost. It stays `writable`, because its epoch is open and it may return.
     standby.extend(view.state.primary.as_ref().filter(|_| lost));
     RouteTable {
@@ -37,13 +37,13 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         epoch: view.epoch(),
         index: view.state.index,
         revision: 0,
-        writable: leader(Phase::Open),
+        writable: primary_in_phase(Phase::Open),
         // Connecting to the candidate early saves a millisecond, but one more table for ten thousand routers costs a
         // hundred.
-        elected: leader(Phase::Elected).filter(|_| !nobody_waits),
+        elected: primary_in_phase(Phase::Elected).filter(|_| !lazy_confirmation),
         readable: readers.into_iter().filter_map(endpoint).collect(),
         standby: standby.into_iter().filter_map(endpoint).collect(),
-        nobody_waits,
+        nobody_waits: lazy_confirmation,
     }
 }
 
@@ -73,7 +73,7 @@ fn failover_is_held(view: &View<'_>) -> bool {
 }
 
 /// Whether a replica serves reads without a primary. It must have applied its relay log, so that no reader's lock delays a promotion.
-fn survives(view: &View<'_>, node: &NodeId, primary_lost: bool) -> bool {
+fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) -> bool {
     let Some(report) = view.fresh(node) else {
         return false;
     };

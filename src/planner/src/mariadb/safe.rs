@@ -18,41 +18,41 @@
 use quorate_model::mariadb::{Evidence, Gtid, Phase, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, NodeId};
 
-use super::given_up::given_up;
-use super::ground::{Ground, Grounds, Kind, member_position};
+use super::accepted_loss::prove_with_accepted_loss;
+use super::proof::{ProofKind, SafetyProof, SafetyProofs, member_position};
 use super::seed;
 use super::view::{View, facts, ms, revoked};
 
 /// The proofs that hold now. There are none outside the revoking phase.
-pub(crate) fn grounds(view: &View<'_>) -> Grounds {
-    let mut grounds = Grounds::default();
+pub(crate) fn safety_proofs(view: &View<'_>) -> SafetyProofs {
+    let mut safety_proofs = SafetyProofs::default();
     if view.state.phase != Phase::Revoking {
-        return grounds;
+        return safety_proofs;
     }
     if view.state.timeline.terms().is_empty() {
         match seed::find(view) {
-            Ok(None) => pristine(view, &mut grounds),
-            Ok(Some((seed, holder))) => seeded(view, seed, holder, &mut grounds),
-            Err(why) => grounds.missing.push(why),
+            Ok(None) => pristine(view, &mut safety_proofs),
+            Ok(Some((seed, holder))) => seeded(view, seed, holder, &mut safety_proofs),
+            Err(why) => safety_proofs.missing.push(why),
         }
-        return grounds;
+        return safety_proofs;
     }
-    frozen(view, &mut grounds);
-    ack_set_revoked(view, &mut grounds);
-    dead(view, &mut grounds);
-    given_up(view, &mut grounds);
-    grounds
+    frozen(view, &mut safety_proofs);
+    ack_set_revoked(view, &mut safety_proofs);
+    dead(view, &mut safety_proofs);
+    prove_with_accepted_loss(view, &mut safety_proofs);
+    safety_proofs
 }
 
-fn ack_set_revoked(view: &View<'_>, grounds: &mut Grounds) {
+fn ack_set_revoked(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     if view.state.ack_set.is_empty() {
         let missing = "the old primary: the ack set was empty, so it may be the only node with its acknowledged writes";
-        grounds.missing.push(missing.to_owned());
+        safety_proofs.missing.push(missing.to_owned());
         return;
     }
     let mut floors = Vec::new();
     let mut evidence = Vec::new();
-    let before = grounds.missing.len();
+    let before = safety_proofs.missing.len();
     for member in view.state.ack_set.keys() {
         match member_position(view, member) {
             // Its last received transaction is errant, so it received and acknowledged nothing in any later term. The
@@ -71,56 +71,56 @@ fn ack_set_revoked(view: &View<'_>, grounds: &mut Grounds) {
                 ));
                 floors.push((member.clone(), received.clone()));
             }
-            Err(why) => grounds.missing.push(why),
+            Err(why) => safety_proofs.missing.push(why),
         }
     }
-    if grounds.missing.len() == before {
-        grounds.holding.push(Ground {
-            kind: Kind::Revoked,
+    if safety_proofs.missing.len() == before {
+        safety_proofs.holding.push(SafetyProof {
+            kind: ProofKind::Revoked,
             floors,
             evidence,
         });
     }
 }
 
-fn dead(view: &View<'_>, grounds: &mut Grounds) {
+fn dead(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
     let Some(report) = view.report(old) else {
-        grounds
+        safety_proofs
             .missing
             .push(format!("or the end of the binlog of {old}, which has not reported"));
         return;
     };
-    let harmless = report.promised >= view.epoch()
+    let is_fenced = report.promised >= view.epoch()
         && view.known_directory(report)
         && (matches!(report.server, ServerState::Down { .. }) || revoked(report, view.epoch()));
     // A commit is fully flushed before it is acknowledged (docs/decisions/mariadb-durability.md), so recovery truncates
     // no acknowledged write. This is not used with an ack set: a member may have received more, and clients may have
     // read that.
-    let is_alone = view.state.ack_set.is_empty() && revoked(report, view.epoch());
-    let recovered = facts(report).filter(|_| is_alone).map(|facts| &facts.received);
+    let is_only_copy = view.state.ack_set.is_empty() && revoked(report, view.epoch());
+    let recovered = facts(report).filter(|_| is_only_copy).map(|facts| &facts.received);
     // Both ends are valid proofs. Commits that waited for an acknowledgement are in the dead binlog but are truncated
     // at restart, so no node may ever reach the first end.
     let ends = report.final_binlog.iter().chain(recovered);
-    let ends = ends.filter(|end| harmless && end.covers(&view.state.required));
-    let before = grounds.holding.len();
-    grounds.holding.extend(ends.map(|end| Ground {
-        kind: Kind::Dead,
+    let ends = ends.filter(|end| is_fenced && end.covers(&view.state.required));
+    let before = safety_proofs.holding.len();
+    safety_proofs.holding.extend(ends.map(|end| SafetyProof {
+        kind: ProofKind::Dead,
         floors: vec![(old.clone(), end.clone())],
         evidence: vec![Evidence::new(
             old,
             format!("promised epoch {}, server dead, its binlog ends at {end}", view.epoch()),
         )],
     }));
-    if grounds.holding.len() == before {
+    if safety_proofs.holding.len() == before {
         let missing = format!("or proof of the end of the binlog of {old}, the old primary");
-        grounds.missing.push(missing);
+        safety_proofs.missing.push(missing);
     }
 }
 
-fn frozen(view: &View<'_>, grounds: &mut Grounds) {
+fn frozen(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     if !is_switchover(view) {
         return;
     }
@@ -132,21 +132,21 @@ fn frozen(view: &View<'_>, grounds: &mut Grounds) {
     };
     match &report.progress {
         Progress::Frozen { epoch, position } if *epoch == view.epoch() && report.promised >= *epoch => {
-            grounds.holding.push(Ground {
-                kind: Kind::Frozen,
+            safety_proofs.holding.push(SafetyProof {
+                kind: ProofKind::Frozen,
                 floors: vec![(old.clone(), position.clone())],
                 evidence: vec![Evidence::new(old, format!("commits frozen at {position}"))],
             });
         }
-        _ => grounds.missing.push(format!("{old} to freeze its commits")),
+        _ => safety_proofs.missing.push(format!("{old} to freeze its commits")),
     }
 }
 
-fn pristine(view: &View<'_>, grounds: &mut Grounds) {
+fn pristine(view: &View<'_>, safety_proofs: &mut SafetyProofs) {
     let mut evidence = Vec::new();
     for node in view.spec.nodes.keys() {
         match view.report(node) {
-            Some(report) if facts(report).is_some() && !report.pristine => grounds
+            Some(report) if facts(report).is_some() && !report.pristine => safety_proofs
                 .missing
                 .push(format!("{node} has been written to: the first primary must be empty")),
             Some(report) if report.pristine => evidence.push(Evidence::new(node, "initialised and never written to")),
@@ -154,26 +154,26 @@ fn pristine(view: &View<'_>, grounds: &mut Grounds) {
             Some(_) | None => {}
         }
     }
-    if grounds.missing.is_empty() {
-        grounds.holding.push(Ground {
-            kind: Kind::Pristine,
+    if safety_proofs.missing.is_empty() {
+        safety_proofs.holding.push(SafetyProof {
+            kind: ProofKind::Pristine,
             floors: Vec::new(),
             evidence,
         });
     }
 }
 
-fn seeded(view: &View<'_>, seed: Gtid, holder: &NodeId, grounds: &mut Grounds) {
+fn seeded(view: &View<'_>, seed: Gtid, holder: &NodeId, safety_proofs: &mut SafetyProofs) {
     for report in view.spec.nodes.keys().filter_map(|node| view.report(node)) {
         if !report.pristine && facts(report).is_some_and(|facts| facts.binlog_state.only_seed() != Some(seed)) {
-            grounds
+            safety_proofs
                 .missing
                 .push(format!("an operator: {} holds data that was not adopted", report.node));
         }
     }
-    if grounds.missing.is_empty() {
-        grounds.holding.push(Ground {
-            kind: Kind::Seeded,
+    if safety_proofs.missing.is_empty() {
+        safety_proofs.holding.push(SafetyProof {
+            kind: ProofKind::Seeded,
             floors: vec![(holder.clone(), [seed].into_iter().collect())],
             evidence: vec![Evidence::new(holder, format!("holds the adopted data, {seed}"))],
         });
@@ -189,7 +189,7 @@ pub(crate) fn is_switchover(view: &View<'_>) -> bool {
 }
 
 /// Returns the node's facts if this proof allows its election, or the reason why not.
-pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Result<&'a ServerFacts, String> {
+pub(crate) fn check_safe<'a>(view: &View<'a>, node: &NodeId, proof: &SafetyProof) -> Result<&'a ServerFacts, String> {
     let Some(report) = view.fresh(node) else {
         return Err(format!("{node} is silent for {}", ms(view.silence(node))));
     };
@@ -202,10 +202,10 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
     if !view.known_directory(report) {
         return Err(format!("the data directory of {node} is not the registered one"));
     }
-    let still = revoked(report, view.epoch());
+    let is_revoked = revoked(report, view.epoch());
     let follows = matches!(report.progress, Progress::Following { .. }) && report.vouch;
-    let may_follow = ground.kind == Kind::Frozen && Some(node) != view.state.deposed.as_ref();
-    let fits = still || (may_follow && follows);
+    let may_follow = proof.kind == ProofKind::Frozen && Some(node) != view.state.deposed.as_ref();
+    let fits = is_revoked || (may_follow && follows);
     if !fits {
         return Err(format!("{node} is not revoked for epoch {} yet", view.epoch()));
     }
@@ -219,7 +219,7 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
     {
         return Err(format!("{node} can never apply its relay log: {error}"));
     }
-    if ground.kind != Kind::GivenUp && !facts.received.covers(&view.state.required) {
+    if proof.kind != ProofKind::LossAccepted && !facts.received.covers(&view.state.required) {
         let agreed = &view.state.required;
         return Err(if facts.received.is_empty() {
             format!("{node} is empty")
@@ -227,10 +227,10 @@ pub(crate) fn safe<'a>(view: &View<'a>, node: &NodeId, ground: &Ground) -> Resul
             format!("{node} has {}, less than the agreed {agreed}", facts.received)
         });
     }
-    if ground.kind == Kind::Pristine && !report.pristine {
+    if proof.kind == ProofKind::Pristine && !report.pristine {
         return Err(format!("{node} has been written to"));
     }
-    for (source, floor) in &ground.floors {
+    for (source, floor) in &proof.floors {
         if !facts.received.covers(floor) {
             let has = &facts.received;
             return Err(if source == node {

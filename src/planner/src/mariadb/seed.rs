@@ -8,7 +8,7 @@ use quorate_model::mariadb::{Gtid, Rebuild, Task};
 use quorate_model::{Change, NodeId};
 
 use super::draft::Draft;
-use super::versions::unlike;
+use super::versions::version_mismatch;
 use super::view::{View, facts};
 
 /// The seed that a node holds, if it holds nothing else.
@@ -79,7 +79,7 @@ fn order(view: &View<'_>, node: &NodeId, rebuild: &Rebuild, seed: Gtid, draft: &
     let (source, spec) = holders
         .min_by_key(|(other, _)| (Some(*other) != current, view.fresh(other).is_none()))
         .ok_or("a running node with the adopted data")?;
-    if let Some(why) = unlike(view, node, source) {
+    if let Some(why) = version_mismatch(view, node, source) {
         return Err(why);
     }
     let task = Task::Rebuild {

@@ -9,9 +9,9 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, ServerState};
 
 use super::forecast;
-use super::needs::need;
+use super::needs::rebuild_need;
 use super::stream::streams;
-use super::versions::unlike;
+use super::versions::version_mismatch;
 use super::view::{View, facts, ms};
 
 /// A replica with more lag would provide a stale copy.
@@ -19,34 +19,34 @@ const LAG_MAX_MS: u64 = 5_000;
 /// A running copy waits this long for a silent source before it restarts from another one.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
-/// The node to copy from. `named` is the operator's choice, and is binding. `present` is the source of a running copy,
+/// The node to copy from. `named` is the operator's choice, and is binding. `current` is the source of a running copy,
 /// which is kept if possible.
 pub(crate) fn choose<'a>(
     view: &View<'a>,
     node: &NodeId,
     named: Option<&NodeId>,
-    present: Option<&NodeId>,
+    current: Option<&NodeId>,
 ) -> Result<&'a NodeId, String> {
     let declared = |node: &NodeId| view.spec.nodes.get_key_value(node).map(|(node, _)| node);
-    if let Some(present) = present.filter(|present| named.is_none_or(|named| named == *present))
-        && let Some(present) = declared(present)
-        && goes_on(view, present)
+    if let Some(current) = current.filter(|current| named.is_none_or(|named| named == *current))
+        && let Some(current) = declared(current)
+        && can_continue(view, current)
     {
-        return Ok(present);
+        return Ok(current);
     }
     if let Some(named) = named {
         let source = declared(named).ok_or_else(|| format!("{named}, which is not declared"))?;
-        return fit(view, node, source).map(|()| source);
+        return check_source(view, node, source).map(|()| source);
     }
-    let mut whys = Vec::new();
+    let mut reasons = Vec::new();
     let mut sources = Vec::new();
     for source in view.spec.nodes.keys().filter(|source| *source != node) {
-        match fit(view, node, source) {
+        match check_source(view, node, source) {
             Ok(()) => sources.push(source),
-            Err(why) => whys.push(why),
+            Err(why) => reasons.push(why),
         }
     }
-    let successor = forecast::able(view).successor;
+    let successor = forecast::base_forecast(view).successor;
     sources.sort_by_key(|source| {
         let priority = view
             .spec
@@ -63,11 +63,11 @@ pub(crate) fn choose<'a>(
             *source,
         )
     });
-    sources.first().copied().ok_or_else(|| whys.join("; "))
+    sources.first().copied().ok_or_else(|| reasons.join("; "))
 }
 
 /// Whether a running copy may continue from `source`, even if its role has changed.
-fn goes_on(view: &View<'_>, source: &NodeId) -> bool {
+fn can_continue(view: &View<'_>, source: &NodeId) -> bool {
     let Some(report) = view.report(source).filter(|report| view.known_directory(report)) else {
         return false;
     };
@@ -79,7 +79,7 @@ fn goes_on(view: &View<'_>, source: &NodeId) -> bool {
 }
 
 /// Checks that a new copy may start from `source`.
-fn fit(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
+fn check_source(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
     if source == node {
         return Err(format!("{node} cannot be copied from itself"));
     }
@@ -92,7 +92,7 @@ fn fit(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
     if !view.known_directory(report) || !view.errant(facts).is_empty() {
         return Err(format!("{source} is not on the agreed history"));
     }
-    if let Some(why) = unlike(view, node, source) {
+    if let Some(why) = version_mismatch(view, node, source) {
         return Err(why);
     }
     if view.state.phase != Phase::Open {
@@ -107,7 +107,7 @@ fn fit(view: &View<'_>, node: &NodeId, source: &NodeId) -> Result<(), String> {
             .then_some(())
             .ok_or_else(|| format!("{source} does not serve yet"));
     }
-    if view.state.rebuilds.contains_key(source) || need(view, source).is_some() {
+    if view.state.rebuilds.contains_key(source) || rebuild_need(view, source).is_some() {
         return Err(format!("{source} needs a rebuild itself"));
     }
     if let Some(why) = view.hangs(source) {

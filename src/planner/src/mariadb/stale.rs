@@ -10,9 +10,9 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{Moment, NodeId};
 
+use super::remediation::names;
 use super::verdict::verdict;
 use super::view::{View, facts};
-use super::way_out::names;
 
 const NOT_KNOWN: &str = "it is not known whether writes are acknowledged";
 const ASK_ANOTHER: &str = "ask another supervisor (`--api`)";
@@ -23,7 +23,7 @@ const ASK_ANOTHER: &str = "ask another supervisor (`--api`)";
 /// `declared` is used while the log has no declaration. Do not call this on a leader with a quorum, whose log is the
 /// latest.
 #[must_use]
-pub fn if_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now: Moment) -> Option<Plan> {
+pub fn plan_if_log_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now: Moment) -> Option<Plan> {
     let spec = state.spec.as_ref().unwrap_or(declared);
     let view = View { state, seen, now, spec };
     let reports = spec.nodes.keys().filter_map(|node| view.report(node));
@@ -65,7 +65,7 @@ pub fn if_behind(state: &State, declared: &ClusterSpec, seen: &Observations, now
 /// On a supervisor without a quorum, replaces "blocked" with "unknown" if the nodes that do not report to it could be
 /// serving.
 #[must_use]
-pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<Blocked> {
+pub fn unknown_without_quorum(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Option<Blocked> {
     let me = &seen.observer;
     let Some(view) = View::new(state, seen, now) else {
         return seen.agents.is_empty().then(|| Blocked {
@@ -76,12 +76,12 @@ pub fn doubt(plan: &Plan, state: &State, seen: &Observations, now: Moment) -> Op
     };
     let blocked = plan.blocked.as_ref().filter(|blocked| !blocked.unknown)?;
     let nodes = view.spec.nodes.keys();
-    let unheard: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
+    let silent_nodes: Vec<&NodeId> = nodes.filter(|node| view.fresh(node).is_none()).collect();
     // Two nodes can commit: a primary and a replica that acknowledges.
-    (unheard.len() >= 2).then(|| Blocked {
+    (silent_nodes.len() >= 2).then(|| Blocked {
         why: format!(
             "{NOT_KNOWN}: supervisor {me} has no quorum and has no report from {}, which may have continued with the other supervisors",
-            names(&unheard)
+            names(&silent_nodes)
         ),
         remedy: Some(match &blocked.remedy {
             Some(remedy) => format!("{ASK_ANOTHER}. If they are down: {remedy}"),
@@ -107,7 +107,7 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
             ..judged
         };
     };
-    let (role, says) = match &report.progress {
+    let (role, activity) = match &report.progress {
         Progress::Serving { epoch } => (NodeRole::Primary, format!("serves epoch {epoch}")),
         Progress::Following { epoch, source } => (NodeRole::Replica, format!("follows {source} in epoch {epoch}")),
         _ => (NodeRole::None, format!("has promised epoch {}", report.promised)),
@@ -116,7 +116,7 @@ fn as_reported(view: &View<'_>, node: &NodeId) -> NodeVerdict {
         role,
         state: NodeState::Unknown,
         stuck: None,
-        note: format!("its agent reports that it {says}"),
+        note: format!("its agent reports that it {activity}"),
         ..judged
     }
 }

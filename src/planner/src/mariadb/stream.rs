@@ -37,17 +37,17 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
 
 /// Why the agent persistently fails to make its node a replica. It would fail with any other primary too.
 pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
-    let ailment = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
-    match &ailment.kind {
-        Ailing::Stuck { why } if ailment.last.since(ailment.since) >= FAILING_MIN => Some(why.text.as_str()),
+    let fault = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
+    match &fault.kind {
+        Ailing::Stuck { why } if fault.last.since(fault.since) >= FAILING_MIN => Some(why.text.as_str()),
         Ailing::Stuck { .. } | Ailing::Replication { .. } | Ailing::Starting { .. } => None,
     }
 }
 
 /// Whether no other member can acknowledge. A node with a local change or an older version then does so until one can:
 /// it stores received transactions safely, and without it all writes would wait.
-pub(crate) fn needed(view: &View<'_>, node: &NodeId) -> bool {
-    let starting = view.in_phase() < view.policy().replica_patience;
+pub(crate) fn is_only_acknowledger(view: &View<'_>, node: &NodeId) -> bool {
+    let starting = view.time_in_phase() < view.policy().replica_patience;
     !view
         .state
         .ack_set

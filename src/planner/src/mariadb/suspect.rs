@@ -11,20 +11,20 @@ use quorate_model::mariadb::{AgentReport, Evidence, Progress, ServerState};
 use quorate_model::{Cause, Moment, NodeId};
 
 use super::draft::Draft;
-use super::reach::{UNREACHED_FOR, is_alternative, unreached_since};
+use super::reachability::{UNREACHABLE_GRACE, is_reachable_alternative, unreachable_since};
 use super::view::{View, facts, ms};
 
 /// After this multiple of `stuck_commit`, commits that every member has received are waiting for a lost
 /// acknowledgement. Replicas never resend one.
-const UNACKNOWLEDGED_TIMES: u32 = 5;
+const LOST_ACK_FACTOR: u32 = 5;
 
 /// A stream counts as silent after this fraction of the threshold, which already includes the heartbeat interval of 250
 /// ms.
-const STREAM_SILENT: (u32, u32) = (2, 3);
+const STREAM_SILENT_FRACTION: (u32, u32) = (2, 3);
 
 /// A replica that hung or had a full disk gets this long to resume receiving before the primary is suspected. It may
 /// need a restart.
-const RECOVERY: Duration = Duration::from_secs(5);
+const REPLICA_RECOVERY_GRACE: Duration = Duration::from_secs(5);
 
 /// A suspected failure of the primary or the elected candidate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,21 +62,21 @@ impl Suspicion {
 pub(crate) fn primary(view: &View<'_>, draft: &mut Draft) -> Option<Suspicion> {
     let primary = view.state.primary.as_ref()?;
     if let Some(report) = view.fresh(primary)
-        && let Some(fact) = ended(view, report)
+        && let Some(fact) = proof_of_death(view, report)
     {
         return Some(Suspicion::proven(Cause::PrimaryDown, primary, fact, view.now));
     }
-    reset(view, primary)
+    link_reset_evidence(view, primary)
         .or_else(|| silent(view, primary, draft))
-        .map(|evidence| Suspicion::new(Cause::PrimarySilent, evidence, view.last_heard(primary)))
-        .or_else(|| cut_off(view, primary))
-        .or_else(|| disk(view, primary))
+        .map(|evidence| Suspicion::new(Cause::PrimarySilent, evidence, view.last_report_at(primary)))
+        .or_else(|| replication_cut(view, primary))
+        .or_else(|| disk_stalled(view, primary))
 }
 
 /// Why the primary's own report proves that its term has ended, if it does.
-fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
+fn proof_of_death(view: &View<'_>, report: &AgentReport) -> Option<String> {
     match &report.server {
-        ServerState::Down { exit } => return Some(down(exit.as_deref())),
+        ServerState::Down { exit } => return Some(describe_exit(exit.as_deref())),
         ServerState::Starting => return Some("its server was restarted".to_owned()),
         ServerState::Running { .. } => {}
     }
@@ -98,7 +98,7 @@ fn ended(view: &View<'_>, report: &AgentReport) -> Option<String> {
     }
 }
 
-pub(super) fn down(exit: Option<&str>) -> String {
+pub(super) fn describe_exit(exit: Option<&str>) -> String {
     exit.map_or_else(
         || "its server is not running".to_owned(),
         |exit| format!("its server exited: {exit}"),
@@ -107,25 +107,25 @@ pub(super) fn down(exit: Option<&str>) -> String {
 
 /// Evidence that the agent died, and its server with it: its link was reset, and the replicas or another supervisor
 /// confirm the loss.
-pub(super) fn reset(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
+pub(super) fn link_reset_evidence(view: &View<'_>, node: &NodeId) -> Option<Vec<Evidence>> {
     let link = view.seen.links.get(node).filter(|link| !link.connected && link.reset)?;
     let mut evidence = vec![Evidence::new(
         &view.seen.observer,
         format!("the link to {node} broke {} ago", ms(view.now.since(link.since))),
     )];
     let since = |replica: &&NodeId| view.seen.agents.get(*replica).is_some_and(|seen| seen.at >= link.since);
-    let heard: Vec<&NodeId> = view.others().filter(since).collect();
-    let without: Vec<&NodeId> = heard
+    let reporting: Vec<&NodeId> = view.others().filter(since).collect();
+    let without: Vec<&NodeId> = reporting
         .iter()
         .filter(|replica| view.stream_silence(replica).is_none())
         .copied()
         .collect();
-    if !heard.is_empty() && without.len() * 2 > heard.len() {
+    if !reporting.is_empty() && without.len() * 2 > reporting.len() {
         let fact = format!("its stream from {node} ended");
         evidence.extend(without.into_iter().map(|replica| Evidence::new(replica, fact.clone())));
         return Some(evidence);
     }
-    if without.len() < heard.len() {
+    if without.len() < reporting.len() {
         // A replica reported an open stream after the reset, so the agent is alive.
         return None;
     }
@@ -146,9 +146,12 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         draft.hold(what, "another supervisor to confirm the failure", None);
         return None;
     };
-    let mut evidence = vec![here(view, primary, threshold), there(&voter.voter, primary, silence)];
+    let mut evidence = vec![
+        local_silence_evidence(view, primary, threshold),
+        peer_silence_evidence(&voter.voter, primary, silence),
+    ];
     let replicas: Vec<&NodeId> = view.others().filter(|node| view.fresh(node).is_some()).collect();
-    let streams_silent = threshold * STREAM_SILENT.0 / STREAM_SILENT.1;
+    let streams_silent = threshold * STREAM_SILENT_FRACTION.0 / STREAM_SILENT_FRACTION.1;
     let cut: Vec<&NodeId> = replicas
         .iter()
         .filter(|node| view.stream_silence(node).is_none_or(|silence| silence > streams_silent))
@@ -176,9 +179,9 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
         return Some(evidence);
     }
     // Replication may use a separate network. A silent primary cannot switch over, so this needs a failover.
-    let is_another_reached = replicas.iter().any(|node| is_alternative(view, node));
-    if let Some(since) = unreached_since(view, primary).filter(|_| is_another_reached) {
-        let due = since.after(UNREACHED_FOR);
+    let is_another_reached = replicas.iter().any(|node| is_reachable_alternative(view, node));
+    if let Some(since) = unreachable_since(view, primary).filter(|_| is_another_reached) {
+        let due = since.after(UNREACHABLE_GRACE);
         if view.now < due {
             draft.hold(
                 what,
@@ -204,7 +207,7 @@ fn silent(view: &View<'_>, primary: &NodeId, draft: &mut Draft) -> Option<Vec<Ev
     None
 }
 
-pub(super) fn here(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evidence {
+pub(super) fn local_silence_evidence(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evidence {
     Evidence::new(
         &view.seen.observer,
         format!(
@@ -215,7 +218,11 @@ pub(super) fn here(view: &View<'_>, node: &NodeId, threshold: Duration) -> Evide
     )
 }
 
-pub(super) fn there(voter: &quorate_model::SupervisorId, node: &NodeId, silence: Option<Duration>) -> Evidence {
+pub(super) fn peer_silence_evidence(
+    voter: &quorate_model::SupervisorId,
+    node: &NodeId,
+    silence: Option<Duration>,
+) -> Evidence {
     let fact = silence.map_or_else(
         || format!("no report ever received from {node}"),
         |silence| format!("nothing from {node} for {}", ms(silence)),
@@ -225,7 +232,7 @@ pub(super) fn there(voter: &quorate_model::SupervisorId, node: &NodeId, silence:
 
 /// The primary reports, but its commits hang and no ack set member has received anything for as long, or an
 /// acknowledgement was lost. While a member still receives, for example a large transaction, the primary is only slow.
-fn cut_off(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
+fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     let report = view.fresh(primary)?;
     let stuck = report.probes.commit_stuck;
     if stuck < view.policy().stuck_commit || view.state.ack_set.is_empty() {
@@ -242,7 +249,7 @@ fn cut_off(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
         .map(|node| Some(Evidence::new(node, severed(view, primary, node)?)))
         .collect();
     let members = severed.or_else(|| {
-        if stuck < view.policy().stuck_commit.saturating_mul(UNACKNOWLEDGED_TIMES) {
+        if stuck < view.policy().stuck_commit.saturating_mul(LOST_ACK_FACTOR) {
             return None;
         }
         let end = facts(report).filter(|facts| facts.waiting_commits > 0)?;
@@ -271,14 +278,13 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
             .seen
             .stuck
             .get(node)
-            .is_some_and(|at| view.now.since(*at) < RECOVERY)
+            .is_some_and(|at| view.now.since(*at) < REPLICA_RECOVERY_GRACE)
     {
         return None;
     }
     match report.source_silence {
-        Some(silence) => {
-            (silence >= limit && view.quiet(node)).then(|| format!("nothing from {primary} for {}", ms(silence)))
-        }
+        Some(silence) => (silence >= limit && view.is_stream_idle(node))
+            .then(|| format!("nothing from {primary} for {}", ms(silence))),
         None => {
             // The timer restarts when its server runs again.
             let since = match report.server {
@@ -291,7 +297,7 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
     }
 }
 
-fn disk(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
+fn disk_stalled(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     let why = view.bad_disk(primary)?;
     let stalled = view.fresh(primary)?.probes.disk_stalled;
     Some(Suspicion::new(

@@ -13,9 +13,9 @@ use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
 use super::elect::rank;
-use super::forecast::there;
-use super::reach::unreachable;
-use super::readiness::{lock, obstacle};
+use super::forecast::available_facts;
+use super::reachability::unreachable;
+use super::readiness::{blocking_lock, obstacle};
 use super::refused::Refused;
 use super::safe::is_switchover;
 use super::versions::too_new;
@@ -98,25 +98,25 @@ pub(crate) fn precheck<'a>(view: &View<'a>, target: Option<&NodeId>) -> Result<&
             Ok(_) => Ok(node),
             Err(why) => {
                 let usual = "fix that, or wait until it has caught up and can be reached";
-                let first = lock(view, node).map_or(usual, |it| &it.remedy);
+                let first = blocking_lock(view, node).map_or(usual, |it| &it.remedy);
                 Err(Refused::new(why, format!("{first}, or name another node")))
             }
         };
     }
-    let mut whys = Vec::new();
+    let mut reasons = Vec::new();
     let mut fit: Vec<(&NodeId, &ServerFacts)> = Vec::new();
     for node in view.others() {
         match caught_up(view, primary, node) {
-            _ if view.in_maintenance(node) => whys.push(format!("{node} is in maintenance")),
+            _ if view.in_maintenance(node) => reasons.push(format!("{node} is in maintenance")),
             Ok(facts) => fit.push((node, facts)),
-            Err(why) => whys.push(why),
+            Err(why) => reasons.push(why),
         }
     }
     fit.retain(|(node, _)| view.spec.nodes.get(*node).is_some_and(|spec| spec.priority > 0));
     fit.sort_by_key(|(node, facts)| rank(view, node, facts));
     fit.first().map(|(node, _)| *node).ok_or_else(|| {
         Refused::new(
-            format!("no replica could take over: {}", whys.join("; ")),
+            format!("no replica could take over: {}", reasons.join("; ")),
             "fix that first: a replica must run, have caught up, and be reached by the routers",
         )
     })
@@ -165,11 +165,14 @@ fn caught_up<'a>(view: &View<'a>, primary: &NodeId, node: &NodeId) -> Result<&'a
     if let Some(why) = too_new(view, node) {
         return Err(why);
     }
-    if let Some(lock) = lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
+    if let Some(lock) = blocking_lock(view, node).filter(|_| !facts.applied.covers(&facts.received)) {
         return Err(format!("{node} is behind: {}", lock.problem));
     }
     // If there is no other replica, the old primary must acknowledge its successor's writes.
-    let has_witness = view.degrades() || view.others().any(|other| other != node && there(view, other).is_some());
+    let has_witness = view.allows_unprotected()
+        || view
+            .others()
+            .any(|other| other != node && available_facts(view, other).is_some());
     if let Some(why) = view.bad_disk(primary).filter(|_| !has_witness) {
         return Err(format!(
             "no replica could acknowledge the writes of {node}: no other replica is reachable, and {primary} is stuck: {why}"
@@ -242,7 +245,7 @@ fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
         return None;
     };
     let clients_out = report.promised >= view.epoch() && !matches!(report.door, DoorState::Open { .. });
-    let read_since = view.in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
+    let read_since = view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
     let replicated = view.state.ack_set.keys().any(|member| {
         view.report(member)
             .and_then(super::view::facts)
@@ -258,11 +261,11 @@ pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draf
     let Some(old) = view.state.deposed.as_ref() else {
         return;
     };
-    let said = format!(
+    let reason = format!(
         "switchover aborted ({why}): it remains primary under epoch {} with everything up to {bound}",
         view.epoch()
     );
-    draft.because(old, said.clone());
+    draft.because(old, reason.clone());
     draft.change(Change::Elect {
         epoch: view.epoch(),
         candidate: old.clone(),
@@ -270,6 +273,6 @@ pub(crate) fn abort(view: &View<'_>, bound: GtidSet, why: &str, draft: &mut Draf
         // The old members were not revoked, so they can still acknowledge.
         ack_set: view.state.ack_set.clone(),
         positions: [(old.clone(), bound)].into(),
-        evidence: vec![Evidence::new(old, said)],
+        evidence: vec![Evidence::new(old, reason)],
     });
 }

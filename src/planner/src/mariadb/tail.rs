@@ -10,8 +10,8 @@ use std::time::Duration;
 use quorate_model::NodeId;
 use quorate_model::mariadb::{AgentReport, ExitKind, Gtid, GtidSet, HISTORY_DOMAIN, Phase, ServerState};
 
-use super::ground::{Kind, member_position};
-use super::safe::grounds;
+use super::proof::{ProofKind, member_position};
+use super::safe::safety_proofs;
 use super::view::{View, facts};
 
 /// A crashed server waits this long for its successor, because crash recovery competes for shared disks and CPUs. This
@@ -22,8 +22,8 @@ const AFTER_CLIENTS: Duration = Duration::from_millis(150);
 
 /// The position up to which the crashed server of `node` keeps its binlog; none if it is not known yet, or no tail is
 /// in question.
-pub(crate) fn kept(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
-    if is_replaced_now(view, node) {
+pub(crate) fn binlog_to_keep(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
+    if yields_to_successor(view, node) {
         return None;
     }
     let report = view.report(node).filter(|report| view.known_directory(report))?;
@@ -31,7 +31,7 @@ pub(crate) fn kept(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
     if !matches!(report.server, ServerState::Down { .. }) {
         return None;
     }
-    if is_shared(view, node, end) {
+    if is_fully_replicated(view, node, end) {
         return Some(end.clone());
     }
     let server = view.state.nodes.get(node)?.server_id;
@@ -52,18 +52,18 @@ pub(crate) fn kept(view: &View<'_>, node: &NodeId) -> Option<GtidSet> {
 }
 
 /// Whether to delay the restart for a successor that is being promoted or has just opened, and does not need this node.
-fn is_replaced_now(view: &View<'_>, node: &NodeId) -> bool {
+fn yields_to_successor(view: &View<'_>, node: &NodeId) -> bool {
     let runs = |other: &&NodeId| *other != node && view.fresh(other).and_then(facts).is_some();
     let wait = if view.state.phase < Phase::Open {
         AFTER_SUCCESSOR
     } else {
         AFTER_CLIENTS
     };
-    view.in_phase() < wait && view.spec.nodes.keys().filter(runs).count() >= 2
+    view.time_in_phase() < wait && view.spec.nodes.keys().filter(runs).count() >= 2
 }
 
 /// Whether a vouching ack set member has received the whole binlog.
-fn is_shared(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
+fn is_fully_replicated(view: &View<'_>, node: &NodeId, end: &GtidSet) -> bool {
     let mut members = view.state.ack_set.iter().filter(|(member, _)| *member != node);
     let holds = |received: &GtidSet| received.covers(end);
     view.state.timeline.errant(end).is_empty()
@@ -101,8 +101,8 @@ fn received_of_open_term(view: &View<'_>) -> Option<u64> {
     if view.state.phase != Phase::Revoking {
         return None;
     }
-    let grounds = grounds(view).holding;
-    let revoked = grounds.iter().find(|ground| ground.kind == Kind::Revoked)?;
+    let grounds = safety_proofs(view).holding;
+    let revoked = grounds.iter().find(|proof| proof.kind == ProofKind::Revoked)?;
     let floors = revoked.floors.iter().map(|(_, floor)| floor);
     floors
         .chain([&view.state.required])

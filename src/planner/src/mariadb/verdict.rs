@@ -118,7 +118,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
         return (NodeState::Stuck, why);
     }
     if view.state.primary.as_ref() == Some(node) {
-        return leading(view, report);
+        return primary_condition(view, report);
     }
     if holds_up_the_election(view, report) {
         let note = "its data directory was replaced: it no longer has the writes that it acknowledged";
@@ -130,7 +130,7 @@ fn condition(view: &View<'_>, node: &NodeId, report: &AgentReport) -> (NodeState
     if let Some(why) = outdated(view, node) {
         return (NodeState::Joining, why);
     }
-    replicating(view, node, report, facts)
+    replica_condition(view, node, report, facts)
 }
 
 /// Whether an ack set member's directory was replaced, while the election needs the old directory's position.
@@ -140,7 +140,7 @@ fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
 }
 
 /// The condition of a replica whose server and data are sound.
-fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &ServerFacts) -> (NodeState, String) {
+fn replica_condition(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &ServerFacts) -> (NodeState, String) {
     let streams = streams(view, node);
     if !streams && facts.applier && facts.unappliable.is_none() && is_leaderless(view) {
         return (NodeState::Joining, "waits for a primary".to_owned());
@@ -152,7 +152,7 @@ fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &Ser
     if let Progress::Stuck { why, .. } = &report.progress {
         return (NodeState::Stuck, why.text.clone());
     }
-    if let Some(error) = stopped(view, node).filter(|_| !streams || !facts.applier) {
+    if let Some(error) = persistent_replication_error(view, node).filter(|_| !streams || !facts.applier) {
         return (NodeState::Stuck, error);
     }
     if !streams {
@@ -166,7 +166,7 @@ fn replicating(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &Ser
         return (NodeState::Lagging, why);
     }
     match facts.lag_ms {
-        Some(lag) if lag > LAG_MAX_MS && lacks_something(view, facts) => (NodeState::Lagging, behind(report, lag)),
+        Some(lag) if lag > LAG_MAX_MS && has_backlog(view, facts) => (NodeState::Lagging, behind(report, lag)),
         Some(lag) if lag > LAG_MAX_MS => {
             let since = ms(Duration::from_millis(lag));
             (
@@ -186,7 +186,7 @@ fn is_leaderless(view: &View<'_>) -> bool {
 
 /// Whether the replica has a backlog. Its lag alone does not show that: it is the age of the newest heartbeat, and also
 /// grows while the primary writes none.
-fn lacks_something(view: &View<'_>, theirs: &ServerFacts) -> bool {
+fn has_backlog(view: &View<'_>, theirs: &ServerFacts) -> bool {
     let primary = view.state.primary.as_ref().and_then(|primary| view.report(primary));
     let written = primary.and_then(facts).map(|ours| &ours.binlog_pos);
     // Tolerate one transaction, which may be in the binlog while its commit is blocked.
@@ -207,10 +207,10 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
 }
 
 /// The replication error that has stopped the replica for at least `STUCK_AFTER`.
-pub(crate) fn stopped(view: &View<'_>, node: &NodeId) -> Option<String> {
-    let ailment = view.seen.ailing.get(node)?;
-    match &ailment.kind {
-        Ailing::Replication { error } if view.now.since(ailment.since) >= STUCK_AFTER => Some(error.clone()),
+pub(crate) fn persistent_replication_error(view: &View<'_>, node: &NodeId) -> Option<String> {
+    let fault = view.seen.ailing.get(node)?;
+    match &fault.kind {
+        Ailing::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error.clone()),
         Ailing::Replication { .. } | Ailing::Starting { .. } | Ailing::Stuck { .. } => None,
     }
 }
@@ -236,23 +236,23 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     if let Some(left) = progress.remaining() {
         note.push_str(&format!(", about {} s left", left.as_secs()));
     }
-    if let Some(trouble) = &progress.trouble {
+    if let Some(error) = &progress.trouble {
         let is_past = step != RebuildStep::Waiting;
         note.push_str(if is_past { "; previous attempt: " } else { "; " });
-        note.push_str(trouble);
+        note.push_str(error);
     }
     note
 }
 
 /// The agent's finding that commits are waiting for MariaDB's own retry after a full disk.
-pub(crate) fn asleep(report: &AgentReport) -> Option<&Finding> {
+pub(crate) fn disk_full_wait(report: &AgentReport) -> Option<&Finding> {
     report.finding(Finding::COMMITS_ASLEEP)
 }
 
-fn leading(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
+fn primary_condition(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
     match &report.progress {
         Progress::Serving { epoch } if *epoch == view.epoch() => {
-            if let Some(finding) = asleep(report) {
+            if let Some(finding) = disk_full_wait(report) {
                 return (NodeState::Stuck, finding.problem.clone());
             }
             let locked = report.finding(Finding::COMMITS_LOCKED);

@@ -7,7 +7,7 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::Series;
 
-use super::stream::needed;
+use super::stream::is_only_acknowledger;
 use super::view::View;
 
 /// The major version of a node's server; none until its agent reports it.
@@ -25,11 +25,11 @@ pub(crate) fn older(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<S
 
 /// Why `node` must not replicate from the primary now: its server is older, and another replica can acknowledge.
 pub(crate) fn outdated(view: &View<'_>, node: &NodeId) -> Option<String> {
-    older(view, node, view.state.primary.as_ref()?).filter(|_| !needed(view, node))
+    older(view, node, view.state.primary.as_ref()?).filter(|_| !is_only_acknowledger(view, node))
 }
 
 /// Why `node` cannot use a copy from `source`: a physical backup works only with the major version that made it.
-pub(crate) fn unlike(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
+pub(crate) fn version_mismatch(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
     let (own, theirs) = series(view, node).zip(series(view, source))?;
     (own != theirs).then(|| {
         format!("{source} runs MariaDB {theirs} and {node} {own}: a copy needs the same major version, so upgrade the older one")
@@ -40,6 +40,6 @@ pub(crate) fn unlike(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<
 pub(crate) fn too_new(view: &View<'_>, target: &NodeId) -> Option<String> {
     let mut others = view.others().filter(|node| *node != target).peekable();
     others.peek()?;
-    let whys: Option<Vec<String>> = others.map(|node| older(view, node, target)).collect();
-    whys.map(|whys| whys.join("; "))
+    let reasons: Option<Vec<String>> = others.map(|node| older(view, node, target)).collect();
+    reasons.map(|reasons| reasons.join("; "))
 }

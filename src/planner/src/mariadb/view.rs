@@ -12,10 +12,10 @@ use quorate_model::{Epoch, Moment, NodeId};
 const VOTER_FRESH: Duration = Duration::from_secs(1);
 
 /// A server that has not answered for this long hangs. Its agent polls it several times a second.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+const HANG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A stream counts as idle once consecutive reports have shown that for this long.
-const QUIET_CONFIRMED: Duration = Duration::from_millis(300);
+const IDLE_CONFIRMED_AFTER: Duration = Duration::from_millis(300);
 
 /// The planner's inputs.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ impl<'a> View<'a> {
         self.state.epoch
     }
 
-    pub(crate) fn degrades(&self) -> bool {
+    pub(crate) fn allows_unprotected(&self) -> bool {
         self.state.degrades()
     }
 
@@ -50,7 +50,7 @@ impl<'a> View<'a> {
     }
 
     /// The time since this leader first saw the current epoch and phase.
-    pub(crate) const fn in_phase(&self) -> Duration {
+    pub(crate) const fn time_in_phase(&self) -> Duration {
         self.now.since(self.seen.phase_since)
     }
 
@@ -83,7 +83,7 @@ impl<'a> View<'a> {
     }
 
     /// When the node's agent last reported or, if it never has, when this supervisor became the leader.
-    pub(crate) fn last_heard(&self, node: &NodeId) -> Moment {
+    pub(crate) fn last_report_at(&self, node: &NodeId) -> Moment {
         self.now.before(self.silence(node))
     }
 
@@ -121,11 +121,11 @@ impl<'a> View<'a> {
 
     /// Whether several consecutive reports show an idle stream. A single one may only mean that the agent or this
     /// supervisor was briefly descheduled.
-    pub(crate) fn quiet(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_stream_idle(&self, node: &NodeId) -> bool {
         let Some((since, seen)) = self.seen.quiet.get(node).zip(self.seen.agents.get(node)) else {
             return false;
         };
-        seen.at.since(*since) >= QUIET_CONFIRMED
+        seen.at.since(*since) >= IDLE_CONFIRMED_AFTER
     }
 
     /// Why the node can neither write nor receive: its disk is full, failing or hung.
@@ -135,8 +135,8 @@ impl<'a> View<'a> {
         if stalled < self.policy().stalled_disk {
             return None;
         }
-        let told = report.findings.iter().find(|finding| finding.code.starts_with("disk."));
-        let what = told.map_or("its disk takes no writes", |finding| finding.problem.as_str());
+        let disk_finding = report.findings.iter().find(|finding| finding.code.starts_with("disk."));
+        let what = disk_finding.map_or("its disk takes no writes", |finding| finding.problem.as_str());
         Some(format!("{what}, for {}", ms(stalled)))
     }
 
@@ -151,7 +151,7 @@ impl<'a> View<'a> {
     /// Why the server counts as hung although its agent reports. Its reported positions are then stale.
     pub(crate) fn hangs(&self, node: &NodeId) -> Option<String> {
         self.fresh(node)?;
-        let age = self.answer_age(node).filter(|age| *age >= ANSWERS_WITHIN)?;
+        let age = self.answer_age(node).filter(|age| *age >= HANG_TIMEOUT)?;
         Some(format!("its server has not answered for {}", ms(age)))
     }
 
@@ -196,14 +196,16 @@ impl<'a> View<'a> {
     ) -> Option<(&'a VoterView, Option<Duration>)> {
         self.voters().find_map(|voter| match voter.silence.get(node) {
             Some(silence) => (*silence > threshold).then_some((voter, Some(*silence))),
-            None => self.misses_unheard(voter, node, threshold).then_some((voter, None)),
+            None => self
+                .confirms_never_reported(voter, node, threshold)
+                .then_some((voter, None)),
         })
     }
 
     /// Whether a restarted voter that has had no report from the node can confirm its failure. It must have waited long
     /// enough for a live agent to connect, and at least half of the other live agents must report to it, which rules
     /// out its own network.
-    fn misses_unheard(&self, voter: &VoterView, node: &NodeId, threshold: Duration) -> bool {
+    fn confirms_never_reported(&self, voter: &VoterView, node: &NodeId, threshold: Duration) -> bool {
         let enough = threshold.max(self.policy().silence_cap);
         if voter.unheard.get(node).is_none_or(|waited| *waited <= enough) {
             return false;
@@ -214,12 +216,12 @@ impl<'a> View<'a> {
             .keys()
             .filter(|other| *other != node && self.fresh(other).is_some())
             .collect();
-        let heard = |other: &&&NodeId| {
+        let reporting = |other: &&&NodeId| {
             let silence = voter.silence.get(**other);
             silence.is_some_and(|silence| *silence <= self.threshold(other))
         };
-        let heard = others.iter().filter(heard).count();
-        heard > 0 && heard * 2 >= others.len()
+        let reporting = others.iter().filter(reporting).count();
+        reporting > 0 && reporting * 2 >= others.len()
     }
 }
 
@@ -237,7 +239,7 @@ pub(crate) fn revoked(report: &AgentReport, epoch: Epoch) -> bool {
 }
 
 /// The highest sequence number of a position.
-pub(crate) fn extent(position: &GtidSet) -> u64 {
+pub(crate) fn max_seq(position: &GtidSet) -> u64 {
     position.iter().map(|gtid| gtid.seq).max().unwrap_or_default()
 }
 

@@ -28,20 +28,20 @@ const REPLACED: Duration = Duration::from_secs(5);
 
 /// The findings that have repair steps and whose grace period has ended.
 pub fn due<'a>(found: &'a Examination, due: &'a Due, grace: Grace, now: Moment) -> impl Iterator<Item = &'a Trouble> {
-    let is_due = move |trouble: &&Trouble| due_at(found, due, grace, trouble).is_some_and(|at| at <= now);
+    let is_due = move |finding: &&Trouble| due_at(found, due, grace, finding).is_some_and(|at| at <= now);
     found.troubles.iter().filter(is_due)
 }
 
 /// The end of a finding's grace period; `None` if it has no repair steps.
 #[must_use]
-pub fn due_at(found: &Examination, due: &Due, grace: Grace, trouble: &Trouble) -> Option<Moment> {
-    Some(due.since(trouble.steps())?.after(patience(found, grace, trouble)))
+pub fn due_at(found: &Examination, due: &Due, grace: Grace, finding: &Trouble) -> Option<Moment> {
+    Some(due.since(finding.steps())?.after(grace_period(found, grace, finding)))
 }
 
 /// Whether at least `needed` other supervisors vote for the finding's next steps.
 #[must_use]
-pub fn agree(trouble: &Trouble, others: &[Opinion], needed: usize) -> bool {
-    let steps = trouble.next_steps();
+pub fn agree(finding: &Trouble, others: &[Opinion], needed: usize) -> bool {
+    let steps = finding.next_steps();
     let agreeing = others
         .iter()
         .filter(|other| steps.iter().all(|step| other.steps.contains(step)));
@@ -49,18 +49,18 @@ pub fn agree(trouble: &Trouble, others: &[Opinion], needed: usize) -> bool {
 }
 
 /// How long a finding must persist before it is repaired.
-fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
-    let whole = found.served == usize::from(SLOTS);
-    let alone = found.shards.iter().any(|shard| shard.replicas.is_empty());
-    match trouble.code.as_str() {
+fn grace_period(found: &Examination, grace: Grace, finding: &Trouble) -> Duration {
+    let all_served = found.served == usize::from(SLOTS);
+    let lacks_replica = found.shards.iter().any(|shard| shard.replicas.is_empty());
+    match finding.code.as_str() {
         // A cluster that is being formed receives its slots one master at a time.
         "slots.unowned" => grace.unassigned,
         "node.replaced" => REPLACED,
         // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
         // only if no replacement is pending.
-        "node.ghost" if !alone && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
-        "master.empty" if whole && alone => grace.unassigned,
-        "node.unknown" if whole => FORGOTTEN,
+        "node.ghost" if !lacks_replica && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
+        "master.empty" if all_served && lacks_replica => grace.unassigned,
+        "node.unknown" if all_served => FORGOTTEN,
         "master.alone" => SPARE,
         "replica.barred" => READMITTED,
         "slot.open" => grace.open_slot,
@@ -68,7 +68,7 @@ fn patience(found: &Examination, grace: Grace, trouble: &Trouble) -> Duration {
         "shard.one_host" => MISPLACED,
         // Its master has no second copy until the replica learns the new address.
         "replica.astray" | MAINTENANCE => OUTAGE,
-        _ if trouble.severity == Severity::Critical => OUTAGE,
+        _ if finding.severity == Severity::Critical => OUTAGE,
         _ => grace.harmless,
     }
 }

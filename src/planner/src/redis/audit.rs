@@ -8,7 +8,7 @@ use std::fmt;
 use quorate_model::cluster::Record;
 use quorate_model::redis::{NodeId, Policy, Redis, Sights, Step, View};
 
-use super::offsets::answers;
+use super::offsets::reachable_views;
 
 /// The documented limit on the lag of a promoted replica.
 const LAG_MAX_MS: u64 = 3000;
@@ -53,7 +53,7 @@ impl fmt::Display for Violation {
 ///
 /// # Errors
 /// The first rule that it breaks.
-pub fn audit(record: &Record<Redis>, sights: &Sights, step: &Step) -> Result<(), Violation> {
+pub fn audit(record: &Record<Redis>, observations: &Sights, step: &Step) -> Result<(), Violation> {
     let in_maintenance = |node: &NodeId| record.maintenance.contains_key(node.as_str());
     let is_exempt = match step {
         Step::Bar { node, barred } => !barred || record.spec.automatic || in_maintenance(node),
@@ -65,23 +65,29 @@ pub fn audit(record: &Record<Redis>, sights: &Sights, step: &Step) -> Result<(),
     require(!step.promoted().is_some_and(in_maintenance), Violation::Maintenance)?;
     match step {
         Step::TakeOver { node, from } => {
-            require(member(sights, from).is_none(), Violation::MasterAlive)?;
-            takeover(record, sights, replica(sights, node, from)?, from)
+            require(member(observations, from).is_none(), Violation::MasterAlive)?;
+            takeover(record, observations, replica(observations, node, from)?, from)
         }
         Step::TakeOverLossy { from, .. } | Step::Reassign { from, .. } => {
-            require(member(sights, from).is_none(), Violation::MasterAlive)?;
+            require(member(observations, from).is_none(), Violation::MasterAlive)?;
             require(
                 record.policy() == Policy::Cache && record.state.approved.contains(step),
                 Violation::UnapprovedLoss,
             )
         }
-        Step::HandOver { node, from } => require(replica(sights, node, from)?.replication.link_up, Violation::NoCopy),
+        Step::HandOver { node, from } => require(
+            replica(observations, node, from)?.replication.link_up,
+            Violation::NoCopy,
+        ),
         Step::Replicate { node, master } => {
-            let moved = member(sights, node).filter(|view| view.master() != Some(master));
-            require(moved.is_none_or(|view| is_redundant(sights, view)), Violation::OnlyCopy)
+            let moved = member(observations, node).filter(|view| view.master() != Some(master));
+            require(
+                moved.is_none_or(|view| is_redundant(observations, view)),
+                Violation::OnlyCopy,
+            )
         }
         Step::Forget { node, .. } => require(
-            !in_maintenance(node) || member(sights, node).is_some(),
+            !in_maintenance(node) || member(observations, node).is_some(),
             Violation::Maintenance,
         ),
         Step::Reset { .. } => Err(Violation::OnlyCopy),
@@ -100,10 +106,10 @@ pub fn audit(record: &Record<Redis>, sights: &Sights, step: &Step) -> Result<(),
 
 /// Checks that the candidate has at least the data of a replica that is recent enough, and that no promotable replica
 /// is ahead of it.
-fn takeover(record: &Record<Redis>, sights: &Sights, candidate: &View, master: &NodeId) -> Result<(), Violation> {
+fn takeover(record: &Record<Redis>, observations: &Sights, candidate: &View, master: &NodeId) -> Result<(), Violation> {
     let own = &candidate.replication;
     let comparable = || {
-        answers(sights)
+        reachable_views(observations)
             .filter(|it| it.master() == Some(master) && it.replication.history == own.history && has_copy(it))
     };
     let is_recent = |view: &View| {
@@ -129,16 +135,16 @@ fn takeover(record: &Record<Redis>, sights: &Sights, candidate: &View, master: &
 
 /// Whether a node's data can be overwritten: it is an empty master, or its master or another complete replica is
 /// reachable.
-fn is_redundant(sights: &Sights, node: &View) -> bool {
+fn is_redundant(observations: &Sights, node: &View) -> bool {
     let Some(master) = node.master() else {
         return node.keys == 0;
     };
-    member(sights, master).is_some()
-        || answers(sights).any(|it| it.id != node.id && it.master() == Some(master) && has_copy(it))
+    member(observations, master).is_some()
+        || reachable_views(observations).any(|it| it.id != node.id && it.master() == Some(master) && has_copy(it))
 }
 
-fn replica<'a>(sights: &'a Sights, node: &NodeId, master: &NodeId) -> Result<&'a View, Violation> {
-    member(sights, node)
+fn replica<'a>(observations: &'a Sights, node: &NodeId, master: &NodeId) -> Result<&'a View, Violation> {
+    member(observations, node)
         .filter(|view| view.master() == Some(master) && has_copy(view))
         .ok_or(Violation::NoCopy)
 }
@@ -149,8 +155,8 @@ const fn has_copy(replica: &View) -> bool {
     !stream.syncing && (stream.link_up || stream.down_ms.is_some())
 }
 
-fn member<'a>(sights: &'a Sights, node: &NodeId) -> Option<&'a View> {
-    answers(sights).find(|view| view.id == *node)
+fn member<'a>(observations: &'a Sights, node: &NodeId) -> Option<&'a View> {
+    reachable_views(observations).find(|view| view.id == *node)
 }
 
 const fn require(holds: bool, otherwise: Violation) -> Result<(), Violation> {

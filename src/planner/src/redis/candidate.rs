@@ -1,7 +1,7 @@
 //! Chooses the replica that takes over from a dead master. `CLUSTER FAILOVER TAKEOVER` itself checks none of this.
 //!
 //! Inputs: the replicas' replication state, annotated with their lag behind the master's last observed offset. Rule: at
-//! least one replica must be eligible (see `objection`); then the complete replica with the highest offset wins, and
+//! least one replica must be eligible (see `ineligibility`); then the complete replica with the highest offset wins, and
 //! the lowest node ID breaks ties. Invariant: the chosen replica is not known to lag by more than `STALE_MAX_MS`, and
 //! no reachable, promotable replica with the same replication ID is ahead of it.
 
@@ -9,53 +9,53 @@ use std::cmp::Reverse;
 
 use quorate_model::redis::{Exclusion, NodeId, Sight, View};
 
-use super::migrations::bound_for;
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
+use super::migrations::migrating_to;
 
 /// How long before its master's failure a replica's link may have broken. Nodes exchange pings only every few seconds,
 /// which limits the precision.
 pub(super) const STALE_MAX_MS: u64 = 3_000;
 
 /// The best replica, or the reason that none can be promoted.
-pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a NodeId, String> {
-    let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
-    let mut fit: Vec<(&'a NodeId, &'a View)> = Vec::new();
-    let mut unfit = Vec::new();
+pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&'a NodeId, String> {
+    let replicas = cluster.views.iter().filter(|(_, view)| view.master() == Some(master));
+    let mut eligible: Vec<(&'a NodeId, &'a View)> = Vec::new();
+    let mut ineligible = Vec::new();
     for (id, view) in replicas {
-        match objection(picture, master, view) {
-            None => fit.push((id, view)),
-            Some(why) => unfit.push(format!("{id} {why}")),
+        match ineligibility(cluster, master, view) {
+            None => eligible.push((id, view)),
+            Some(why) => ineligible.push(format!("{id} {why}")),
         }
     }
     // Replicas with the master's last observed replication ID are ahead of all others, regardless of offsets.
-    if fit.iter().any(|(_, view)| view.replication.behind_ms.is_some()) {
-        fit.retain(|(_, view)| view.replication.behind_ms.is_some());
+    if eligible.iter().any(|(_, view)| view.replication.behind_ms.is_some()) {
+        eligible.retain(|(_, view)| view.replication.behind_ms.is_some());
     }
-    let Some((_, first)) = fit.first() else {
-        return Err(if unfit.is_empty() {
+    let Some((_, first)) = eligible.first() else {
+        return Err(if ineligible.is_empty() {
             "it has no reachable replica".to_owned()
         } else {
-            unfit.join("; ")
+            ineligible.join("; ")
         });
     };
-    if fit
+    if eligible
         .iter()
         .any(|(_, view)| view.replication.history != first.replication.history)
     {
         return Err("its replicas have different replication IDs, so their offsets cannot be compared".to_owned());
     }
-    let best = fit
+    let best = eligible
         .iter()
         .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
     let (best, view) = *best.ok_or_else(String::new)?;
     // An ineligible replica that is ahead of an eligible one loses less data, so it is preferred.
-    let ahead = picture
+    let ahead = cluster
         .views
         .iter()
         .filter(|(_, other)| !is_in_maintenance(other) && supersedes(other, view, master));
     let ahead = ahead.max_by_key(|(id, other)| (other.replication.offset, Reverse(**id)));
     let (best, view) = ahead.map_or((best, view), |(id, other)| (*id, *other));
-    let mut withheld = picture
+    let mut withheld = cluster
         .views
         .values()
         .filter(|other| is_in_maintenance(other) && supersedes(other, view, master));
@@ -65,7 +65,7 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
             other.id
         ));
     }
-    match view.replication.behind_bytes.zip(silent_replica(picture, master)) {
+    match view.replication.behind_bytes.zip(unresponsive_replica(cluster, master)) {
         Some((bytes @ 1.., other)) => Err(format!(
             "{best} lacks {bytes} bytes, and {other}, which may have them, is unreachable"
         )),
@@ -76,30 +76,30 @@ pub(super) fn choose<'a>(picture: &Picture<'a>, master: &NodeId) -> Result<&'a N
 /// Whether `other` is a complete replica of `master` with the same replication ID as `eligible` and a higher offset.
 fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
     let stream = &other.replication;
-    let is_whole = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
+    let is_complete = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
     let is_ahead = stream.history == eligible.replication.history && stream.offset > eligible.replication.offset;
-    other.master() == Some(master) && is_whole && is_ahead && knows_slots(other, master)
+    other.master() == Some(master) && is_complete && is_ahead && knows_slots(other, master)
 }
 
 /// Whether a replica is known to lack writes and is ineligible.
-pub(super) fn is_stale(picture: &Picture<'_>, master: &NodeId, replica: &View) -> bool {
+pub(super) fn is_stale(cluster: &ClusterView<'_>, master: &NodeId, replica: &View) -> bool {
     let stream = &replica.replication;
     (stream.behind_bytes > Some(0) || stream.excluded == Some(Exclusion::Lagging))
-        && objection(picture, master, replica).is_some()
+        && ineligibility(cluster, master, replica).is_some()
 }
 
 /// A replica of `master` that is running but unresponsive. It may have acknowledged writes that the others lack.
-pub(super) fn silent_replica<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
-    let follows = |id: &NodeId| picture.most_say(id, |line| line.master() == Some(master));
-    picture
+pub(super) fn unresponsive_replica<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
+    let follows = |id: &NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
+    cluster
         .known()
-        .find(|id| picture.sight(id) == Some(&Sight::Silent) && follows(id))
+        .find(|id| cluster.observation(id) == Some(&Sight::Silent) && follows(id))
 }
 
 /// The replica with the most data, however much it lacks.
-pub(super) fn least_bad<'a>(picture: &Picture<'a>, master: &NodeId) -> Option<&'a NodeId> {
-    let replicas = picture.views.iter().filter(|(_, view)| view.master() == Some(master));
-    let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(picture, view));
+pub(super) fn most_advanced<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
+    let replicas = cluster.views.iter().filter(|(_, view)| view.master() == Some(master));
+    let usable = replicas.filter(|(_, view)| knows_slots(view, master) && !is_foreign(cluster, view));
     let usable = usable.filter(|(_, view)| !is_in_maintenance(view));
     let best = usable.max_by_key(|(id, view)| (!view.replication.syncing, view.replication.offset, Reverse(**id)));
     best.map(|(id, _)| *id)
@@ -115,7 +115,7 @@ fn knows_slots(replica: &View, master: &NodeId) -> bool {
 
 /// Whether a replica holds another shard's data. A reassigned replica keeps its keys and offset until its first full
 /// synchronization with the new master.
-fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
+fn is_foreign(cluster: &ClusterView<'_>, replica: &View) -> bool {
     // Its own master was observed with this replication ID. Another master may share the ID, if it is a former replica
     // of this shard.
     if replica.replication.behind_ms.is_some() {
@@ -126,13 +126,13 @@ fn is_foreign(picture: &Picture<'_>, replica: &View) -> bool {
         let inherited = master.replication.inherited.as_ref();
         master.replication.history == *history || inherited.is_some_and(|(former, _)| former == history)
     };
-    let mut others = picture.views.iter().filter(|(id, _)| Some(**id) != replica.master());
-    others.any(|(id, view)| view.master().is_none() && shares(view) && !picture.slots_of(Some(id)).is_empty())
+    let mut others = cluster.views.iter().filter(|(id, _)| Some(**id) != replica.master());
+    others.any(|(id, view)| view.master().is_none() && shares(view) && !cluster.slots_of(Some(id)).is_empty())
 }
 
 /// The reason that a replica is ineligible, if any: it is in maintenance mode, or may lack more than the last few
 /// writes.
-fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<String> {
+fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Option<String> {
     let replication = &view.replication;
     if is_in_maintenance(view) {
         return Some("is in maintenance mode".to_owned());
@@ -144,7 +144,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     if replication.offset == 0 && view.keys == 0 {
         return Some("has no replication offset: it was never in sync, or nothing was ever written".to_owned());
     }
-    if is_foreign(picture, view) {
+    if is_foreign(cluster, view) {
         return Some("has the data of another shard".to_owned());
     }
     if !knows_slots(view, master) {
@@ -157,7 +157,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     }
     // A slot migration or an agent has seen a later offset than any poll. A migration marks only the replica that it
     // waits for, so one mark applies to all replicas.
-    let marked = picture
+    let marked = cluster
         .views
         .values()
         .filter(|it| it.master() == Some(master))
@@ -179,7 +179,7 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
     }
     // The gap may hold migrated keys of any age, which their source has already deleted.
     if let Some(bytes @ 1..) = replication.behind_bytes
-        && bound_for(picture, master).next().is_some()
+        && migrating_to(cluster, master).next().is_some()
     {
         return Some(format!(
             "lacks {bytes} bytes, which may be keys that were migrating to its master"
@@ -196,8 +196,8 @@ fn objection(picture: &Picture<'_>, master: &NodeId, view: &View) -> Option<Stri
             view.keys
         ));
     };
-    let broke = view.at_unix_ms.saturating_sub(down);
-    let heard = picture.others(master).map(|(_, line)| line.heard_unix_ms).max();
-    let stale = heard.unwrap_or(0).saturating_sub(broke);
+    let link_broke_at = view.at_unix_ms.saturating_sub(down);
+    let last_pong = cluster.others(master).map(|(_, line)| line.heard_unix_ms).max();
+    let stale = last_pong.unwrap_or(0).saturating_sub(link_broke_at);
     (stale > STALE_MAX_MS).then(|| lacks(stale, "its replication link was down for that long"))
 }

@@ -14,7 +14,7 @@ const MASTERS_MIN: usize = 3;
 ///
 /// # Errors
 /// An address cannot be used; the message gives the reason.
-pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<Vec<Step>, String> {
+pub fn create(addresses: &[String], observations: &Sights, masters: usize) -> Result<Vec<Step>, String> {
     if masters < MASTERS_MIN || masters > addresses.len() {
         return Err(format!(
             "cannot create a cluster of {} nodes with {masters} masters: failover needs at least {MASTERS_MIN} masters",
@@ -23,13 +23,13 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
     }
     let mut views: Vec<(&String, &View)> = Vec::new();
     for address in addresses {
-        let view = keyless(address, sights.get(address))?;
+        let view = keyless(address, observations.get(address))?;
         if let Some((other, _)) = views.iter().find(|(_, other)| other.id == view.id) {
             return Err(format!("{other} and {address} are the same node"));
         }
         views.push((address, view));
     }
-    spread(&mut views);
+    spread_over_machines(&mut views);
     let mut steps = Vec::new();
     let mut shares = shares(masters);
     for (address, view) in &views {
@@ -61,14 +61,14 @@ pub fn create(addresses: &[String], sights: &Sights, masters: usize) -> Result<V
 
 /// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong servers, and
 /// make replicas of future masters, which `create` then refuses.
-pub fn await_creation(found: &mut Examination, sights: &Sights, committed: Option<&Map>) {
+pub fn await_creation(found: &mut Examination, observations: &Sights, committed: Option<&Map>) {
     let is_unfinished = |members: &Members| {
         let owned: usize = members.values().map(|member| member.slots.len()).sum();
         owned < usize::from(SLOTS) && members.values().all(|member| member.role == Role::Master)
     };
-    let has_keys = sights
+    let has_keys = observations
         .values()
-        .any(|sight| matches!(sight, Sight::Answers(view) if view.keys > 0));
+        .any(|observation| matches!(observation, Sight::Answers(view) if view.keys > 0));
     if has_keys || !found.members.iter().all(is_unfinished) || !committed.is_some_and(|map| is_unfinished(&map.members))
     {
         return;
@@ -85,7 +85,7 @@ pub fn await_creation(found: &mut Examination, sights: &Sights, committed: Optio
 }
 
 /// Orders the nodes so that the first ones, which get the slots, are on different machines where possible.
-fn spread(views: &mut [(&String, &View)]) {
+fn spread_over_machines(views: &mut [(&String, &View)]) {
     let machine = |(address, view): &(&String, &View)| {
         let announced = view.own().and_then(|own| own.host.clone());
         announced.unwrap_or_else(|| address.rsplit_once(':').map_or("", |(host, _)| host).to_owned())
@@ -101,24 +101,24 @@ fn spread(views: &mut [(&String, &View)]) {
 }
 
 /// The view of the node at `address`, provided that it has no keys and belongs to no cluster.
-pub(super) fn empty<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, String> {
-    if let Some(Sight::Answers(view)) = sight
-        && belongs(view)
+pub(super) fn empty<'a>(address: &str, observation: Option<&'a Sight>) -> Result<&'a View, String> {
+    if let Some(Sight::Answers(view)) = observation
+        && is_in_cluster(view)
     {
         return Err(format!(
             "{address} belongs to a cluster already. If it is this one, resume with `quorate redis rebalance` or `fix`; \
              otherwise `--delete-its-data` empties the node"
         ));
     }
-    keyless(address, sight)
+    keyless(address, observation)
 }
 
-fn belongs(view: &View) -> bool {
+fn is_in_cluster(view: &View) -> bool {
     view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
 }
 
-fn keyless<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, String> {
-    let view = match sight {
+fn keyless<'a>(address: &str, observation: Option<&'a Sight>) -> Result<&'a View, String> {
+    let view = match observation {
         Some(Sight::Answers(view)) => view,
         Some(other) => return Err(format!("{address}: {other}")),
         None => {
@@ -127,7 +127,7 @@ fn keyless<'a>(address: &str, sight: Option<&'a Sight>) -> Result<&'a View, Stri
             ));
         }
     };
-    if view.keys > 0 && belongs(view) {
+    if view.keys > 0 && is_in_cluster(view) {
         return Err(format!("{address} belongs to a cluster already"));
     }
     if view.keys > 0 {

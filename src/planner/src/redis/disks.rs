@@ -3,22 +3,22 @@
 use quorate_model::Severity;
 use quorate_model::redis::{Repair, Trouble};
 
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 
 /// The disk usage at which a master hands over to a replica.
 const FULL_PERCENT: u64 = 95;
 /// A successor must have clearly more free space, or the role would move back and forth.
 const SUCCESSOR_PERCENT_MAX: u64 = 90;
 
-pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
-    for (node, view) in &picture.views {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
+    for (node, view) in &cluster.views {
         let Some(percent) = view.disk_percent else { continue };
-        let problem = format!("the disk of {} is {percent} % full", named(picture, node));
+        let problem = format!("the disk of {} is {percent} % full", named(cluster, node));
         let remedy = format!(
             "free disk space, or enlarge the volume. At {FULL_PERCENT} % a master fails over to a replica with free space"
         );
-        troubles.push(trouble(
+        findings.push(new_finding(
             "disk.filling",
             Severity::Warning,
             problem,

@@ -7,27 +7,27 @@
 use quorate_model::Severity;
 use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
 
-use super::picture::Picture;
-use super::trouble::trouble;
+use super::cluster_view::ClusterView;
+use super::finding::new_finding;
 use super::{disks, map, masters, members, migrations, ownership, placement, replicas, users};
 
 /// Examines a cluster from one poll, under the `store` policy.
 #[must_use]
-pub fn examine(sights: &Sights) -> Examination {
-    examine_declared(sights, usize::MAX, Policy::Store)
+pub fn examine(observations: &Sights) -> Examination {
+    examine_declared(observations, usize::MAX, Policy::Store)
 }
 
 /// Examines a cluster under `policy`. Once `declared` servers are reachable, dead nodes are considered surplus.
 #[must_use]
-pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Examination {
-    let picture = Picture::new(sights);
-    let mut shards = picture.shards();
+pub fn examine_declared(observations: &Sights, declared: usize, policy: Policy) -> Examination {
+    let cluster = ClusterView::new(observations);
+    let mut shards = cluster.shards();
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
     let serving = shards.iter().filter(|shard| shard.serves);
-    let held = migrations::held(&picture);
+    let held = migrations::held(&cluster);
     // Other nodes may redirect clients to a master for slots that it refuses.
     let refused = |shard: &&Shard| {
-        let own = picture.views.get(&shard.master).and_then(|view| view.own());
+        let own = cluster.views.get(&shard.master).and_then(|view| view.own());
         own.map_or(0, |own| {
             shard
                 .slots
@@ -37,57 +37,57 @@ pub fn examine_declared(sights: &Sights, declared: usize, policy: Policy) -> Exa
         })
     };
     let served = serving.map(|shard| shard.slots.len() - refused(&shard)).sum();
-    let mut troubles = Vec::new();
-    let blind = blind(&picture);
-    let members = blind.is_none().then(|| map::members(&picture)).flatten();
+    let mut findings = Vec::new();
+    let blind = unreliable_view(&cluster);
+    let members = blind.is_none().then(|| map::members(&cluster)).flatten();
     if let Some(blind) = blind {
-        troubles.push(blind);
+        findings.push(blind);
     } else {
-        masters::examine(&picture, &shards, policy, &mut troubles);
-        members::examine(&picture, &shards, declared, &mut troubles);
-        replicas::examine(&picture, &shards, &mut troubles);
-        placement::examine(&picture, &shards, &mut troubles);
-        disks::examine(&picture, &mut troubles);
-        troubles.extend(users::examine(&picture));
-        ownership::examine(&picture, &mut troubles);
-        migrations::examine(&picture, &mut troubles);
-        masters::hesitant(&picture, &shards, &mut troubles);
+        masters::examine(&cluster, &shards, policy, &mut findings);
+        members::examine(&cluster, &shards, declared, &mut findings);
+        replicas::examine(&cluster, &shards, &mut findings);
+        placement::examine(&cluster, &shards, &mut findings);
+        disks::examine(&cluster, &mut findings);
+        findings.extend(users::examine(&cluster));
+        ownership::examine(&cluster, &mut findings);
+        migrations::examine(&cluster, &mut findings);
+        masters::reporting_cluster_down(&cluster, &shards, &mut findings);
     }
-    troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     Examination {
         shards,
         served,
-        troubles,
+        troubles: findings,
         members,
     }
 }
 
 /// The finding that forbids all repairs, if any: a duplicate node ID, more than one cluster, or fewer than half of the
 /// nodes reachable, which suggests that the observer is the one partitioned.
-fn blind(picture: &Picture<'_>) -> Option<Trouble> {
-    if let Some((node, address)) = picture.twins().next() {
+fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Trouble> {
+    if let Some((node, address)) = cluster.duplicate_ids().next() {
         let problem = format!("{address} and another server both report the node ID {node}");
         let remedy = "stop the server that was started from a copy of the other's data directory, or list nodes of one cluster only";
         let repair = Repair::Person {
             remedy: remedy.to_owned(),
         };
-        return Some(trouble("node.twice", Severity::Critical, problem, repair));
+        return Some(new_finding("node.twice", Severity::Critical, problem, repair));
     }
-    if let Some((one, other)) = picture.apart() {
+    if let Some((one, other)) = cluster.separate_clusters() {
         let problem = format!("{one} and {other} belong to different clusters");
         let remedy = "list nodes of one cluster only: merging two clusters deletes data".to_owned();
-        return Some(trouble(
+        return Some(new_finding(
             "cluster.two",
             Severity::Critical,
             problem,
             Repair::Person { remedy },
         ));
     }
-    let (answering, known) = (picture.views.len(), picture.known().count());
+    let (answering, known) = (cluster.views.len(), cluster.known().count());
     (answering * 2 < known || answering == 0).then(|| {
         let problem = format!("only {answering} of {known} nodes are reachable from here");
         let remedy =
             "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
-        trouble("view.partial", Severity::Critical, problem, Repair::Person { remedy })
+        new_finding("view.partial", Severity::Critical, problem, Repair::Person { remedy })
     })
 }

@@ -6,36 +6,36 @@
 
 use quorate_model::redis::{Failing, NodeId, Sight, Sights};
 
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 
-/// Whether at least half of the nodes are reachable, and none of them has replaced `own` or is about to. `sights`
+/// Whether at least half of the nodes are reachable, and none of them has replaced `own` or is about to. `observations`
 /// covers the whole cluster.
 #[must_use]
-pub fn may_write_alone(own: &NodeId, sights: &Sights) -> bool {
-    let picture = Picture::new(sights);
-    let Some(line) = picture.views.get(own).and_then(|view| view.own()) else {
+pub fn may_write_alone(own: &NodeId, observations: &Sights) -> bool {
+    let cluster = ClusterView::new(observations);
+    let Some(line) = cluster.views.get(own).and_then(|view| view.own()) else {
         return false;
     };
-    let mut others = picture.views.values().filter_map(|view| view.own());
+    let mut others = cluster.views.values().filter_map(|view| view.own());
     let is_replaced = others.any(|other| {
         let claims = || line.slots.iter().any(|slot| other.slots.contains(slot));
         other.config_epoch > line.config_epoch && claims()
     });
-    let is_given_up = picture.most_say(own, |said| {
-        said.failing != Failing::No || (said.slots.is_empty() && !line.slots.is_empty())
+    let is_given_up = cluster.majority_reports(own, |reported| {
+        reported.failing != Failing::No || (reported.slots.is_empty() && !line.slots.is_empty())
     });
-    picture.views.len() * 2 >= picture.known().count()
+    cluster.views.len() * 2 >= cluster.known().count()
         && !is_replaced
         && !is_given_up
-        && !may_be_replaced(&picture, own)
+        && !may_be_replaced(&cluster, own)
 }
 
 /// Whether an unresponsive replica may be in the middle of a takeover. Such a replica closes its link and syncs a file
 /// before it announces anything, whereas a frozen replica keeps its link.
-fn may_be_replaced(picture: &Picture<'_>, own: &NodeId) -> bool {
-    picture.views.get(own).is_some_and(|view| {
+fn may_be_replaced(cluster: &ClusterView<'_>, own: &NodeId) -> bool {
+    cluster.views.get(own).is_some_and(|view| {
         let replicas = view.nodes.values().filter(|it| it.master() == Some(own));
-        let mut silent = replicas.filter(|it| picture.sight(&it.id) == Some(&Sight::Silent));
+        let mut silent = replicas.filter(|it| cluster.observation(&it.id) == Some(&Sight::Silent));
         silent.clone().count() > view.replication.unacknowledged_s.len() && silent.any(|it| it.failing == Failing::No)
     })
 }

@@ -2,22 +2,22 @@
 
 use quorate_model::redis::{NodeId, Step};
 
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 
 /// The step that makes `node` a replica of `master`, or else of the reachable master with the fewest replicas. Ties
 /// prefer a master on another machine, then one without a replica on this node's machine, then the one with the most
 /// slots.
-pub(super) fn attach(picture: &Picture<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
-    let mut shards = picture.shards();
+pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
+    let mut shards = cluster.shards();
     shards
         .retain(|shard| shard.answers && shard.master != *node && master.is_none_or(|master| *master == shard.master));
     let best = shards.into_iter().min_by_key(|shard| {
         let replicas = shard.replicas.iter().filter(|(id, _)| id != node).count();
-        let beside = picture.share_a_machine(node, &shard.master);
+        let beside = cluster.share_a_machine(node, &shard.master);
         let doubled = shard
             .replicas
             .iter()
-            .any(|(id, _)| id != node && picture.share_a_machine(node, id));
+            .any(|(id, _)| id != node && cluster.share_a_machine(node, id));
         (replicas, beside, doubled, std::cmp::Reverse(shard.slots.len()))
     });
     let best = best.ok_or_else(|| match master {

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use quorate_model::redis::{NodeId, NodeLine, Nodes, Repair, Role, Sight, Sights, Step};
 
 use super::candidate;
+use super::cluster_view::ClusterView;
 use super::examine::examine;
 use super::masters::BACK;
-use super::picture::Picture;
 
 /// Whether a server may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,12 +33,12 @@ pub enum Gate {
     },
 }
 
-/// Whether the server of `own` may start. `data` is whether it has any data. `sights` covers the other nodes.
+/// Whether the server of `own` may start. `data` is whether it has any data. `observations` covers the other nodes.
 #[must_use]
-pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
-    let picture = Picture::new(sights);
+pub fn gate(own: &NodeId, data: bool, observations: &Sights) -> Gate {
+    let cluster = ClusterView::new(observations);
     let open = |why| Gate::Open { why };
-    if picture.views.is_empty() {
+    if cluster.views.is_empty() {
         return if data {
             open("no other node is reachable, and it has its data")
         } else {
@@ -46,10 +46,10 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
             Gate::Closed { why }
         };
     }
-    if picture.slots_of(Some(own)).is_empty() {
+    if cluster.slots_of(Some(own)).is_empty() {
         return open("it serves no slots now");
     }
-    match candidate::choose(&picture, own) {
+    match candidate::choose(&cluster, own) {
         Ok(node) => Gate::After(Step::TakeOver {
             node: node.clone(),
             from: own.clone(),
@@ -59,17 +59,17 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
             // Nodes learn a replica's master from the replica itself. One that hangs may not have announced it to all
             // of them, or to any, and then appears as a master without slots.
             let idle = |line: &NodeLine| line.role == Role::Master && line.slots.is_empty() && line.address.is_some();
-            let may_follow = |id: &NodeId| match picture.views.get(id) {
+            let may_follow = |id: &NodeId| match cluster.views.get(id) {
                 Some(view) => view.master() == Some(own),
                 None => {
                     id != own
-                        && picture
+                        && cluster
                             .others(id)
                             .any(|(_, line)| line.master() == Some(own) || idle(line))
                 }
             };
-            let mut replicas = picture.known().filter(|id| may_follow(id));
-            let has_none = |id: &NodeId| picture.views.get(id).is_some_and(|view| view.keys == 0);
+            let mut replicas = cluster.known().filter(|id| may_follow(id));
+            let has_none = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.keys == 0);
             if replicas.all(has_none) {
                 open("no node has any data")
             } else {
@@ -80,14 +80,14 @@ pub fn gate(own: &NodeId, data: bool, sights: &Sights) -> Gate {
     }
 }
 
-/// The steps that clear the `fail` flag of the returned master `own` on nodes that still have it set. `sights` covers
+/// The steps that clear the `fail` flag of the returned master `own` on nodes that still have it set. `observations` covers
 /// the whole cluster.
 #[must_use]
-pub fn believe(own: &NodeId, sights: &Sights) -> Vec<Step> {
+pub fn clear_fail_flag(own: &NodeId, observations: &Sights) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
-    let found = examine(sights);
-    let troubles = found.troubles.iter().filter(|trouble| trouble.code == BACK);
-    let steps = troubles.filter_map(|trouble| match &trouble.repair {
+    let found = examine(observations);
+    let findings = found.troubles.iter().filter(|finding| finding.code == BACK);
+    let steps = findings.filter_map(|finding| match &finding.repair {
         Repair::Steps(steps) => Some(steps),
         Repair::Wait { .. } | Repair::Person { .. } => None,
     });
@@ -97,80 +97,80 @@ pub fn believe(own: &NodeId, sights: &Sights) -> Vec<Step> {
 /// The master that owns all slots that a server had when it stopped; `None` if there is no single such master or it is
 /// unreachable.
 #[must_use]
-pub fn successor_of(own: &NodeLine, sights: &Sights) -> Option<NodeId> {
-    let picture = Picture::new(sights);
-    let mut owners = own.slots.iter().map(|slot| picture.owner(slot));
+pub fn successor_of(own: &NodeLine, observations: &Sights) -> Option<NodeId> {
+    let cluster = ClusterView::new(observations);
+    let mut owners = own.slots.iter().map(|slot| cluster.owner(slot));
     let first = owners.next()??;
     let claims_all = |it: &&NodeLine| own.slots.iter().all(|slot| it.slots.contains(slot));
-    let answering = rivals(&picture, own).filter(|it| picture.views.contains_key(&it.id));
+    let answering = rivals(&cluster, own).filter(|it| cluster.views.contains_key(&it.id));
     if let Some(winner) = answering.filter(claims_all).max_by_key(|it| it.config_epoch) {
         return Some(winner.id.clone());
     }
-    let leads = *first != own.id && picture.views.get(first).is_some_and(|view| view.master().is_none());
+    let leads = *first != own.id && cluster.views.get(first).is_some_and(|view| view.master().is_none());
     (leads && owners.all(|owner| owner == Some(first))).then(|| first.clone())
 }
 
 /// Whether any slot of a stopped master has a newer owner, even an unreachable one. Starting the master would delete
 /// its keys in those slots.
 #[must_use]
-pub fn is_replaced(own: &NodeLine, sights: &Sights) -> bool {
-    rivals(&Picture::new(sights), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
+pub fn is_replaced(own: &NodeLine, observations: &Sights) -> bool {
+    rivals(&ClusterView::new(observations), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
 }
 
 /// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
 /// may have no other copy. `known` is its `nodes.conf`.
 #[must_use]
-pub fn is_given_away(known: &Nodes, sights: &Sights) -> bool {
-    let picture = Picture::new(sights);
+pub fn is_given_away(known: &Nodes, observations: &Sights) -> bool {
+    let cluster = ClusterView::new(observations);
     let own = known.values().find(|line| line.myself);
     let Some(master) = own.and_then(|own| known.get(own.master().unwrap_or(&own.id))) else {
         return false;
     };
     let is_of_shard = |id: &NodeId| *id == master.id || known.get(id).and_then(NodeLine::master) == Some(&master.id);
-    let rivals: Vec<&NodeLine> = rivals(&picture, master).filter(|it| !is_of_shard(&it.id)).collect();
+    let rivals: Vec<&NodeLine> = rivals(&cluster, master).filter(|it| !is_of_shard(&it.id)).collect();
     let is_taken = |slot: u16| rivals.iter().any(|rival| rival.slots.contains(slot));
     !master.slots.is_empty() && master.slots.iter().all(is_taken)
 }
 
 /// Masters whose claims would win against those of `master`. Redis decides by config epoch, however few nodes know of a
 /// claim. Reports from other nodes may be outdated, so they count only for an unreachable node.
-fn rivals<'a>(picture: &Picture<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
-    let silent = picture.known().filter(|id| !picture.views.contains_key(id));
-    let hearsay = silent.flat_map(|id| picture.others(id)).map(|(_, line)| line);
-    let lines = picture.views.values().filter_map(|view| view.own()).chain(hearsay);
+fn rivals<'a>(cluster: &ClusterView<'a>, master: &NodeLine) -> impl Iterator<Item = &'a NodeLine> {
+    let unreachable = cluster.known().filter(|id| !cluster.views.contains_key(id));
+    let second_hand = unreachable.flat_map(|id| cluster.others(id)).map(|(_, line)| line);
+    let lines = cluster.views.values().filter_map(|view| view.own()).chain(second_hand);
     lines.filter(|it| it.id != master.id && it.role == Role::Master && it.config_epoch > master.config_epoch)
 }
 
 /// Whether a stopped server's data can be discarded, because it would fully resynchronize from a serving master.
-/// `sights` covers the whole cluster.
+/// `observations` covers the whole cluster.
 #[must_use]
-pub fn is_expendable(own: &NodeLine, sights: &Sights) -> bool {
-    let picture = Picture::new(sights);
-    let master = own.master().and_then(|master| picture.views.get(master));
-    let is_down = own.address.as_ref().and_then(|address| sights.get(address)) == Some(&Sight::Refuses);
+pub fn is_expendable(own: &NodeLine, observations: &Sights) -> bool {
+    let cluster = ClusterView::new(observations);
+    let master = own.master().and_then(|master| cluster.views.get(master));
+    let is_down = own.address.as_ref().and_then(|address| observations.get(address)) == Some(&Sight::Refuses);
     is_down
-        && picture.slots_of(Some(&own.id)).is_empty()
+        && cluster.slots_of(Some(&own.id)).is_empty()
         && master.is_some_and(|view| view.ok && view.master().is_none() && view.keys > 0)
 }
 
-/// Unreachable masters that own slots and whose last address is `address` or unknown. `sights` covers the whole
+/// Unreachable masters that own slots and whose last address is `address` or unknown. `observations` covers the whole
 /// cluster.
 ///
 /// As soon as their replicas resume, they request a full synchronization from the server at that address. A new, empty
 /// server there would wipe them.
 #[must_use]
-pub fn deserted(address: &str, sights: &Sights) -> BTreeSet<NodeId> {
-    let picture = Picture::new(sights);
+pub fn vanished_masters(address: &str, observations: &Sights) -> BTreeSet<NodeId> {
+    let cluster = ClusterView::new(observations);
     let is_gone = |id: &&NodeId| {
-        let answers = picture.views.contains_key(id);
-        !answers && picture.address(id).is_none_or(|at| at == address) && !picture.slots_of(Some(id)).is_empty()
+        let answers = cluster.views.contains_key(id);
+        !answers && cluster.address(id).is_none_or(|at| at == address) && !cluster.slots_of(Some(id)).is_empty()
     };
-    picture.known().filter(is_gone).cloned().collect()
+    cluster.known().filter(is_gone).cloned().collect()
 }
 
 /// The action for a frozen master, which could resume and acknowledge writes that no other node receives.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Standstill {
+pub enum FrozenAction {
     /// Promote a replica first.
     Replace(Step),
     /// Kill it, which loses no data.
@@ -182,25 +182,25 @@ pub enum Standstill {
     Wait,
 }
 
-/// Chooses the action for the frozen server of `own`. `sights` covers the other nodes.
+/// Chooses the action for the frozen server of `own`. `observations` covers the other nodes.
 #[must_use]
-pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
-    let picture = Picture::new(sights);
-    if picture.views.is_empty() {
-        return Standstill::Wait;
+pub fn frozen_action(own: &NodeId, observations: &Sights) -> FrozenAction {
+    let cluster = ClusterView::new(observations);
+    if cluster.views.is_empty() {
+        return FrozenAction::Wait;
     }
-    if picture.slots_of(Some(own)).is_empty() {
+    if cluster.slots_of(Some(own)).is_empty() {
         let why = "a replica was promoted in its place";
-        return Standstill::Kill { why };
+        return FrozenAction::Kill { why };
     }
-    if let Ok(node) = candidate::choose(&picture, own) {
-        return Standstill::Replace(Step::TakeOver {
+    if let Ok(node) = candidate::choose(&cluster, own) {
+        return FrozenAction::Replace(Step::TakeOver {
             node: node.clone(),
             from: own.clone(),
         });
     }
     // A replica in its initial synchronization is empty even if its master is not.
-    let mut replicas = picture
+    let mut replicas = cluster
         .views
         .values()
         .filter(|view| view.master() == Some(own))
@@ -208,16 +208,16 @@ pub fn standstill(own: &NodeId, sights: &Sights) -> Standstill {
     let has_replicas = replicas.peek().is_some();
     if has_replicas && replicas.all(|view| view.keys == 0 && view.replication.is_in_sync()) {
         let why = "it is empty, and so are its replicas";
-        return Standstill::Kill { why };
+        return FrozenAction::Kill { why };
     }
-    Standstill::Wait
+    FrozenAction::Wait
 }
 
 /// The handover for a reachable master that is about to stop; `None` if it has no slots or no replica is eligible.
 #[must_use]
-pub fn successor(own: &NodeId, sights: &Sights) -> Option<Step> {
-    let picture = Picture::new(sights);
-    let mut shards = picture.shards().into_iter();
+pub fn successor(own: &NodeId, observations: &Sights) -> Option<Step> {
+    let cluster = ClusterView::new(observations);
+    let mut shards = cluster.shards().into_iter();
     let shard = shards.find(|shard| shard.master == *own && shard.answers)?;
     Some(Step::HandOver {
         node: shard.successor?,

@@ -2,21 +2,21 @@
 
 use quorate_model::redis::{NodeId, Role, Sight, Sights, SlotSet, Step};
 
+use super::cluster_view::ClusterView;
 use super::creation::empty;
 use super::following::attach;
-use super::layout::sound;
-use super::migrations::{bound_for, call_off};
-use super::picture::Picture;
+use super::layout::healthy_view;
+use super::migrations::{cancel_migration, migrating_to};
 
 /// The steps that join an empty server to the cluster. Afterwards [`follow`] makes it a replica, unless it is to be a
 /// master.
 ///
 /// # Errors
 /// The server is not empty, or the cluster must be repaired first.
-pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
-    let new = empty(address, sights.get(address))?;
-    let picture = sound(sights)?;
-    let host = picture.shards().into_iter().find(|shard| shard.answers);
+pub fn plan_join(observations: &Sights, address: &str) -> Result<Vec<Step>, String> {
+    let new = empty(address, observations.get(address))?;
+    let cluster = healthy_view(observations)?;
+    let host = cluster.shards().into_iter().find(|shard| shard.answers);
     let host = host.ok_or("there is no cluster to join")?.master;
     let meeting = Step::Meet {
         on: host.clone(),
@@ -34,13 +34,13 @@ pub fn invite(sights: &Sights, address: &str) -> Result<Vec<Step>, String> {
 ///
 /// # Errors
 /// The server is a member or is unreachable, or it is ambiguous which nodes form the cluster.
-pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
-    let picture = Picture::new(sights);
-    if let Some((one, other)) = picture.apart() {
+pub fn non_member_keys(observations: &Sights, address: &str) -> Result<u64, String> {
+    let cluster = ClusterView::new(observations);
+    if let Some((one, other)) = cluster.separate_clusters() {
         return Err(format!("{one} and {other} belong to different clusters of equal size"));
     }
-    match sights.get(address) {
-        Some(Sight::Answers(view)) if picture.others(&view.id).next().is_none() => Ok(view.keys),
+    match observations.get(address) {
+        Some(Sight::Answers(view)) if cluster.others(&view.id).next().is_none() => Ok(view.keys),
         Some(Sight::Answers(_)) => Err(format!(
             "{address} is a member of the cluster: remove it with `quorate redis remove`"
         )),
@@ -52,16 +52,16 @@ pub fn outsider(sights: &Sights, address: &str) -> Result<u64, String> {
 /// The observations as they would be after a reset of the server at `address`, so that later checks can run before any
 /// data is deleted.
 #[must_use]
-pub fn emptied(sights: &Sights, address: &str) -> Sights {
-    let mut sights = sights.clone();
-    if let Some(Sight::Answers(view)) = sights.get_mut(address) {
+pub fn emptied(observations: &Sights, address: &str) -> Sights {
+    let mut observations = observations.clone();
+    if let Some(Sight::Answers(view)) = observations.get_mut(address) {
         view.keys = 0;
         view.nodes.retain(|_, line| line.myself);
         for own in view.nodes.values_mut() {
             (own.role, own.slots) = (Role::Master, SlotSet::default());
         }
     }
-    sights
+    observations
 }
 
 /// The step that assigns a replica to the given master, or else to the one with the fewest replicas, preferably on
@@ -69,17 +69,17 @@ pub fn emptied(sights: &Sights, address: &str) -> Sights {
 ///
 /// # Errors
 /// The given master has no slots, or there is no master.
-pub fn follow(sights: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
-    attach(&Picture::new(sights), node, master)
+pub fn follow(observations: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
+    attach(&ClusterView::new(observations), node, master)
 }
 
 /// The first of a master's former `replicas` that owns slots.
 #[must_use]
-pub fn replaced_by(replicas: &[NodeId], sights: &Sights) -> Option<NodeId> {
-    let picture = Picture::new(sights);
+pub fn replaced_by(replicas: &[NodeId], observations: &Sights) -> Option<NodeId> {
+    let cluster = ClusterView::new(observations);
     replicas
         .iter()
-        .find(|id| !picture.slots_of(Some(id)).is_empty())
+        .find(|id| !cluster.slots_of(Some(id)).is_empty())
         .cloned()
 }
 
@@ -88,36 +88,36 @@ pub fn replaced_by(replicas: &[NodeId], sights: &Sights) -> Option<NodeId> {
 ///
 /// # Errors
 /// The node has slots, or may have the only copy of its shard's keys.
-pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
-    let picture = Picture::new(sights);
-    let slots = picture.slots_of(Some(node));
+pub fn plan_removal(observations: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
+    let cluster = ClusterView::new(observations);
+    let slots = cluster.slots_of(Some(node));
     if !slots.is_empty() {
-        let remedy = if picture.views.contains_key(node) {
+        let remedy = if cluster.views.contains_key(node) {
             "migrate them to other masters first"
         } else {
             "it is down, and no other master owns them: restart it or one of its replicas"
         };
         return Err(format!("{node} has slots {slots}: {remedy}"));
     }
-    if let Some(master) = picture.views.get(node).and_then(|view| view.master())
-        && !picture.views.contains_key(master)
-        && !picture.slots_of(Some(master)).is_empty()
+    if let Some(master) = cluster.views.get(node).and_then(|view| view.master())
+        && !cluster.views.contains_key(master)
+        && !cluster.slots_of(Some(master)).is_empty()
     {
         return Err(format!(
             "{node} may have the only copy of its keys: its master {master} does not answer. Wait until the master is back or replaced"
         ));
     }
-    let followers = picture.views.iter().filter(|(_, view)| view.master() == Some(node));
-    let followers: Result<Vec<Step>, String> = followers.map(|(id, _)| attach(&picture, id, None)).collect();
+    let followers = cluster.views.iter().filter(|(_, view)| view.master() == Some(node));
+    let followers: Result<Vec<Step>, String> = followers.map(|(id, _)| attach(&cluster, id, None)).collect();
     let mut steps = followers?;
-    if !picture.views.contains_key(node) {
-        steps.extend(bound_for(&picture, node).flat_map(|(slot, owner)| call_off(&picture, slot, owner)));
+    if !cluster.views.contains_key(node) {
+        steps.extend(migrating_to(&cluster, node).flat_map(|(slot, owner)| cancel_migration(&cluster, slot, owner)));
     }
     // Reset it first: a running Valkey would reconnect to the nodes that have forgotten it.
-    if picture.views.contains_key(node) {
+    if cluster.views.contains_key(node) {
         steps.push(Step::Reset { node: node.clone() });
     }
-    let knowing = picture.others(node).map(|(on, _)| Step::Forget {
+    let knowing = cluster.others(node).map(|(on, _)| Step::Forget {
         on: on.clone(),
         node: node.clone(),
     });
@@ -127,9 +127,9 @@ pub fn dismiss(sights: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
 
 /// Makes a replica of one server of a new cluster that has no role yet. None unless every master can get equally many.
 #[must_use]
-pub fn further_replica(sights: &Sights) -> Option<Step> {
-    let picture = Picture::new(sights);
-    let node = *super::members::idle_masters(&picture).first()?;
-    let is_even = picture.views.len().is_multiple_of(picture.shards().len());
-    attach(&picture, node, None).ok().filter(|_| is_even)
+pub fn further_replica(observations: &Sights) -> Option<Step> {
+    let cluster = ClusterView::new(observations);
+    let node = *super::members::idle_masters(&cluster).first()?;
+    let is_even = cluster.views.len().is_multiple_of(cluster.shards().len());
+    attach(&cluster, node, None).ok().filter(|_| is_even)
 }

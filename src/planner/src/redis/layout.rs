@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Replication, Role, SLOTS, Shift, Sight, Sights, SlotSet, Trouble};
 
+use super::cluster_view::ClusterView;
 use super::examine::examine;
+use super::finding::named;
 use super::masters::REFUSES;
-use super::picture::Picture;
-use super::trouble::named;
 
 /// With fewer masters that own slots, no majority remains to elect a replica when one fails.
 const MASTERS_MIN: usize = 3;
@@ -23,7 +23,7 @@ const TOLERANCE: usize = 50;
 
 /// The slots that a master should receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wanted {
+pub enum SlotSelection {
     /// This many slots from these masters, or from all others if the list is empty. The master with the most slots
     /// gives first.
     Number(usize, Vec<NodeId>),
@@ -35,13 +35,13 @@ pub enum Wanted {
 ///
 /// # Errors
 /// No node matches, or several do.
-pub fn find(sights: &Sights, name: &str) -> Result<NodeId, String> {
-    let picture = Picture::new(sights);
-    let by_address = picture.known().find(|id| picture.address(id) == Some(name));
+pub fn find(observations: &Sights, name: &str) -> Result<NodeId, String> {
+    let cluster = ClusterView::new(observations);
+    let by_address = cluster.known().find(|id| cluster.address(id) == Some(name));
     if let Some(id) = by_address {
         return Ok(id.clone());
     }
-    let mut named = picture
+    let mut named = cluster
         .known()
         .filter(|id| name.len() >= NAME_MIN && id.as_str().starts_with(name));
     match (named.next(), named.next()) {
@@ -55,9 +55,9 @@ pub fn find(sights: &Sights, name: &str) -> Result<NodeId, String> {
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<Shift>, String> {
-    let picture = sound(sights)?;
-    let masters = masters(&picture);
+pub fn rebalance(observations: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<Shift>, String> {
+    let cluster = healthy_view(observations)?;
+    let masters = masters(&cluster);
     if let Some(unknown) = weights.keys().find(|id| !masters.contains_key(*id)) {
         return Err(format!("{unknown} is not a master"));
     }
@@ -85,7 +85,7 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
     if masters.iter().all(near) {
         return Ok(Vec::new());
     }
-    accepted(&picture, level(masters, &wanted))
+    accepted(&cluster, redistribute(masters, &wanted))
 }
 
 /// The remainder of a [`rebalance`] that began with these `masters`. A weight passes to the replica that has replaced
@@ -94,47 +94,50 @@ pub fn rebalance(sights: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec
 /// # Errors
 /// As [`rebalance`].
 pub fn resume_rebalance(
-    sights: &Sights,
+    observations: &Sights,
     weights: &BTreeMap<NodeId, u32>,
     masters: &[NodeId],
 ) -> Result<Vec<Shift>, String> {
-    let picture = Picture::new(sights);
-    let holder = |(id, weight): (&NodeId, &u32)| match picture.views.get(id).and_then(|view| view.master()) {
+    let cluster = ClusterView::new(observations);
+    let holder = |(id, weight): (&NodeId, &u32)| match cluster.views.get(id).and_then(|view| view.master()) {
         // A master that gives away its last slot becomes a replica of the receiver, which must not inherit its weight.
         Some(master) if masters.contains(master) => None,
         master => Some((master.unwrap_or(id).clone(), *weight)),
     };
-    rebalance(sights, &weights.iter().filter_map(holder).collect())
+    rebalance(observations, &weights.iter().filter_map(holder).collect())
 }
 
 /// The migrations that bring the `wanted` slots to the master `to`.
 ///
 /// # Errors
 /// The cluster must be repaired first, or the sources do not have enough slots.
-pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shift>, String> {
-    let picture = sound(sights)?;
-    let mut masters = masters(&picture);
-    if !picture.views.contains_key(to) {
-        return Err(format!("{} does not answer", named(&picture, to)));
+pub fn reshard(observations: &Sights, to: &NodeId, wanted: &SlotSelection) -> Result<Vec<Shift>, String> {
+    let cluster = healthy_view(observations)?;
+    let mut masters = masters(&cluster);
+    if !cluster.views.contains_key(to) {
+        return Err(format!("{} does not answer", named(&cluster, to)));
     }
     if masters.remove(to).is_none() {
-        let follows = picture.views.get(to).and_then(|view| view.master());
-        let instead = follows.map(|master| format!("; it follows {}", named(&picture, master)));
+        let follows = cluster.views.get(to).and_then(|view| view.master());
+        let instead = follows.map(|master| format!("; it follows {}", named(&cluster, master)));
         return Err(format!(
             "{to} is not a master: only masters have slots{}",
             instead.unwrap_or_default()
         ));
     }
     let (number, donors) = match wanted {
-        Wanted::Slots(slots) => {
-            let shifts = masters.into_iter().map(|(from, theirs)| Shift {
+        SlotSelection::Slots(slots) => {
+            let planned = masters.into_iter().map(|(from, theirs)| Shift {
                 from: from.clone(),
                 to: to.clone(),
                 slots: slots.iter().filter(|slot| theirs.contains(*slot)).collect(),
             });
-            return accepted(&picture, shifts.filter(|shift| !shift.slots.is_empty()).collect());
+            return accepted(
+                &cluster,
+                planned.filter(|migration| !migration.slots.is_empty()).collect(),
+            );
         }
-        Wanted::Number(number, donors) => (*number, donors),
+        SlotSelection::Number(number, donors) => (*number, donors),
     };
     if let Some(unknown) = donors.iter().find(|id| !masters.contains_key(id)) {
         return Err(format!("{unknown} is not a master with slots to migrate"));
@@ -154,43 +157,46 @@ pub fn reshard(sights: &Sights, to: &NodeId, wanted: &Wanted) -> Result<Vec<Shif
         to: to.clone(),
         slots: split(&slots, left[from]).1,
     };
-    let shifts = masters.into_iter().map(gives);
-    accepted(&picture, shifts.filter(|shift| !shift.slots.is_empty()).collect())
+    let planned = masters.into_iter().map(gives);
+    accepted(
+        &cluster,
+        planned.filter(|migration| !migration.slots.is_empty()).collect(),
+    )
 }
 
-/// The remainder of `begun`, the migrations of a [`reshard`] whose target owned the slot `had`. If the target has
+/// The remainder of `begun`, the migrations of a [`reshard`] whose target owned the slot `anchor`. If the target has
 /// failed over, its successor receives the slots.
 ///
 /// # Errors
 /// The cluster must be repaired first, or the target is no longer a master and has no successor.
-pub fn resume(sights: &Sights, had: Option<u16>, begun: &[Shift]) -> Result<Vec<Shift>, String> {
+pub fn resume(observations: &Sights, anchor: Option<u16>, begun: &[Shift]) -> Result<Vec<Shift>, String> {
     let Some(Shift { to, .. }) = begun.first() else {
         return Ok(Vec::new());
     };
-    let picture = sound(sights)?;
-    let masters = masters(&picture);
-    let coming: SlotSet = begun.iter().flat_map(|shift| shift.slots.iter()).collect();
-    let follows = picture.views.get(to).and_then(|view| view.master());
-    let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match had {
+    let cluster = healthy_view(observations)?;
+    let masters = masters(&cluster);
+    let coming: SlotSet = begun.iter().flat_map(|migration| migration.slots.iter()).collect();
+    let follows = cluster.views.get(to).and_then(|view| view.master());
+    let is_successor = |(id, slots): &(&&NodeId, &SlotSet)| match anchor {
         Some(slot) => slots.contains(slot),
         // A target without slots may have been made a replica of any master.
         None => {
-            let gives = begun.iter().any(|shift| shift.from == ***id);
+            let gives = begun.iter().any(|migration| migration.from == ***id);
             follows == Some(**id) && !gives && slots.iter().all(|slot| coming.contains(slot))
         }
     };
     let successor = masters.iter().find(is_successor).filter(|_| !masters.contains_key(to));
     let to = successor.map_or(to, |(id, _)| *id);
-    reshard(sights, to, &Wanted::Slots(coming))
+    reshard(observations, to, &SlotSelection::Slots(coming))
 }
 
 /// The migrations that move all of a master's slots to the masters with the fewest.
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
-    let picture = sound(sights)?;
-    let masters = masters(&picture);
+pub fn vacate(observations: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
+    let cluster = healthy_view(observations)?;
+    let masters = masters(&cluster);
     let slots = masters.get(node).map_or(0, SlotSet::len);
     if slots == 0 {
         return Ok(Vec::new());
@@ -205,42 +211,42 @@ pub fn vacate(sights: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
             *fewest += 1;
         }
     }
-    accepted(&picture, level(masters, &wanted))
+    accepted(&cluster, redistribute(masters, &wanted))
 }
 
 /// Returns the migrations if every target can accept and keep the keys. A slot would be stuck half migrated at a full
 /// master.
-fn accepted(picture: &Picture<'_>, shifts: Vec<Shift>) -> Result<Vec<Shift>, String> {
-    if let Some(full) = picture
+fn accepted(cluster: &ClusterView<'_>, planned: Vec<Shift>) -> Result<Vec<Shift>, String> {
+    if let Some(full) = cluster
         .views
         .values()
-        .find(|view| view.disk_fails && !shifts.is_empty())
+        .find(|view| view.disk_fails && !planned.is_empty())
     {
         return Err(format!(
             "{} cannot write to its disk, and would exit on saving a slot migration to `nodes.conf`",
             full.id
         ));
     }
-    let refusal = shifts.iter().find_map(|shift| {
-        let why = picture.views.get(&shift.to)?.refuses.as_deref();
+    let refusal = planned.iter().find_map(|migration| {
+        let why = cluster.views.get(&migration.to)?.refuses.as_deref();
         let why = why.map(|why| format!("refuses writes: {why}"));
-        let why = why.or_else(|| lagging_replica(picture, &shift.to))?;
-        Some(format!("{} would get slots and {why}", shift.to))
+        let why = why.or_else(|| lagging_replica(cluster, &migration.to))?;
+        Some(format!("{} would get slots and {why}", migration.to))
     });
-    refusal.map_or(Ok(shifts), Err)
+    refusal.map_or(Ok(planned), Err)
 }
 
 /// Describes a lagging replica of `master`, unless another replica is in sync. A replica that has only just fallen
 /// behind can still take over, and would lack keys of any age that were migrated meanwhile. A dead replica, or one in
 /// its initial synchronization, cannot take over.
-fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
-    let follows = |id: &&NodeId| picture.most_say(id, |line| line.master() == Some(master));
-    let replicas: Vec<&NodeId> = picture.known().filter(follows).collect();
-    let stream = |id: &NodeId| picture.views.get(id).map(|view| &view.replication);
-    let is_stalled = |id: &NodeId| picture.views.get(id).is_some_and(|view| picture.is_stalled(view));
+fn lagging_replica(cluster: &ClusterView<'_>, master: &NodeId) -> Option<String> {
+    let follows = |id: &&NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
+    let replicas: Vec<&NodeId> = cluster.known().filter(follows).collect();
+    let stream = |id: &NodeId| cluster.views.get(id).map(|view| &view.replication);
+    let is_stalled = |id: &NodeId| cluster.views.get(id).is_some_and(|view| cluster.is_stalled(view));
     let lags = |id: &&&NodeId| match stream(id) {
         Some(stream) => (stream.down_ms.is_some() && !stream.syncing) || is_stalled(id),
-        None => picture.sight(id) == Some(&Sight::Silent) || !picture.is_dead(id),
+        None => cluster.observation(id) == Some(&Sight::Silent) || !cluster.is_dead(id),
     };
     let is_covered = replicas
         .iter()
@@ -250,7 +256,7 @@ fn lagging_replica(picture: &Picture<'_>, master: &NodeId) -> Option<String> {
     let lagging = replicas.iter().find(lags).filter(|_| !is_covered)?;
     Some(format!(
         "its replica {} is lagging, so a failover would lose them: wait for that replica, or stop it",
-        named(picture, lagging)
+        named(cluster, lagging)
     ))
 }
 
@@ -259,49 +265,49 @@ fn too_few() -> String {
 }
 
 /// The cluster view, provided that no finding blocks a migration.
-pub(super) fn sound(sights: &Sights) -> Result<Picture<'_>, String> {
-    let found = examine(sights);
+pub(super) fn healthy_view(observations: &Sights) -> Result<ClusterView<'_>, String> {
+    let found = examine(observations);
     // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
-    let in_the_way = |trouble: &&Trouble| {
-        (trouble.severity == Severity::Critical && trouble.code != REFUSES) || trouble.code.starts_with("slot.")
+    let is_blocking = |finding: &&Trouble| {
+        (finding.severity == Severity::Critical && finding.code != REFUSES) || finding.code.starts_with("slot.")
     };
-    match found.troubles.iter().find(in_the_way) {
-        Some(trouble) if trouble.code == "slot.moving" => Err(format!("{}: wait until it finishes", trouble.problem)),
-        Some(trouble) => Err(format!(
+    match found.troubles.iter().find(is_blocking) {
+        Some(finding) if finding.code == "slot.moving" => Err(format!("{}: wait until it finishes", finding.problem)),
+        Some(finding) => Err(format!(
             "{}: repair that first with `quorate redis fix`",
-            trouble.problem
+            finding.problem
         )),
-        None => Ok(Picture::new(sights)),
+        None => Ok(ClusterView::new(observations)),
     }
 }
 
 /// The reachable masters, including those without slots.
-fn masters<'a>(picture: &Picture<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
-    let leads = |id: &NodeId| {
-        let own = picture.views.get(id).and_then(|view| view.own());
+fn masters<'a>(cluster: &ClusterView<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
+    let is_master = |id: &NodeId| {
+        let own = cluster.views.get(id).and_then(|view| view.own());
         own.is_some_and(|own| own.role == Role::Master)
     };
     // A node that no other node knows is not a member yet.
-    let known = |id: &NodeId| picture.others(id).next().is_some();
-    let masters = picture.views.keys().filter(|id| leads(id) && known(id));
-    masters.map(|id| (*id, picture.slots_of(Some(id)))).collect()
+    let known = |id: &NodeId| cluster.others(id).next().is_some();
+    let masters = cluster.views.keys().filter(|id| is_master(id) && known(id));
+    masters.map(|id| (*id, cluster.slots_of(Some(id)))).collect()
 }
 
 /// The migrations from masters above their `wanted` count to those below it. A master missing from `wanted` gives up
 /// all its slots.
-fn level(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>) -> Vec<Shift> {
+fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>) -> Vec<Shift> {
     let lacks = |(id, slots): (&&NodeId, &SlotSet)| {
         let lacking = wanted.get(*id)?.checked_sub(slots.len())?;
         (lacking > 0).then(|| ((*id).clone(), lacking))
     };
     let mut takers: Vec<(NodeId, usize)> = masters.iter().filter_map(lacks).collect();
-    let mut shifts = Vec::new();
+    let mut planned = Vec::new();
     for (from, slots) in masters {
         let (_, mut surplus) = split(&slots, wanted.get(from).copied().unwrap_or(0));
         while let Some((to, lacking)) = takers.last_mut().filter(|_| !surplus.is_empty()) {
             let (gives, rest) = split(&surplus, *lacking);
             *lacking -= gives.len();
-            shifts.push(Shift {
+            planned.push(Shift {
                 from: from.clone(),
                 to: to.clone(),
                 slots: gives,
@@ -312,7 +318,7 @@ fn level(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>)
             }
         }
     }
-    shifts
+    planned
 }
 
 /// Splits the set after its `first` lowest slots.

@@ -8,44 +8,44 @@ use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Policy, Repair, Shard, Sight, Step, Trouble, View};
 
 use super::candidate;
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 use super::members::idle_masters;
-use super::picture::Picture;
-use super::trouble::{named, trouble};
 
 /// The `shard.lost` finding. `found` describes the dead master, and `why` the reason that no replica is eligible.
-pub(super) fn shard(picture: &Picture<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> Trouble {
+pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> Trouble {
     let given_up = match policy {
         Policy::Store => None,
-        Policy::Cache => give_up(picture, shard),
+        Policy::Cache => give_up(cluster, shard),
     };
     let (problem, repair) = match given_up {
         Some((step, loss)) => (
             format!("{found}, and no node has all of its data ({why}); the policy is `cache`, and {loss}"),
             Repair::Steps(vec![step]),
         ),
-        None => (found.to_owned(), wait_for_data(picture, &shard.master, why)),
+        None => (found.to_owned(), wait_for_data(cluster, &shard.master, why)),
     };
-    trouble("shard.lost", Severity::Critical, problem, repair)
+    new_finding("shard.lost", Severity::Critical, problem, repair)
 }
 
 /// Bars the replicas of a lost shard. Redis would elect one after its node timeout, however much data it lacks.
-pub(super) fn bar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+pub(super) fn bar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
     // An empty shard also appears lost, and Redis's election is the right recovery for it.
-    bar_if(picture, shard, |view| {
+    bar_if(cluster, shard, |view| {
         view.keys > 0 || view.replication.behind_bytes > Some(0)
     })
 }
 
 /// Bars the stale replicas of an unresponsive master. A frozen master counts as dead only when Redis is about to elect,
 /// which is too late for a bar.
-pub(super) fn bar_stale(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    bar_if(picture, shard, |view| candidate::is_stale(picture, &shard.master, view))
+pub(super) fn bar_stale(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+    bar_if(cluster, shard, |view| candidate::is_stale(cluster, &shard.master, view))
 }
 
-fn bar_if(picture: &Picture<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool) -> Option<Trouble> {
+fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool) -> Option<Trouble> {
     let replicas = shard.replicas.iter().map(|(node, _)| node);
     let electable = replicas.filter(|node| {
-        picture
+        cluster
             .views
             .get(node)
             .is_some_and(|view| may_lack(view) && !view.replication.barred)
@@ -58,34 +58,34 @@ fn bar_if(picture: &Picture<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool
         .collect();
     let problem = format!(
         "Redis would elect a replica of {} that lacks data",
-        named(picture, &shard.master)
+        named(cluster, &shard.master)
     );
-    (!steps.is_empty()).then(|| trouble("replica.stale", Severity::Critical, problem, Repair::Steps(steps)))
+    (!steps.is_empty()).then(|| new_finding("replica.stale", Severity::Critical, problem, Repair::Steps(steps)))
 }
 
 /// Readmits one barred replica that has caught up with its reachable master.
-pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
     // A link that drops all packets is still reported as up. A healthy one is acknowledged every second.
-    let receives = |view: &View| view.replication.is_in_sync() && picture.unacknowledged_s(view) <= 1;
+    let receives = |view: &View| view.replication.is_in_sync() && cluster.unacknowledged_s(view) <= 1;
     // An awaited offset beyond the master's own belongs to an earlier replication ID and is ignored.
-    let written = picture.views.get(&shard.master)?.replication.offset;
+    let written = cluster.views.get(&shard.master)?.replication.offset;
     let awaits =
         |view: &View| (1..=written.saturating_sub(view.replication.offset)).contains(&view.replication.awaited_bytes);
     let is_fit = |node: &&NodeId| {
-        picture.views.get(node).is_some_and(|view| {
+        cluster.views.get(node).is_some_and(|view| {
             view.replication.barred && !candidate::is_in_maintenance(view) && receives(view) && !awaits(view)
         })
     };
     let node = shard.replicas.iter().map(|(node, _)| node).find(is_fit)?;
     let problem = format!(
         "{} is in sync again, and still barred from elections",
-        named(picture, node)
+        named(cluster, node)
     );
     let step = Step::Bar {
         node: node.clone(),
         barred: false,
     };
-    Some(trouble(
+    Some(new_finding(
         "replica.barred",
         Severity::Notice,
         problem,
@@ -95,8 +95,8 @@ pub(super) fn unbar(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
 
 /// Describes the loss if this replica takes over. Redis acknowledges writes before a replica has them, so the figure is
 /// a lower bound.
-pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
-    let behind = picture
+pub(super) fn describe_loss(cluster: &ClusterView<'_>, replica: &NodeId) -> String {
+    let behind = cluster
         .views
         .get(replica)
         .and_then(|view| view.replication.behind_bytes);
@@ -108,15 +108,15 @@ pub(super) fn at_stake(picture: &Picture<'_>, replica: &NodeId) -> String {
 }
 
 /// The step that makes the slots available again, and a description of the data that it loses.
-fn give_up(picture: &Picture<'_>, shard: &Shard) -> Option<(Step, String)> {
+fn give_up(cluster: &ClusterView<'_>, shard: &Shard) -> Option<(Step, String)> {
     let from = shard.master.clone();
-    if let Some(node) = candidate::least_bad(picture, &from) {
-        let loss = at_stake(picture, node);
+    if let Some(node) = candidate::most_advanced(cluster, &from) {
+        let loss = describe_loss(cluster, node);
         let node = node.clone();
         return Some((Step::TakeOverLossy { node, from }, loss));
     }
     let step = Step::Reassign {
-        node: heir(picture, shard)?.clone(),
+        node: new_owner(cluster, shard)?.clone(),
         from,
         slots: shard.slots.clone(),
     };
@@ -125,17 +125,17 @@ fn give_up(picture: &Picture<'_>, shard: &Shard) -> Option<(Step, String)> {
 
 /// The master that takes a lost shard's slots: an empty one, or else the nearest owner before or after these slots, so
 /// that ranges stay contiguous.
-fn heir<'a>(picture: &Picture<'a>, shard: &Shard) -> Option<&'a NodeId> {
+fn new_owner<'a>(cluster: &ClusterView<'a>, shard: &Shard) -> Option<&'a NodeId> {
     let first = shard.slots.iter().next()?;
     let neighbours = (0..first).rev().chain(first..quorate_model::redis::SLOTS);
-    let mut owners = neighbours.filter_map(|slot| picture.owner(slot));
-    let spare = idle_masters(picture).first().copied();
-    spare.or_else(|| owners.find(|owner| picture.views.contains_key(owner)))
+    let mut owners = neighbours.filter_map(|slot| cluster.owner(slot));
+    let spare = idle_masters(cluster).first().copied();
+    spare.or_else(|| owners.find(|owner| cluster.views.contains_key(owner)))
 }
 
-fn wait_for_data(picture: &Picture<'_>, master: &NodeId, why: &str) -> Repair {
-    let name = named(picture, master);
-    let first = match picture.sight(master) {
+fn wait_for_data(cluster: &ClusterView<'_>, master: &NodeId, why: &str) -> Repair {
+    let name = named(cluster, master);
+    let first = match cluster.observation(master) {
         Some(Sight::Silent) => {
             format!("resume the stopped process of {name} (`kill -CONT`), or restart it with its data")
         }

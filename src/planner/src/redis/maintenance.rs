@@ -6,41 +6,41 @@ use quorate_model::Severity;
 use quorate_model::redis::{Examination, NodeId, Repair, Sights, Step, Trouble};
 
 use super::candidate::is_in_maintenance;
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 
 /// The code of a node that is in maintenance mode and not yet out of service.
 pub(super) const MAINTENANCE: &str = "maintenance.pending";
 
 /// Adapts a health report to the `nodes` in maintenance mode.
-pub fn respect_maintenance(found: &mut Examination, sights: &Sights, nodes: &BTreeSet<NodeId>) {
+pub fn respect_maintenance(found: &mut Examination, observations: &Sights, nodes: &BTreeSet<NodeId>) {
     if nodes.is_empty() || found.members.is_none() {
         return;
     }
-    let picture = Picture::new(sights);
+    let cluster = ClusterView::new(observations);
     for node in nodes {
         for held in &mut found.troubles {
             if held
                 .steps()
                 .iter()
-                .any(|step| displaces(&picture, &held.code, step, node))
+                .any(|step| displaces(&cluster, &held.code, step, node))
             {
-                let why = format!("the maintenance of {} to end", named(&picture, node));
+                let why = format!("the maintenance of {} to end", named(&cluster, node));
                 held.repair = Repair::Wait { why };
             }
         }
     }
-    let pending: Vec<Trouble> = nodes.iter().filter_map(|node| pending(&picture, found, node)).collect();
+    let pending: Vec<Trouble> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
     found.troubles.extend(pending);
     found
         .troubles
-        .sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
+        .sort_by_key(|finding| std::cmp::Reverse(finding.severity));
 }
 
 /// Whether a step gives `node` another role, makes up for its absence, or gives up data that it has.
-fn displaces(picture: &Picture<'_>, code: &str, step: &Step, node: &NodeId) -> bool {
-    let is_away = !picture.views.contains_key(node);
-    let follows = |master: &NodeId| picture.others(node).any(|(_, line)| line.master() == Some(master));
+fn displaces(cluster: &ClusterView<'_>, code: &str, step: &Step, node: &NodeId) -> bool {
+    let is_away = !cluster.views.contains_key(node);
+    let follows = |master: &NodeId| cluster.others(node).any(|(_, line)| line.master() == Some(master));
     match step {
         Step::Forget { node: forgotten, .. } => forgotten == node && is_away,
         Step::Replicate { node: moved, master } if moved == node => !follows(master),
@@ -53,8 +53,8 @@ fn displaces(picture: &Picture<'_>, code: &str, step: &Step, node: &NodeId) -> b
     }
 }
 
-fn pending(picture: &Picture<'_>, found: &Examination, node: &NodeId) -> Option<Trouble> {
-    let view = picture.views.get(node)?;
+fn pending(cluster: &ClusterView<'_>, found: &Examination, node: &NodeId) -> Option<Trouble> {
+    let view = cluster.views.get(node)?;
     let (state, repair) = match found.shards.iter().find(|shard| shard.master == *node) {
         Some(shard) => {
             let repair = match &shard.successor {
@@ -77,18 +77,18 @@ fn pending(picture: &Picture<'_>, found: &Examination, node: &NodeId) -> Option<
         ),
         None => return None,
     };
-    let problem = format!("{} is in maintenance mode and {state}", named(picture, node));
-    Some(trouble(MAINTENANCE, Severity::Warning, problem, repair))
+    let problem = format!("{} is in maintenance mode and {state}", named(cluster, node));
+    Some(new_finding(MAINTENANCE, Severity::Warning, problem, repair))
 }
 
 /// The replica that takes over from `master` in a switchover: `to`, or else the most advanced one.
 ///
 /// # Errors
 /// If `master` is no reachable master with slots, or the replica cannot take over without loss.
-pub fn switchover_target(sights: &Sights, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
-    let picture = Picture::new(sights);
-    let name = named(&picture, master);
-    let shard = picture
+pub fn switchover_target(observations: &Sights, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
+    let cluster = ClusterView::new(observations);
+    let name = named(&cluster, master);
+    let shard = cluster
         .shards()
         .into_iter()
         .find(|shard| shard.master == *master && shard.answers);
@@ -98,15 +98,15 @@ pub fn switchover_target(sights: &Sights, master: &NodeId, to: Option<&NodeId>) 
             .successor
             .ok_or_else(|| format!("{name} has no replica that is in sync and not in maintenance"));
     };
-    let objection = match picture.views.get(to) {
+    let objection = match cluster.views.get(to) {
         None => "does not answer",
         Some(view) if view.master() != Some(master) => "is not its replica",
         Some(view) if is_in_maintenance(view) => "is in maintenance mode",
-        Some(view) if !view.replication.is_in_sync() || picture.is_stalled(view) => "is not in sync",
+        Some(view) if !view.replication.is_in_sync() || cluster.is_stalled(view) => "is not in sync",
         Some(_) => return Ok(to.clone()),
     };
     Err(format!(
         "{name} cannot hand over to {}, which {objection}",
-        named(&picture, to)
+        named(&cluster, to)
     ))
 }

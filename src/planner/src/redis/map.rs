@@ -2,24 +2,24 @@
 
 use quorate_model::redis::{Member, Members, NodeId, NodeLine, Role, Sight};
 
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 
 /// Every node that the cluster knows, as most see it.
-pub(super) fn members(picture: &Picture<'_>) -> Option<Members> {
-    let members: Members = picture.known().filter_map(|id| member(picture, id)).collect();
+pub(super) fn members(cluster: &ClusterView<'_>) -> Option<Members> {
+    let members: Members = cluster.known().filter_map(|id| member(cluster, id)).collect();
     // If all servers restarted empty, keep the map of their earlier state.
     let has_slots = members.values().any(|member| !member.slots.is_empty());
     has_slots.then_some(members)
 }
 
-fn member(picture: &Picture<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
-    let slots = picture.slots_of(Some(id));
-    let line = match picture.views.get(id) {
+fn member(cluster: &ClusterView<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
+    let slots = cluster.slots_of(Some(id));
+    let line = match cluster.views.get(id) {
         Some(view) => view.own()?,
-        None => newest(picture, id)?,
+        None => newest(cluster, id)?,
     };
     let member = Member {
-        address: picture.address(id).map(str::to_owned),
+        address: cluster.address(id).map(str::to_owned),
         role: if slots.is_empty() {
             line.role.clone()
         } else {
@@ -32,14 +32,14 @@ fn member(picture: &Picture<'_>, id: &NodeId) -> Option<(NodeId, Member)> {
 }
 
 /// The line with the highest config epoch that other nodes report for an unreachable node.
-fn newest<'a>(picture: &Picture<'a>, id: &NodeId) -> Option<&'a NodeLine> {
-    let lines = picture.others(id).map(|(_, line)| line);
+fn newest<'a>(cluster: &ClusterView<'a>, id: &NodeId) -> Option<&'a NodeLine> {
+    let lines = cluster.others(id).map(|(_, line)| line);
     lines.max_by_key(|line| line.config_epoch)
 }
 
 /// Whether the map's node `id` is still at its address. A server of another cluster may have received that address
 /// since.
 #[must_use]
-pub fn is_still_there(id: &NodeId, sight: &Sight) -> bool {
-    matches!(sight, Sight::Answers(view) if view.id == *id)
+pub fn is_at_address(id: &NodeId, observation: &Sight) -> bool {
+    matches!(observation, Sight::Answers(view) if view.id == *id)
 }

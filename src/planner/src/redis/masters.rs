@@ -7,8 +7,8 @@
 use quorate_model::Severity;
 use quorate_model::redis::{Failing, NodeId, Policy, Repair, Shard, Sight, Step, Trouble};
 
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 use super::{candidate, lost};
 
 /// The code of a master that refuses writes.
@@ -19,39 +19,39 @@ pub(super) const BACK: &str = "master.back";
 
 /// A master counts as returned if some node received its pong within this time, which does not exceed the shortest
 /// sensible node timeout.
-const HEARD_MAX_MS: u64 = 2000;
+const PONG_AGE_MAX_MS: u64 = 2000;
 
-pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], policy: Policy, troubles: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], policy: Policy, findings: &mut Vec<Trouble>) {
     for shard in shards {
         if shard.answers {
-            troubles.extend(still_failing(picture, shard));
-            troubles.extend(refusing(picture, shard));
-            troubles.extend(lost::unbar(picture, shard));
-        } else if picture.is_dead(&shard.master) {
-            let found = dead(picture, shard, policy);
+            findings.extend(still_failing(cluster, shard));
+            findings.extend(refusing(cluster, shard));
+            findings.extend(lost::unbar(cluster, shard));
+        } else if cluster.is_dead(&shard.master) {
+            let found = dead(cluster, shard, policy);
             let waits = found.steps().is_empty();
-            troubles.push(found);
-            troubles.extend(lost::bar(picture, shard).filter(|_| waits));
+            findings.push(found);
+            findings.extend(lost::bar(cluster, shard).filter(|_| waits));
         } else {
-            troubles.push(quiet(picture, shard));
-            troubles.extend(lost::bar_stale(picture, shard).filter(|_| policy == Policy::Store));
+            findings.push(unconfirmed_failure(cluster, shard));
+            findings.extend(lost::bar_stale(cluster, shard).filter(|_| policy == Policy::Store));
         }
     }
 }
 
 /// Reports masters that still consider the cluster down when there is no other critical finding. Redis waits up to five
 /// seconds before it trusts a majority that has returned.
-pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
-    if troubles.iter().any(|trouble| trouble.severity == Severity::Critical) {
+pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
+    if findings.iter().any(|finding| finding.severity == Severity::Critical) {
         return;
     }
     for shard in shards.iter().filter(|shard| shard.answers && !shard.serves) {
         let problem = format!(
             "{} refuses clients: it reports the cluster as down",
-            named(picture, &shard.master)
+            named(cluster, &shard.master)
         );
         let why = "its cluster state to recover; Redis takes up to five seconds".to_owned();
-        troubles.push(trouble(
+        findings.push(new_finding(
             "master.hesitates",
             Severity::Critical,
             problem,
@@ -61,14 +61,14 @@ pub(super) fn hesitant(picture: &Picture<'_>, shards: &[Shard], troubles: &mut V
 }
 
 /// The finding for a master that serves reads but refuses writes.
-fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
-    let view = picture.views.get(&shard.master)?;
+fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+    let view = cluster.views.get(&shard.master)?;
     let problem = format!(
         "{} refuses writes: {}",
-        named(picture, &shard.master),
+        named(cluster, &shard.master),
         view.refuses.as_deref()?
     );
-    let can_write = |node: &&NodeId| picture.views.get(node).is_some_and(|view| view.refuses.is_none());
+    let can_write = |node: &&NodeId| cluster.views.get(node).is_some_and(|view| view.refuses.is_none());
     // Hand over only for a disk failure: if memory is full, the replica's is full too.
     let repair = match shard.successor.as_ref().filter(|_| view.disk_fails).filter(can_write) {
         Some(node) => Repair::Steps(vec![Step::HandOver {
@@ -89,68 +89,68 @@ fn refusing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
                 .to_owned(),
         },
     };
-    Some(trouble(REFUSES, Severity::Critical, problem, repair))
+    Some(new_finding(REFUSES, Severity::Critical, problem, repair))
 }
 
-fn dead(picture: &Picture<'_>, shard: &Shard, policy: Policy) -> Trouble {
+fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> Trouble {
     let master = &shard.master;
     let found = format!(
         "{} is down: slots {} are unavailable",
-        named(picture, master),
+        named(cluster, master),
         shard.slots
     );
-    match candidate::choose(picture, master) {
+    match candidate::choose(cluster, master) {
         Ok(node) => {
             let step = Step::TakeOver {
                 node: node.clone(),
                 from: master.clone(),
             };
-            let problem = format!("{found}; {}", lost::at_stake(picture, node));
-            trouble("master.dead", Severity::Critical, problem, Repair::Steps(vec![step]))
+            let problem = format!("{found}; {}", lost::describe_loss(cluster, node));
+            new_finding("master.dead", Severity::Critical, problem, Repair::Steps(vec![step]))
         }
-        Err(why) => lost::shard(picture, shard, policy, &found, &why),
+        Err(why) => lost::shard(cluster, shard, policy, &found, &why),
     }
 }
 
 /// The finding for a master that did not answer the poll but is not known to be dead.
-fn quiet(picture: &Picture<'_>, shard: &Shard) -> Trouble {
-    let why = match picture.sight(&shard.master) {
+fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> Trouble {
+    let why = match cluster.observation(&shard.master) {
         Some(Sight::Busy { why }) => format!("is busy ({why})"),
         Some(Sight::Denies { why }) => {
-            let problem = format!("{} refuses this client: {why}", named(picture, &shard.master));
+            let problem = format!("{} refuses this client: {why}", named(cluster, &shard.master));
             let remedy = "give it the password that the other servers have, or name an account that may run CLUSTER, INFO and PING: \
                           --user and --password-file, for supervisors `user` and `password_file`".to_owned();
-            return trouble("node.denies", Severity::Critical, problem, Repair::Person { remedy });
+            return new_finding("node.denies", Severity::Critical, problem, Repair::Person { remedy });
         }
         _ => "is unreachable from here, but a majority has not marked it as failed".to_owned(),
     };
-    let why = format!("{} {why}", named(picture, &shard.master));
+    let why = format!("{} {why}", named(cluster, &shard.master));
     let wait = "it to respond, or other nodes to confirm the failure".to_owned();
-    trouble("master.quiet", Severity::Warning, why, Repair::Wait { why: wait })
+    new_finding("master.quiet", Severity::Warning, why, Repair::Wait { why: wait })
 }
 
 /// The finding for a reachable master that other nodes still flag as failed. Redis clears the flag of a master with
 /// slots only after twice the node timeout; forgetting and meeting it again is faster.
-fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
+fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
     let master = &shard.master;
     // A replica cannot forget its own master.
-    let follows = |id: &NodeId| picture.views.get(id).is_some_and(|view| view.master() == Some(master));
-    let blamed = picture
+    let follows = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.master() == Some(master));
+    let flagged = cluster
         .others(master)
         .filter(|(_, line)| line.failing == Failing::Agreed);
-    let by: Vec<&NodeId> = blamed.map(|(id, _)| id).filter(|id| !follows(id)).collect();
+    let by: Vec<&NodeId> = flagged.map(|(id, _)| id).filter(|id| !follows(id)).collect();
     if by.is_empty() {
         return None;
     }
     // If it were forgotten while its bus is unreachable, it could not be met again, and no master would vote for its
     // replica.
-    if picture.is_unheard(master, HEARD_MAX_MS) {
+    if cluster.has_no_pong_for(master, PONG_AGE_MAX_MS) {
         let problem = format!(
             "{} is reachable from here, but not on the cluster bus",
-            named(picture, master)
+            named(cluster, master)
         );
         let why = "Redis to elect its replica, or its bus port to become reachable".to_owned();
-        return Some(trouble(
+        return Some(new_finding(
             "master.isolated",
             Severity::Critical,
             problem,
@@ -159,11 +159,11 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
     }
     let problem = format!(
         "{} is back, but {} other nodes still mark it as failed",
-        named(picture, master),
+        named(cluster, master),
         by.len()
     );
-    let waits = picture.views.values().any(|view| view.valkey);
-    let repair = match picture.places.get(master) {
+    let waits = cluster.views.values().any(|view| view.valkey);
+    let repair = match cluster.addresses.get(master) {
         // Valkey propagates `CLUSTER FORGET` and would then refuse to meet the node again.
         Some(place) if !waits => {
             let forget = by.iter().map(|on| Step::Forget {
@@ -181,5 +181,5 @@ fn still_failing(picture: &Picture<'_>, shard: &Shard) -> Option<Trouble> {
             why: "twice the node timeout, after which they clear the flag".to_owned(),
         },
     };
-    Some(trouble(BACK, Severity::Critical, problem, repair))
+    Some(new_finding(BACK, Severity::Critical, problem, repair))
 }

@@ -7,28 +7,28 @@
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Role, Shard, Step, Trouble, View};
 
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 use super::following::attach;
-use super::migrations::bound_for;
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::migrations::migrating_to;
 
-pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], declared: usize, troubles: &mut Vec<Trouble>) {
-    let members = picture.views.keys().filter(|id| picture.others(id).next().is_some());
-    let are_all_there = members.count() >= declared;
-    troubles.extend(strangers(picture));
-    troubles.extend(
-        picture
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<Trouble>) {
+    let members = cluster.views.keys().filter(|id| cluster.others(id).next().is_some());
+    let are_all_reachable = members.count() >= declared;
+    findings.extend(disconnected_pairs(cluster));
+    findings.extend(
+        cluster
             .strays
             .iter()
             .map(|(address, view)| stray(address, view, shards)),
     );
-    troubles.extend(replaced(picture, shards));
-    troubles.extend(
-        picture
+    findings.extend(replaced(cluster, shards));
+    findings.extend(
+        cluster
             .known()
-            .filter_map(|node| ghost(picture, shards, are_all_there, node)),
+            .filter_map(|node| dead_member(cluster, shards, are_all_reachable, node)),
     );
-    troubles.extend(idle(picture, shards));
+    findings.extend(idle(cluster, shards));
 }
 
 /// The finding for running nodes that cannot reach each other, because some have forgotten them or their addresses
@@ -36,11 +36,11 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], declared: usize, 
 ///
 /// Every such pair gets a `CLUSTER MEET`. Gossip from one node is not enough, because others ignore a node that they
 /// were recently told to forget.
-fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
+fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<Trouble> {
     let mut meetings = Vec::new();
-    for on in picture.views.keys() {
-        for node in picture.strangers_to(on) {
-            let address = picture.places[node].to_owned();
+    for on in cluster.views.keys() {
+        for node in cluster.disconnected_from(on) {
+            let address = cluster.addresses[node].to_owned();
             meetings.push(Step::Meet {
                 on: (*on).clone(),
                 node: node.clone(),
@@ -55,15 +55,15 @@ fn strangers(picture: &Picture<'_>) -> Option<Trouble> {
     let more = meetings.len() - 1;
     let problem = format!(
         "{} cannot reach {}, which is running{}",
-        named(picture, on),
-        named(picture, node),
+        named(cluster, on),
+        named(cluster, node),
         if more > 0 {
             format!("; {more} more pairs")
         } else {
             String::new()
         }
     );
-    Some(trouble(
+    Some(new_finding(
         "node.unknown",
         Severity::Critical,
         problem,
@@ -87,24 +87,24 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
              {address} NODE`, with any other node as NODE. If it belongs to another cluster, stop listing it"
         ),
     };
-    trouble("node.stray", Severity::Warning, problem, Repair::Person { remedy })
+    new_finding("node.stray", Severity::Warning, problem, Repair::Person { remedy })
 }
 
 /// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
 /// the master with the fewest replicas. If its address is new, as a pod's is, it is admitted only when some master has
 /// no replica.
-fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
+fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Trouble> {
     let is_needed = shards.iter().any(|shard| shard.answers && shard.replicas.is_empty());
-    let is_missed = |node: &&NodeId| is_ghost(picture, shards, node) || is_needed && is_gone(picture, shards, node);
-    let gone = picture.known().find(is_missed)?;
+    let is_missed = |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
+    let gone = cluster.known().find(is_missed)?;
     let empty = |view: &View| {
         let own = view.own();
         view.keys == 0 && own.is_some_and(|own| own.role == Role::Master && own.slots.is_empty())
     };
-    let (new, view) = picture.views.iter().find(|(_, view)| empty(view))?;
-    let place = *picture.places.get(new)?;
+    let (new, view) = cluster.views.iter().find(|(_, view)| empty(view))?;
+    let place = *cluster.addresses.get(new)?;
     let step = if view.nodes.len() > 1 {
-        attach(picture, new, None).ok()?
+        attach(cluster, new, None).ok()?
     } else {
         Step::Meet {
             on: shards.iter().find(|shard| shard.answers)?.master.clone(),
@@ -113,7 +113,7 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
         }
     };
     let problem = format!("{gone} is gone, and the empty server {place} can replace it");
-    Some(trouble(
+    Some(new_finding(
         "node.replaced",
         Severity::Warning,
         problem,
@@ -122,72 +122,74 @@ fn replaced(picture: &Picture<'_>, shards: &[Shard]) -> Option<Trouble> {
 }
 
 /// Whether a node is dead, owns no slots and is not the target of a migration.
-fn is_gone(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
+fn is_gone(cluster: &ClusterView<'_>, shards: &[Shard], node: &NodeId) -> bool {
     // Forgetting the target ends a migration, which would lose the keys that have already moved.
-    picture.is_dead(node)
+    cluster.is_dead(node)
         && shards.iter().all(|shard| shard.master != *node)
-        && bound_for(picture, node).next().is_none()
+        && migrating_to(cluster, node).next().is_none()
 }
 
 /// Whether a node ID is stale: the node is gone, and its address is unknown or used by another node.
-fn is_ghost(picture: &Picture<'_>, shards: &[Shard], node: &NodeId) -> bool {
-    let taken =
-        |address: &str| picture.places.values().any(|place| *place == address) || picture.strays.contains_key(address);
-    is_gone(picture, shards, node) && picture.address(node).is_none_or(taken)
+fn is_stale_id(cluster: &ClusterView<'_>, shards: &[Shard], node: &NodeId) -> bool {
+    let taken = |address: &str| {
+        cluster.addresses.values().any(|place| *place == address) || cluster.strays.contains_key(address)
+    };
+    is_gone(cluster, shards, node) && cluster.address(node).is_none_or(taken)
 }
 
 /// The finding for a dead node without slots. It is forgotten if its ID is stale or all configured servers are
 /// reachable.
-fn ghost(picture: &Picture<'_>, shards: &[Shard], are_all_there: bool, node: &NodeId) -> Option<Trouble> {
-    if !is_gone(picture, shards, node) {
+fn dead_member(cluster: &ClusterView<'_>, shards: &[Shard], are_all_reachable: bool, node: &NodeId) -> Option<Trouble> {
+    if !is_gone(cluster, shards, node) {
         return None;
     }
-    let is_ghost = is_ghost(picture, shards, node);
-    if are_all_there || is_ghost {
-        let knowing = picture.others(node).map(|(on, _)| Step::Forget {
+    let is_ghost = is_stale_id(cluster, shards, node);
+    if are_all_reachable || is_ghost {
+        let knowing = cluster.others(node).map(|(on, _)| Step::Forget {
             on: on.clone(),
             node: node.clone(),
         });
         let problem = if is_ghost {
             format!("{node} is a stale node ID: its server has a new ID")
         } else {
-            let name = named(picture, node);
+            let name = named(cluster, node);
             format!("{name} is down but not needed: as many servers are reachable as the supervisors' `nodes` lists")
         };
         let repair = Repair::Steps(knowing.collect());
-        return Some(trouble("node.ghost", Severity::Notice, problem, repair));
+        return Some(new_finding("node.ghost", Severity::Notice, problem, repair));
     }
-    let problem = format!("{} is down", named(picture, node));
+    let problem = format!("{} is down", named(cluster, node));
     let remedy = "restart it; if it is permanently lost, run `quorate redis remove`";
     let repair = Repair::Person {
         remedy: remedy.to_owned(),
     };
-    Some(trouble("node.down", Severity::Warning, problem, repair))
+    Some(new_finding("node.down", Severity::Warning, problem, repair))
 }
 
 /// Members that are masters without slots and keys.
-pub(super) fn idle_masters<'a>(picture: &Picture<'a>) -> Vec<&'a NodeId> {
-    let idle = picture.views.iter().filter(|(_, view)| {
+pub(super) fn idle_masters<'a>(cluster: &ClusterView<'a>) -> Vec<&'a NodeId> {
+    let idle = cluster.views.iter().filter(|(_, view)| {
         view.keys == 0
             && view
                 .own()
                 .is_some_and(|own| own.role == Role::Master && own.slots.is_empty() && own.importing.is_empty())
     });
     // A node that no other node knows was removed from the cluster.
-    let idle = idle.filter(|(id, _)| picture.others(id).next().is_some());
-    let idle = idle.filter(|(id, _)| picture.slots_of(Some(id)).is_empty());
+    let idle = idle.filter(|(id, _)| cluster.others(id).next().is_some());
+    let idle = idle.filter(|(id, _)| cluster.slots_of(Some(id)).is_empty());
     idle.map(|(id, _)| *id).collect()
 }
 
 /// The findings for masters without slots. Each becomes a replica of a master that has none, if there is one.
-fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
-    let idle = idle_masters(picture);
-    let bare = shards.iter().filter(|shard| shard.answers && shard.replicas.is_empty());
-    let mut bare = apart(picture, &idle, bare.map(|shard| &shard.master).collect()).into_iter();
+fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<Trouble> {
+    let idle = idle_masters(cluster);
+    let unreplicated = shards.iter().filter(|shard| shard.answers && shard.replicas.is_empty());
+    let mut unreplicated =
+        order_by_anti_affinity(cluster, &idle, unreplicated.map(|shard| &shard.master).collect()).into_iter();
     idle.into_iter()
         .map(|node| {
-            let problem = format!("{} is a master without slots and keys", named(picture, node));
-            let repair = match bare.next() {
+            let problem = format!("{} is a master without slots and keys", named(cluster, node));
+            let repair = match unreplicated.next() {
                 Some(master) => Repair::Steps(vec![Step::Replicate {
                     node: node.clone(),
                     master: master.clone(),
@@ -197,17 +199,21 @@ fn idle(picture: &Picture<'_>, shards: &[Shard]) -> Vec<Trouble> {
                         .to_owned(),
                 },
             };
-            trouble("master.empty", Severity::Notice, problem, repair)
+            new_finding("master.empty", Severity::Notice, problem, repair)
         })
         .collect()
 }
 
 /// Orders the masters so that as few as possible share a machine with the node at the same index in `nodes`.
-fn apart<'a>(picture: &Picture<'_>, nodes: &[&NodeId], mut masters: Vec<&'a NodeId>) -> Vec<&'a NodeId> {
+fn order_by_anti_affinity<'a>(
+    cluster: &ClusterView<'_>,
+    nodes: &[&NodeId],
+    mut masters: Vec<&'a NodeId>,
+) -> Vec<&'a NodeId> {
     // A swap is kept only if it reduces the number of pairs that share a machine.
     let together = |masters: &[&NodeId], nth: usize| {
         let pair = nodes.get(nth).zip(masters.get(nth));
-        pair.is_some_and(|(node, master)| picture.share_a_machine(node, master))
+        pair.is_some_and(|(node, master)| cluster.share_a_machine(node, master))
     };
     for one in 0..masters.len().min(nodes.len()) {
         for other in 0..masters.len() {

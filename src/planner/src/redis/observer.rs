@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::redis::{Members, NodeId, Policy, Replication, Role, Sights, View};
 
-use super::offsets::{Offsets, answers};
+use super::offsets::{Offsets, reachable_views};
 use super::recovery::RestartGrace;
 use super::stalls::Stalls;
 
@@ -35,11 +35,11 @@ pub struct PollHistory {
 
 impl PollHistory {
     /// Records a poll, and annotates it with information from earlier polls.
-    pub fn observe(&mut self, sights: &mut Sights, policy: Policy, now: Moment) {
-        self.stalls.correct(sights, now);
-        self.offsets.compare(sights, now);
+    pub fn observe(&mut self, observations: &mut Sights, policy: Policy, now: Moment) {
+        self.stalls.correct(observations, now);
+        self.offsets.compare(observations, now);
         if policy == Policy::Store {
-            self.restarts.apply(sights, now);
+            self.restarts.apply(observations, now);
         }
     }
 
@@ -48,20 +48,24 @@ impl PollHistory {
         &mut self,
         recorded: &BTreeSet<NodeId>,
         members: &Members,
-        sights: &Sights,
+        observations: &Sights,
         now: Moment,
     ) -> BTreeSet<NodeId> {
-        let views: BTreeMap<&NodeId, &View> = answers(sights).map(|view| (&view.id, view)).collect();
+        let views: BTreeMap<&NodeId, &View> = reachable_views(observations).map(|view| (&view.id, view)).collect();
         self.streams
             .extend(views.values().map(|view| (view.id.clone(), view.replication.clone())));
         self.streams.retain(|id, _| members.contains_key(id));
         let incomparable = std::mem::take(&mut self.incomparable);
         // A node that was forgotten may return while its master is down.
-        let is_whole = members
+        let all_masters_reachable = members
             .iter()
             .all(|(id, member)| member.slots.is_empty() || views.contains_key(id));
         let mut lagging = recorded.clone();
-        lagging.retain(|id| members.get(id).map_or(!is_whole, |member| member.slots.is_empty()));
+        lagging.retain(|id| {
+            members
+                .get(id)
+                .map_or(!all_masters_reachable, |member| member.slots.is_empty())
+        });
         for (id, member) in members {
             let Role::Replica { of: master } = &member.role else {
                 continue;

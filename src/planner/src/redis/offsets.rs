@@ -28,7 +28,7 @@ pub struct Offsets {
 /// A master's replication position, with the first and last time that it was observed.
 #[derive(Debug, Clone)]
 struct Position {
-    history: String,
+    replication_id: String,
     offset: u64,
     since: Moment,
     until: Moment,
@@ -66,33 +66,34 @@ impl Offsets {
     /// `new` continues.
     #[must_use]
     pub fn gap(&self, former: &NodeId, new: &View) -> Option<Gap> {
-        let (history, kept) = new.replication.inherited.as_ref()?;
+        let (replication_id, kept) = new.replication.inherited.as_ref()?;
         let last = self.masters.get(former)?.last()?;
-        (last.history == *history).then_some(Gap {
+        (last.replication_id == *replication_id).then_some(Gap {
             seen: last.offset,
             kept: *kept,
         })
     }
 
     /// Records the masters' offsets, and sets the lag of each replica whose master is unreachable.
-    pub fn compare(&mut self, sights: &mut Sights, now: Moment) {
-        for view in answers(sights).filter(|view| view.master().is_none()) {
-            self.note(view, now);
+    pub fn compare(&mut self, observations: &mut Sights, now: Moment) {
+        for view in reachable_views(observations).filter(|view| view.master().is_none()) {
+            self.record(view, now);
         }
-        let answering: BTreeSet<NodeId> = answers(sights).map(|view| view.id.clone()).collect();
-        let known =
-            |master: &NodeId| answering.contains(master) || answers(sights).any(|view| view.nodes.contains_key(master));
+        let answering: BTreeSet<NodeId> = reachable_views(observations).map(|view| view.id.clone()).collect();
+        let known = |master: &NodeId| {
+            answering.contains(master) || reachable_views(observations).any(|view| view.nodes.contains_key(master))
+        };
         self.masters.retain(|master, _| known(master));
-        let silent = self.masters.iter().filter(|(master, _)| !answering.contains(master));
-        let silent: BTreeMap<_, _> = silent.collect();
+        let unreachable = self.masters.iter().filter(|(master, _)| !answering.contains(master));
+        let unreachable: BTreeMap<_, _> = unreachable.collect();
         let first_missed = |master: &&NodeId| ((*master).clone(), self.missed.get(*master).copied().unwrap_or(now));
-        self.missed = silent.keys().map(first_missed).collect();
-        for sight in sights.values_mut() {
-            if let Sight::Answers(view) = sight {
-                let positions = view.master().and_then(|master| silent.get(master));
+        self.missed = unreachable.keys().map(first_missed).collect();
+        for observation in observations.values_mut() {
+            if let Sight::Answers(view) = observation {
+                let positions = view.master().and_then(|master| unreachable.get(master));
                 view.replication.behind_ms = positions.and_then(|positions| behind(positions, &view.replication));
                 let last = positions.and_then(|positions| positions.last());
-                let last = last.filter(|last| last.history == view.replication.history);
+                let last = last.filter(|last| last.replication_id == view.replication.history);
                 view.replication.behind_bytes = last.map(|last| last.offset.saturating_sub(view.replication.offset));
             }
         }
@@ -101,9 +102,9 @@ impl Offsets {
     /// Marks the nodes that `eligibility` rules out. Call it after [`Offsets::compare`].
     ///
     /// A lagging replica is not marked if this observer has measured its lag. An observer that knows less therefore permits less.
-    pub fn exclude(&self, sights: &mut Sights, eligibility: &Eligibility) {
-        for sight in sights.values_mut() {
-            if let Sight::Answers(view) = sight {
+    pub fn exclude(&self, observations: &mut Sights, eligibility: &Eligibility) {
+        for observation in observations.values_mut() {
+            if let Sight::Answers(view) = observation {
                 view.replication.excluded = if eligibility.maintenance.contains(&view.id) {
                     Some(Exclusion::Maintenance)
                 } else {
@@ -129,7 +130,7 @@ impl Offsets {
         let positions = self.masters.get(master)?;
         let reached = positions
             .iter()
-            .rposition(|it| it.history == replica.history && it.offset <= replica.offset)?;
+            .rposition(|it| it.replication_id == replica.history && it.offset <= replica.offset)?;
         let since = positions.get(reached..)?;
         let next_polls = since.iter().skip(1).map(|it| &it.since).chain(self.missed.get(master));
         let is_unbroken = since
@@ -139,13 +140,17 @@ impl Offsets {
         behind(positions, replica).filter(|_| is_unbroken)
     }
 
-    fn note(&mut self, view: &View, now: Moment) {
-        let Replication { offset, history, .. } = &view.replication;
+    fn record(&mut self, view: &View, now: Moment) {
+        let Replication {
+            offset,
+            history: replication_id,
+            ..
+        } = &view.replication;
         let positions = self.masters.entry(view.id.clone()).or_default();
         match positions.last_mut() {
-            Some(last) if last.offset == *offset && last.history == *history => last.until = now,
+            Some(last) if last.offset == *offset && last.replication_id == *replication_id => last.until = now,
             _ => positions.push(Position {
-                history: history.clone(),
+                replication_id: replication_id.clone(),
                 offset: *offset,
                 since: now,
                 until: now,
@@ -158,8 +163,8 @@ impl Offsets {
 }
 
 /// The views of the reachable nodes.
-pub fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
-    sights.values().filter_map(|sight| match sight {
+pub fn reachable_views(observations: &Sights) -> impl Iterator<Item = &View> {
+    observations.values().filter_map(|observation| match observation {
         Sight::Answers(view) => Some(view.as_ref()),
         _ => None,
     })
@@ -168,8 +173,10 @@ pub fn answers(sights: &Sights) -> impl Iterator<Item = &View> {
 /// A lower bound on how long the master had writes that the replica lacks, in milliseconds. `None` if the replication
 /// IDs differ, so that offsets cannot be compared.
 fn behind(positions: &[Position], replica: &Replication) -> Option<u64> {
-    let last = positions.last().filter(|last| last.history == replica.history)?;
-    let mut same = positions.iter().filter(|position| position.history == replica.history);
+    let last = positions.last().filter(|last| last.replication_id == replica.history)?;
+    let mut same = positions
+        .iter()
+        .filter(|position| position.replication_id == replica.history);
     let lacks = same.find(|position| position.offset > replica.offset);
     let lasted = lacks.map(|position| last.until.since(position.since));
     u64::try_from(lasted.unwrap_or_default().as_millis()).ok()
@@ -182,7 +189,7 @@ mod tests {
     #[test]
     fn a_replica_is_behind_for_as_long_as_it_surely_lacks_something() {
         let at = |second: u64, offset| Position {
-            history: "h".to_owned(),
+            replication_id: "h".to_owned(),
             offset,
             since: Moment::from_micros(second * 1_000_000),
             until: Moment::from_micros(second * 1_000_000),

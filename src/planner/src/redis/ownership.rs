@@ -9,38 +9,38 @@ use std::collections::BTreeMap;
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, NodeLine, Repair, Role, SLOTS, SlotSet, Step, Trouble, View};
 
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 
-pub(super) fn examine(picture: &Picture<'_>, troubles: &mut Vec<Trouble>) {
-    let nobodys = picture.slots_of(None);
-    if !nobodys.is_empty() {
-        let problem = format!("slots {nobodys} are unassigned");
-        let repair = match heirs(picture, &nobodys) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
+    let unassigned = cluster.slots_of(None);
+    if !unassigned.is_empty() {
+        let problem = format!("slots {unassigned} are unassigned");
+        let repair = match assign_owners(cluster, &unassigned) {
             Ok(steps) => Repair::Steps(steps),
             Err(remedy) => Repair::Person { remedy },
         };
-        troubles.push(trouble("slots.unowned", Severity::Critical, problem, repair));
+        findings.push(new_finding("slots.unowned", Severity::Critical, problem, repair));
     }
     // During a migration the source can give up a slot before the target has claimed it.
-    if !picture.views.values().any(|view| view.moving) {
-        troubles.extend(picture.views.keys().filter_map(|node| given_up(picture, node)));
-        troubles.extend(contested(picture));
+    if !cluster.views.values().any(|view| view.moving) {
+        findings.extend(cluster.views.keys().filter_map(|node| given_up(cluster, node)));
+        findings.extend(contested(cluster));
     }
 }
 
 /// Assigns each unassigned slot to the master that has its keys, or else to the owner of the preceding slot. If that is
 /// ambiguous, the error is advice for the operator.
-fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
-    if let Some(away) = picture.known().find(|node| !picture.views.contains_key(node)) {
-        return Err(format!("start {} first: it may have their keys", named(picture, away)));
+fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
+    if let Some(away) = cluster.known().find(|node| !cluster.views.contains_key(node)) {
+        return Err(format!("start {} first: it may have their keys", named(cluster, away)));
     }
-    let leads = |view: &View| view.own().is_some_and(|own| own.role == Role::Master);
-    let masters = || picture.views.iter().filter(|(_, view)| leads(view));
+    let is_master = |view: &View| view.own().is_some_and(|own| own.role == Role::Master);
+    let masters = || cluster.views.iter().filter(|(_, view)| is_master(view));
     let mut shares: BTreeMap<&NodeId, SlotSet> = BTreeMap::new();
-    let mut last = picture.owner(0);
+    let mut last = cluster.owner(0);
     for slot in 0..SLOTS {
-        if let Some(owner) = picture.owner(slot) {
+        if let Some(owner) = cluster.owner(slot) {
             last = Some(owner);
         }
         if !slots.contains(slot) {
@@ -49,19 +49,19 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
         let mut having = masters()
             .filter(|(_, view)| view.orphans.contains(slot))
             .map(|(id, _)| *id);
-        let heir = match (having.next(), having.next()) {
+        let new_owner = match (having.next(), having.next()) {
             (Some(one), Some(other)) => {
                 return Err(format!(
                     "{} and {} both have keys of slot {slot}: run CLUSTER ADDSLOTS on the node with the correct keys",
-                    named(picture, one),
-                    named(picture, other)
+                    named(cluster, one),
+                    named(cluster, other)
                 ));
             }
             (Some(one), None) => Some(one),
             (None, _) => last.or_else(|| masters().map(|(id, _)| *id).next()),
         };
-        let heir = heir.ok_or("there is no master to assign them to")?;
-        shares.entry(heir).or_default().insert(slot..=slot);
+        let new_owner = new_owner.ok_or("there is no master to assign them to")?;
+        shares.entry(new_owner).or_default().insert(slot..=slot);
     }
     let claims = shares.into_iter().map(|(node, slots)| Step::Claim {
         node: node.clone(),
@@ -71,21 +71,21 @@ fn heirs(picture: &Picture<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
 }
 
 /// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
-fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
-    let view = picture.views.get(node).filter(|view| !view.brief)?;
+fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Trouble> {
+    let view = cluster.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
     // A node that has just become a replica has not dropped any slots.
     if own.role != Role::Master {
         return None;
     }
-    let theirs = picture.slots_of(Some(node));
+    let theirs = cluster.slots_of(Some(node));
     if theirs == own.slots {
         return None;
     }
     // A slot that it handed over belongs to the target, even if the target died before announcing that.
     let receiver = |slot: u16| view.nodes.values().find(|line| line.slots.contains(slot));
     let is_declined = |to: &NodeLine, slot: u16| {
-        let other = picture
+        let other = cluster
             .views
             .get(&to.id)
             .filter(|other| other.id != *node && other.master().is_none());
@@ -95,14 +95,14 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
     };
     let is_given_up = |slot: &u16| receiver(*slot).is_none_or(|to| is_declined(to, *slot));
     let slots: SlotSet = theirs.iter().filter(is_given_up).collect();
-    let mut others = picture.views.values().filter_map(|view| view.own());
+    let mut others = cluster.views.values().filter_map(|view| view.own());
     let claimed = others.any(|own| slots.iter().any(|slot| own.slots.contains(slot)));
     if slots.is_empty() || claimed {
         return None;
     }
     let problem = format!(
         "{} does not claim slots {slots}, but all other nodes list it as their owner",
-        named(picture, node)
+        named(cluster, node)
     );
     // Each of the two redirects clients to the other, and either may have keys.
     let returns = slots.iter().filter_map(|slot| {
@@ -117,7 +117,7 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
         slots: slots.clone(),
     };
     let steps = std::iter::once(claim).chain(returns).collect();
-    Some(trouble(
+    Some(new_finding(
         "slots.given_up",
         Severity::Critical,
         problem,
@@ -127,30 +127,30 @@ fn given_up(picture: &Picture<'_>, node: &NodeId) -> Option<Trouble> {
 
 /// The finding for a master that claims some of another's slots with a higher config epoch. The owner deletes its keys
 /// in those slots as soon as it learns of the claim.
-fn contested(picture: &Picture<'_>) -> Option<Trouble> {
+fn contested(cluster: &ClusterView<'_>) -> Option<Trouble> {
     let masters = || {
-        picture
+        cluster
             .views
             .values()
             .filter_map(|view| view.own())
             .filter(|own| own.role == Role::Master)
     };
-    let mut doubted = masters().filter(|own| own.slots != picture.slots_of(Some(&own.id)));
+    let mut doubted = masters().filter(|own| own.slots != cluster.slots_of(Some(&own.id)));
     let (claimant, owner, slots) = doubted.find_map(|one| {
         let mut pairs = masters().flat_map(|other| [(one, other), (other, one)]);
-        pairs.find_map(|(claimant, owner)| Some((claimant, owner, usurped(claimant, owner)?)))
+        pairs.find_map(|(claimant, owner)| Some((claimant, owner, wrongly_claimed(claimant, owner)?)))
     })?;
     let problem = format!(
         "{} claims slots {slots}, which {} still owns",
-        named(picture, &claimant.id),
-        named(picture, &owner.id)
+        named(cluster, &claimant.id),
+        named(cluster, &owner.id)
     );
     let step = Step::Withdraw {
         node: claimant.id.clone(),
         owner: owner.id.clone(),
         slots,
     };
-    Some(trouble(
+    Some(new_finding(
         "slots.contested",
         Severity::Critical,
         problem,
@@ -160,7 +160,7 @@ fn contested(picture: &Picture<'_>) -> Option<Trouble> {
 
 /// The slots that `claimant` wrongly claims from `owner`. Two masters also claim the same slot at the end of its
 /// migration, and all slots after a takeover; those claims are legitimate.
-fn usurped(claimant: &NodeLine, owner: &NodeLine) -> Option<SlotSet> {
+fn wrongly_claimed(claimant: &NodeLine, owner: &NodeLine) -> Option<SlotSet> {
     if claimant.config_epoch <= owner.config_epoch || !owner.migrating.is_empty() {
         return None;
     }

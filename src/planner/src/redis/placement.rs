@@ -3,20 +3,20 @@
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
 
-use super::picture::Picture;
-use super::trouble::{few, named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{abridged, named, new_finding};
 
-pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
     // Two shards have no second copy while their replicas swap, so only one swap runs at a time, and only in a healthy
     // cluster.
     let mut may_swap = shards.iter().all(|shard| shard.serves && shard.successor.is_some());
-    for shard in shards.iter().filter(|shard| is_on_one_machine(picture, shard)) {
+    for shard in shards.iter().filter(|shard| is_on_one_machine(cluster, shard)) {
         let problem = format!(
             "{} and all its replicas are on one machine: slots {} have no copy elsewhere",
-            named(picture, &shard.master),
+            named(cluster, &shard.master),
             shard.slots
         );
-        let repair = match swap(picture, shards, shard) {
+        let repair = match swap(cluster, shards, shard) {
             Some(steps) if std::mem::take(&mut may_swap) => Repair::Steps(steps),
             Some(_) => Repair::Wait {
                 why: "every master to have a replica in sync; then two replicas swap their masters".to_owned(),
@@ -25,28 +25,28 @@ pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Ve
                 remedy: "add a replica on another machine with `quorate redis add`".to_owned(),
             },
         };
-        troubles.push(trouble("shard.one_host", Severity::Warning, problem, repair));
+        findings.push(new_finding("shard.one_host", Severity::Warning, problem, repair));
     }
-    troubles.extend(unattended(picture));
-    troubles.extend(requiring_coverage(picture));
+    findings.extend(without_agent(cluster));
+    findings.extend(requiring_coverage(cluster));
 }
 
 /// Whether a master and all its replicas share one machine although the cluster has other machines.
-fn is_on_one_machine(picture: &Picture<'_>, shard: &Shard) -> bool {
-    let beside = |node: &NodeId| picture.share_a_machine(node, &shard.master);
+fn is_on_one_machine(cluster: &ClusterView<'_>, shard: &Shard) -> bool {
+    let beside = |node: &NodeId| cluster.share_a_machine(node, &shard.master);
     let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
-    shard.answers && together && picture.views.keys().any(|node| !beside(node))
+    shard.answers && together && cluster.views.keys().any(|node| !beside(node))
 }
 
 /// The steps that swap one of the shard's replicas with one of another shard, so that neither shares a machine with its
 /// master.
-fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<Step>> {
+fn swap(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<Step>> {
     let (own, _) = shard.replicas.first()?;
     let others = shards
         .iter()
-        .filter(|other| !picture.share_a_machine(own, &other.master));
+        .filter(|other| !cluster.share_a_machine(own, &other.master));
     let mut replicas = others.flat_map(|other| other.replicas.iter().map(move |(node, _)| (node, other)));
-    let (theirs, other) = replicas.find(|(node, _)| !picture.share_a_machine(node, &shard.master))?;
+    let (theirs, other) = replicas.find(|(node, _)| !cluster.share_a_machine(node, &shard.master))?;
     let follow = |node: &NodeId, shard: &Shard| Step::Replicate {
         node: node.clone(),
         master: shard.master.clone(),
@@ -55,10 +55,10 @@ fn swap(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Vec<St
 }
 
 /// The finding for servers that were not started by `quorate redis serve`.
-fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
-    let servers = picture.views.iter().filter(|(_, view)| view.unattended);
-    let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
-    let names = few(&all);
+fn without_agent(cluster: &ClusterView<'_>) -> Option<Trouble> {
+    let servers = cluster.views.iter().filter(|(_, view)| view.unattended);
+    let all: Vec<&str> = servers.map(|(id, _)| cluster.addresses[id]).collect();
+    let names = abridged(&all);
     let problem = format!(
         "not started by `quorate redis serve`: {names}. A master that restarts empty wipes its replicas. A frozen \
          master is replaced only after `cluster-node-timeout`; when it resumes, it acknowledges and then loses writes \
@@ -67,18 +67,18 @@ fn unattended(picture: &Picture<'_>) -> Option<Trouble> {
     let remedy =
         "start each server with `quorate redis serve --fence-writes -- redis-server …`, and let clients use a router"
             .to_owned();
-    (!all.is_empty()).then(|| trouble("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
+    (!all.is_empty()).then(|| new_finding("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
 }
 
 /// The finding for servers with Redis's default `cluster-require-full-coverage yes`, with which one failed shard stops
 /// all others.
-fn requiring_coverage(picture: &Picture<'_>) -> Option<Trouble> {
-    let servers = picture.views.iter().filter(|(_, view)| view.requires_coverage);
-    let all: Vec<&str> = servers.map(|(id, _)| picture.places[id]).collect();
+fn requiring_coverage(cluster: &ClusterView<'_>) -> Option<Trouble> {
+    let servers = cluster.views.iter().filter(|(_, view)| view.requires_coverage);
+    let all: Vec<&str> = servers.map(|(id, _)| cluster.addresses[id]).collect();
     let problem = format!(
         "`cluster-require-full-coverage` is `yes` at {}: these nodes refuse all keys while any shard has no master",
-        few(&all)
+        abridged(&all)
     );
     let remedy = "set it to `no` with `CONFIG SET`, and in each server's configuration".to_owned();
-    (!all.is_empty()).then(|| trouble("node.coverage", Severity::Notice, problem, Repair::Person { remedy }))
+    (!all.is_empty()).then(|| new_finding("node.coverage", Severity::Notice, problem, Repair::Person { remedy }))
 }

@@ -16,7 +16,7 @@ use super::agreement::{agree, due_at};
 use super::candidate::STALE_MAX_MS;
 use super::examine::examine_declared;
 use super::maintenance::{MAINTENANCE, respect_maintenance};
-use super::offsets::answers;
+use super::offsets::reachable_views;
 
 /// A finding that has a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,8 +63,8 @@ impl Hold {
 
 /// Examines a poll under the record's policy. [`Offsets::exclude`](super::Offsets::exclude) must have marked it.
 #[must_use]
-pub fn assess(record: &Record<Redis>, sights: &Sights) -> Examination {
-    let mut found = examine_declared(sights, record.spec.nodes, record.policy());
+pub fn assess(record: &Record<Redis>, observations: &Sights) -> Examination {
+    let mut found = examine_declared(observations, record.spec.nodes, record.policy());
     for finding in &mut found.troubles {
         if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
             finding.repair = Repair::Wait {
@@ -72,7 +72,7 @@ pub fn assess(record: &Record<Redis>, sights: &Sights) -> Examination {
             };
         }
     }
-    respect_maintenance(&mut found, sights, &record.eligibility().maintenance);
+    respect_maintenance(&mut found, observations, &record.eligibility().maintenance);
     found
 }
 
@@ -101,11 +101,11 @@ pub fn plan<'a>(
 /// Replicas that are recorded as lagging and that Redis might elect. Any supervisor bars them at once, without a vote: the decision is
 /// committed, and a replica that wakes up can start an election within half a second.
 #[must_use]
-pub fn urgent_bars(record: &Record<Redis>, sights: &Sights) -> Vec<NodeId> {
+pub fn urgent_bars(record: &Record<Redis>, observations: &Sights) -> Vec<NodeId> {
     if !record.spec.automatic || record.spec.policy != Policy::Store || record.state.lagging.is_empty() {
         return Vec::new();
     }
-    let answering: BTreeSet<&NodeId> = answers(sights).map(|view| &view.id).collect();
+    let answering: BTreeSet<&NodeId> = reachable_views(observations).map(|view| &view.id).collect();
     let is_at_risk = |view: &&View| {
         let stream = &view.replication;
         match view
@@ -117,5 +117,8 @@ pub fn urgent_bars(record: &Record<Redis>, sights: &Sights) -> Vec<NodeId> {
             Some(_) => stream.excluded == Some(Exclusion::Lagging) || stream.behind_ms > Some(STALE_MAX_MS),
         }
     };
-    answers(sights).filter(is_at_risk).map(|view| view.id.clone()).collect()
+    reachable_views(observations)
+        .filter(is_at_risk)
+        .map(|view| view.id.clone())
+        .collect()
 }

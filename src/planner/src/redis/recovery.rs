@@ -11,7 +11,7 @@ use quorate_model::Moment;
 use quorate_model::redis::{NodeId, Sight, Sights, View};
 
 use super::candidate;
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 
 /// Redis writes a batch to the AOF just before it replicates and acknowledges it. An AOF that is ahead by less shows no lost write.
 const LAST_BATCH_BYTES: u64 = 1 << 20;
@@ -24,7 +24,7 @@ const STALL_GRACE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AofExtent {
     /// The replication ID.
-    pub history: String,
+    pub replication_id: String,
     /// The master's last observed offset.
     pub seen: u64,
     /// The AOF has every write up to this offset.
@@ -36,10 +36,10 @@ pub struct AofExtent {
 impl AofExtent {
     /// The bytes that a restart of `master` saves: none unless its best replica has a known gap and the AOF covers that replica.
     #[must_use]
-    pub fn recoverable(&self, master: &NodeId, sights: &Sights) -> Option<u64> {
-        let streams = replicas_of(master, sights).map(|view| &view.replication);
+    pub fn recoverable(&self, master: &NodeId, observations: &Sights) -> Option<u64> {
+        let streams = replicas_of(master, observations).map(|view| &view.replication);
         let best = streams
-            .filter(|it| it.history == self.history)
+            .filter(|it| it.history == self.replication_id)
             .map(|it| it.offset)
             .max()?;
         let gap = self.covered.checked_sub(best).filter(|gap| *gap > 0)?;
@@ -48,8 +48,8 @@ impl AofExtent {
 
     /// Whether the AOF has writes that `successor` lacks; none if that is unknown.
     #[must_use]
-    pub fn is_ahead_of(&self, successor: &NodeId, sights: &Sights) -> Option<bool> {
-        let kept = self.offset_of(successor, sights)?;
+    pub fn is_ahead_of(&self, successor: &NodeId, observations: &Sights) -> Option<bool> {
+        let kept = self.offset_of(successor, observations)?;
         if self.covered > kept {
             return Some(true);
         }
@@ -58,20 +58,20 @@ impl AofExtent {
 
     /// The offset up to which `successor` has the AOF's writes, if that is known.
     #[must_use]
-    pub fn offset_of(&self, successor: &NodeId, sights: &Sights) -> Option<u64> {
-        let (history, offset) = Picture::new(sights)
+    pub fn offset_of(&self, successor: &NodeId, observations: &Sights) -> Option<u64> {
+        let (replication_id, offset) = ClusterView::new(observations)
             .views
             .get(successor)?
             .replication
             .inherited
             .as_ref()?;
-        (*history == self.history).then_some(*offset)
+        (*replication_id == self.replication_id).then_some(*offset)
     }
 }
 
 /// The replicas of `master` that answer.
-pub fn replicas_of<'a>(master: &'a NodeId, sights: &'a Sights) -> impl Iterator<Item = &'a View> {
-    sights.values().filter_map(move |sight| match sight {
+pub fn replicas_of<'a>(master: &'a NodeId, observations: &'a Sights) -> impl Iterator<Item = &'a View> {
+    observations.values().filter_map(move |observation| match observation {
         Sight::Answers(view) if view.master() == Some(master) => Some(view.as_ref()),
         _ => None,
     })
@@ -79,8 +79,8 @@ pub fn replicas_of<'a>(master: &'a NodeId, sights: &'a Sights) -> impl Iterator<
 
 /// Whether a replica of `master` accepts connections without answering.
 #[must_use]
-pub fn has_stalled_replica(master: &NodeId, sights: &Sights) -> bool {
-    candidate::silent_replica(&Picture::new(sights), master).is_some()
+pub fn has_stalled_replica(master: &NodeId, observations: &Sights) -> bool {
+    candidate::unresponsive_replica(&ClusterView::new(observations), master).is_some()
 }
 
 /// Delays a supervisor's takeover that may lose writes, so that the master's agent decides first. Only the agent can read the AOF.
@@ -94,31 +94,35 @@ pub struct RestartGrace {
 
 impl RestartGrace {
     /// Reports such a master as busy during the grace period. A master whose host is unreachable gets none.
-    pub fn apply(&mut self, sights: &mut Sights, now: Moment) {
+    pub fn apply(&mut self, observations: &mut Sights, now: Moment) {
         self.stalled.retain(|_, at| now.since(*at) < STALL_GRACE);
-        let silent = sights.iter().filter(|(_, sight)| **sight == Sight::Silent);
+        let silent = observations
+            .iter()
+            .filter(|(_, observation)| **observation == Sight::Silent);
         self.stalled.extend(silent.map(|(address, _)| (address.clone(), now)));
         self.waiting
-            .retain(|address, _| !matches!(sights.get(address), None | Some(Sight::Answers(_))));
-        if !sights.values().any(|sight| *sight == Sight::Refuses) {
+            .retain(|address, _| !matches!(observations.get(address), None | Some(Sight::Answers(_))));
+        if !observations.values().any(|observation| *observation == Sight::Refuses) {
             return;
         }
-        let picture = Picture::new(sights);
-        let crashed = picture.known().filter(|id| picture.sight(id) == Some(&Sight::Refuses));
-        let held: Vec<String> = crashed.filter_map(|master| self.held(&picture, master, now)).collect();
+        let cluster = ClusterView::new(observations);
+        let crashed = cluster
+            .known()
+            .filter(|id| cluster.observation(id) == Some(&Sight::Refuses));
+        let held: Vec<String> = crashed.filter_map(|master| self.held(&cluster, master, now)).collect();
         for address in held {
             let why = "it has exited; its replica may lack writes, so its agent gets time to restart it".to_owned();
-            sights.insert(address, Sight::Busy { why });
+            observations.insert(address, Sight::Busy { why });
         }
     }
 
-    fn held(&mut self, picture: &Picture<'_>, master: &NodeId, now: Moment) -> Option<String> {
-        let replica = candidate::choose(picture, master).ok()?;
-        let has_gap = picture.views.get(replica)?.replication.behind_bytes > Some(0);
-        if !has_gap && !self.stalled.contains_key(picture.address(replica)?) {
+    fn held(&mut self, cluster: &ClusterView<'_>, master: &NodeId, now: Moment) -> Option<String> {
+        let replica = candidate::choose(cluster, master).ok()?;
+        let has_gap = cluster.views.get(replica)?.replication.behind_bytes > Some(0);
+        if !has_gap && !self.stalled.contains_key(cluster.address(replica)?) {
             return None;
         }
-        let address = picture.address(master)?.to_owned();
+        let address = cluster.address(master)?.to_owned();
         let since = *self.waiting.entry(address.clone()).or_insert(now);
         (now.since(since) < GAP_GRACE).then_some(address)
     }

@@ -7,52 +7,52 @@ use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Shard, Sight, Step, Trouble, View};
 
 use super::candidate::is_in_maintenance;
-use super::picture::Picture;
-use super::trouble::{named, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{named, new_finding};
 
 /// A replication link that is down for longer than this is reported.
 const DOWN_MAX_MS: u64 = 3_000;
 
-pub(super) fn examine(picture: &Picture<'_>, shards: &[Shard], troubles: &mut Vec<Trouble>) {
-    for (node, view) in &picture.views {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
+    for (node, view) in &cluster.views {
         if let Some(master) = view.master() {
-            troubles.extend(stream(picture, node, view, master));
+            findings.extend(stream(cluster, node, view, master));
         }
     }
-    let denial = |id| match picture.sight(id) {
+    let denial = |id| match cluster.observation(id) {
         Some(Sight::Denies { why }) => Some((id, why.as_str())),
         _ => None,
     };
-    let denying: Vec<(&NodeId, &str)> = picture.known().filter_map(denial).collect();
+    let denying: Vec<(&NodeId, &str)> = cluster.known().filter_map(denial).collect();
     for shard in shards.iter().filter(|shard| shard.answers) {
-        let refuses = refusing(picture, &denying, shard);
+        let refuses = refusing(cluster, &denying, shard);
         if refuses.is_none() {
-            troubles.extend(bare(picture, shards, shard));
+            findings.extend(without_replica(cluster, shards, shard));
         }
-        troubles.extend(refuses);
+        findings.extend(refuses);
     }
 }
 
 /// The finding for a replica that is not receiving its master's stream.
-fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Trouble> {
+fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Trouble> {
     let replication = &view.replication;
-    let place = picture.places.get(master)?;
-    if (replication.link_up && !picture.is_stalled(view)) || replication.syncing {
+    let place = cluster.addresses.get(master)?;
+    if (replication.link_up && !cluster.is_stalled(view)) || replication.syncing {
         return None;
     }
     let source = replication.source.as_deref();
     if !replication.link_up && source != Some(*place) {
         let problem = format!(
             "{} replicates from {}, an outdated address of its master {}",
-            named(picture, node),
+            named(cluster, node),
             source.unwrap_or("nowhere"),
-            named(picture, master)
+            named(cluster, master)
         );
         let step = Step::Replicate {
             node: node.clone(),
             master: master.clone(),
         };
-        return Some(trouble(
+        return Some(new_finding(
             "replica.astray",
             Severity::Warning,
             problem,
@@ -63,44 +63,44 @@ fn stream(picture: &Picture<'_>, node: &NodeId, view: &View, master: &NodeId) ->
     (down > DOWN_MAX_MS).then(|| {
         let problem = format!(
             "{} is not replicating from {}: a failure of the master would lose its latest writes",
-            named(picture, node),
-            named(picture, master)
+            named(cluster, node),
+            named(cluster, master)
         );
         let remedy =
             "see the replica's log; check `masterauth`, `masteruser`, the network, disk space and `repl-backlog-size`";
         let repair = Repair::Person {
             remedy: remedy.to_owned(),
         };
-        trouble("replica.cut", Severity::Warning, problem, repair)
+        new_finding("replica.cut", Severity::Warning, problem, repair)
     })
 }
 
 /// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
 /// applications too.
-fn refusing(picture: &Picture<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Trouble> {
-    let follows = |id: &NodeId| picture.others(id).any(|(_, line)| line.master() == Some(&shard.master));
+fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Trouble> {
+    let follows = |id: &NodeId| cluster.others(id).any(|(_, line)| line.master() == Some(&shard.master));
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
     let problem = format!(
         "{}, a replica of {}, refuses this client: {why}. After a failover it would refuse applications too",
-        named(picture, node),
-        named(picture, &shard.master)
+        named(cluster, node),
+        named(cluster, &shard.master)
     );
     let remedy = "give it the password that the other servers have (CONFIG SET requirepass and masterauth, and in its \
                   configuration file), or name an account that may run CLUSTER, INFO and PING: --user, --password-file";
     let repair = Repair::Person {
         remedy: remedy.to_owned(),
     };
-    Some(trouble("node.denies", Severity::Critical, problem, repair))
+    Some(new_finding("node.denies", Severity::Critical, problem, repair))
 }
 
-fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Trouble> {
+fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Trouble> {
     shard.replicas.is_empty().then(|| {
         let problem = format!(
             "{} has no replica: its failure would make slots {} unavailable",
-            named(picture, &shard.master),
+            named(cluster, &shard.master),
             shard.slots
         );
-        let repair = match spare(picture, shards, &shard.master) {
+        let repair = match spare(cluster, shards, &shard.master) {
             Some(node) => Repair::Steps(vec![Step::Replicate {
                 node: node.clone(),
                 master: shard.master.clone(),
@@ -109,21 +109,21 @@ fn bare(picture: &Picture<'_>, shards: &[Shard], shard: &Shard) -> Option<Troubl
                 remedy: "restart its replica, or add one with `quorate redis add`".to_owned(),
             },
         };
-        trouble("master.alone", Severity::Warning, problem, repair)
+        new_finding("master.alone", Severity::Warning, problem, repair)
     })
 }
 
 /// A replica in sync whose master has another one in sync, preferably on a different machine than `master`. Such spares
 /// arise when a former master follows the node that took its last slot.
-fn spare<'a>(picture: &Picture<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
+fn spare<'a>(cluster: &ClusterView<'_>, shards: &'a [Shard], master: &NodeId) -> Option<&'a NodeId> {
     let receives = |(node, _): &&(NodeId, String)| {
-        let view = picture.views.get(node);
-        view.is_some_and(|view| view.replication.is_in_sync() && !picture.is_stalled(view) && !is_in_maintenance(view))
+        let view = cluster.views.get(node);
+        view.is_some_and(|view| view.replication.is_in_sync() && !cluster.is_stalled(view) && !is_in_maintenance(view))
     };
     let spares = shards.iter().filter_map(|shard| {
         let mut replicas: Vec<&NodeId> = shard.replicas.iter().filter(receives).map(|(node, _)| node).collect();
-        replicas.sort_by_key(|node| picture.share_a_machine(node, master));
+        replicas.sort_by_key(|node| cluster.share_a_machine(node, master));
         replicas.first().copied().filter(|_| replicas.len() > 1)
     });
-    spares.min_by_key(|node| picture.share_a_machine(node, master))
+    spares.min_by_key(|node| cluster.share_a_machine(node, master))
 }

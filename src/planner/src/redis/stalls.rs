@@ -18,12 +18,12 @@ pub struct Stalls(BTreeMap<String, Moment>);
 
 impl Stalls {
     /// Reclassifies an unreachable server as unresponsive if it was unresponsive within `RUNNING_FOR`.
-    pub fn correct(&mut self, sights: &mut Sights, now: Moment) {
+    pub fn correct(&mut self, observations: &mut Sights, now: Moment) {
         self.0.retain(|_, at| now.since(*at) < RUNNING_FOR);
-        for (address, sight) in sights {
-            match sight {
+        for (address, observation) in observations {
+            match observation {
                 Sight::Silent => drop(self.0.insert(address.clone(), now)),
-                Sight::Unreachable { .. } if self.0.contains_key(address) => *sight = Sight::Silent,
+                Sight::Unreachable { .. } if self.0.contains_key(address) => *observation = Sight::Silent,
                 _ => drop(self.0.remove(address)),
             }
         }
@@ -43,9 +43,9 @@ mod tests {
             (3, &gone, &Sight::Silent),
             (4, &gone, &gone),
         ] {
-            let mut sights = Sights::from([("a:1".to_owned(), seen.clone())]);
-            stalls.correct(&mut sights, Moment::from_micros(second * 1_000_000));
-            assert_eq!(&sights["a:1"], expected, "after {second} s");
+            let mut observations = Sights::from([("a:1".to_owned(), seen.clone())]);
+            stalls.correct(&mut observations, Moment::from_micros(second * 1_000_000));
+            assert_eq!(&observations["a:1"], expected, "after {second} s");
         }
     }
 }

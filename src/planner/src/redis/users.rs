@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use quorate_model::Severity;
 use quorate_model::redis::{Repair, Trouble};
 
-use super::picture::Picture;
-use super::trouble::{few, trouble};
+use super::cluster_view::ClusterView;
+use super::finding::{abridged, new_finding};
 
 /// Leaves the repair to an operator, because the correct list is unknown: a user may have been deleted while a server
 /// was down.
-pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
+pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<Trouble> {
     let lists = || {
-        picture
+        cluster
             .views
             .iter()
             .filter_map(|(id, view)| Some((id, view.users.as_ref()?)))
@@ -25,16 +25,16 @@ pub(super) fn examine(picture: &Picture<'_>) -> Option<Trouble> {
     }
     let is_missed = |user: &&String| lacking.iter().any(|(_, users)| !users.contains(*user));
     let missed: Vec<&str> = all.into_iter().filter(is_missed).map(String::as_str).collect();
-    let places: Vec<&str> = lacking.iter().map(|(id, _)| picture.places[*id]).collect();
+    let addresses: Vec<&str> = lacking.iter().map(|(id, _)| cluster.addresses[*id]).collect();
     let problem = format!(
         "not every server has these ACL users: {}. Some are missing at {}, where their clients get WRONGPASS, now or after a failover",
-        few(&missed),
-        few(&places)
+        abridged(&missed),
+        abridged(&addresses)
     );
     let remedy = "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Agents copy such changes \
                   within seconds, but not users from configuration files: make those equal on all servers"
         .to_owned();
-    Some(trouble(
+    Some(new_finding(
         "node.users",
         Severity::Warning,
         problem,

@@ -17,12 +17,12 @@ use super::Slots;
 use super::policy::{has_room, rules};
 
 /// The remedy for a lack of volume slots.
-const MORE_ROOM: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise their `-max`, or lower the masters' `-volumeSizeLimitMB`";
+const CAPACITY_REMEDY: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise their `-max`, or lower the masters' `-volumeSizeLimitMB`";
 /// A bucket with this many writable volumes gets no more. The masters choose servers at random, and may pick the wrong
 /// one every time.
 const WRITABLE_MAX: usize = 12;
 /// Size of a volume without objects, in bytes.
-pub(super) const EMPTY: u64 = 8;
+pub(super) const EMPTY_VOLUME_BYTES: u64 = 8;
 
 /// The volumes that take a bucket's new data.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ fn buckets<'a>(topology: &'a Topology, policies: &Policies) -> BTreeMap<&'a str,
             placement: rules.get(&volume.collection).copied().unwrap_or(volume.placement),
             ..Bucket::default()
         });
-        bucket.has_data |= volume.size > EMPTY;
+        bucket.has_data |= volume.size > EMPTY_VOLUME_BYTES;
         if volume.placement == bucket.placement && topology.takes_writes(id) {
             bucket.writable.insert(id, topology.holders(id));
         }
@@ -133,15 +133,15 @@ pub(super) fn allocations(
 /// Chooses a server for each copy, preferring those with the most free slots. Each is tried as the first, since the
 /// first server's rack may have to take several copies.
 fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option<Vec<String>> {
-    let mut roomy: Vec<_> = topology
+    let mut with_free_slots: Vec<_> = topology
         .servers
         .iter()
         .filter(|(it, _)| free.get(it) > Some(&0))
         .collect();
-    roomy.sort_by_key(|(address, _)| Reverse(free.get(address)));
-    roomy.iter().find_map(|(first, server)| {
+    with_free_slots.sort_by_key(|(address, _)| Reverse(free.get(address)));
+    with_free_slots.iter().find_map(|(first, server)| {
         let (mut servers, mut places) = (vec![(*first).clone()], vec![&server.place]);
-        for (address, server) in roomy.iter().filter(|(address, _)| address != first) {
+        for (address, server) in with_free_slots.iter().filter(|(address, _)| address != first) {
             if placement.allows(&[&places[..], &[&server.place]].concat()) {
                 servers.push((*address).clone());
                 places.push(&server.place);
@@ -153,7 +153,7 @@ fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option
 
 /// Reports a lack of slots for new volumes, now or after the loss of a server, or else for repairs.
 pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<Trouble> {
-    let for_writes = full(topology, policies).or_else(|| room(topology, policies));
+    let for_writes = servers_full_finding(topology, policies).or_else(|| write_redundancy_finding(topology, policies));
     for_writes.or_else(|| slots(topology))
 }
 
@@ -171,7 +171,7 @@ fn slots(topology: &Topology) -> Option<Trouble> {
         let with_data = lost
             .volumes
             .iter()
-            .filter(|(_, copy)| copy.size > EMPTY && copy.placement.copies() > 1);
+            .filter(|(_, copy)| copy.size > EMPTY_VOLUME_BYTES && copy.placement.copies() > 1);
         let has_a_place = |id: &&VolumeId| others().any(|server| !server.volumes.contains_key(id));
         let needy: Vec<&VolumeId> = with_data.map(|(id, _)| id).filter(has_a_place).collect();
         let mut left = needy.len();
@@ -194,14 +194,14 @@ fn slots(topology: &Topology) -> Option<Trouble> {
             "servers.slots",
             Severity::Warning,
             format!("if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"),
-            MORE_ROOM.to_owned(),
+            CAPACITY_REMEDY.to_owned(),
         ),
         steps: Vec::new(),
     })
 }
 
 /// Reports if a new bucket could not be written to: its first volumes need a server with a free slot for each copy.
-fn full(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     // The masters' default replication is inferred from the buckets without a policy.
     let mut counts: BTreeMap<(bool, usize), usize> = BTreeMap::new();
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
@@ -216,23 +216,23 @@ fn full(topology: &Topology, policies: &Policies) -> Option<Trouble> {
         .into_iter()
         .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
     let usual = policies.default.map_or(usual, |policy| policy.minimum);
-    let roomy = topology.servers.values().filter(|server| server.free > 0).count();
-    (roomy < usual).then(|| Trouble {
+    let with_free_slots = topology.servers.values().filter(|server| server.free > 0).count();
+    (with_free_slots < usual).then(|| Trouble {
 finding: Finding::new(
 "servers.full",
 Severity::Critical,
 format!(
-            "{roomy} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
+            "{with_free_slots} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
             topology.servers.len()
         ),
-format!("{MORE_ROOM}, or delete buckets"),
+format!("{CAPACITY_REMEDY}, or delete buckets"),
 ),
 steps: Vec::new(),
 })
 }
 
 /// Reports the buckets that could not be written to after the loss of one server.
-fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<Trouble> {
     let fatal = |(collection, bucket): (&str, Bucket)| {
         // Under a policy, new volumes may fall back to its minimum.
         let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
@@ -259,7 +259,7 @@ fn room(topology: &Topology, policies: &Policies) -> Option<Trouble> {
                 at_risk.len(),
                 at_risk.first()?
             ),
-            MORE_ROOM.to_owned(),
+            CAPACITY_REMEDY.to_owned(),
         ),
         steps: Vec::new(),
     })

@@ -7,11 +7,11 @@
 use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
 use quorate_model::{Finding, Severity};
 
-use super::compared::is_left_alone;
+use super::anti_entropy::is_unrepairable;
 use super::volumes_have;
-use super::{Compared, Slots, copy, source};
+use super::{AntiEntropyState, Slots, copy, source};
 
-pub(super) fn has_sound_copy(topology: &Topology, id: VolumeId) -> bool {
+pub(super) fn has_intact_copy(topology: &Topology, id: VolumeId) -> bool {
     topology.copies(id).any(|(_, _, copy)| !copy.is_torn())
 }
 
@@ -24,12 +24,12 @@ fn torn_copies(topology: &Topology, id: VolumeId) -> Vec<String> {
 pub(super) fn torn<'a>(
     topology: &'a Topology,
     volumes: &[VolumeId],
-    compared: &Compared,
+    compared: &AntiEntropyState,
     free: &mut Slots<'a>,
 ) -> Option<Trouble> {
-    let (mendable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
-        volumes.iter().partition(|id| has_sound_copy(topology, **id));
-    let example = *stuck.first().or_else(|| mendable.first())?;
+    let (repairable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
+        volumes.iter().partition(|id| has_intact_copy(topology, **id));
+    let example = *stuck.first().or_else(|| repairable.first())?;
     let remedy = if stuck.is_empty() {
         String::new()
     } else {
@@ -51,7 +51,7 @@ pub(super) fn torn<'a>(
             ),
             remedy,
         ),
-        steps: mendable
+        steps: repairable
             .into_iter()
             .filter_map(|id| replace(topology, id, compared, free))
             .collect(),
@@ -60,14 +60,24 @@ pub(super) fn torn<'a>(
 
 /// The next step for a torn copy: first an additional copy, then quarantine of the torn one. If no other server can
 /// take a copy, it is recreated in place.
-fn replace<'a>(topology: &'a Topology, volume: VolumeId, compared: &Compared, free: &mut Slots<'a>) -> Option<Step> {
-    let (from, sound) = source(topology, volume)?;
+fn replace<'a>(
+    topology: &'a Topology,
+    volume: VolumeId,
+    compared: &AntiEntropyState,
+    free: &mut Slots<'a>,
+) -> Option<Step> {
+    let (from, intact) = source(topology, volume)?;
     let (holders, torn) = (topology.holders(volume), torn_copies(topology, volume));
-    if holders.len() > sound.placement.copies() {
+    if holders.len() > intact.placement.copies() {
         return Some(Step::PutAside {
             volume,
             holders,
-            valued: compared.valued(volume).into_iter().chain(&torn).cloned().collect(),
+            valued: compared
+                .protected_servers(volume)
+                .into_iter()
+                .chain(&torn)
+                .cloned()
+                .collect(),
             any_of: torn,
         });
     }
@@ -77,7 +87,7 @@ fn replace<'a>(topology: &'a Topology, volume: VolumeId, compared: &Compared, fr
             at: torn.first()?.clone(),
             from: from.clone(),
             holders,
-            size: sound.size,
+            size: intact.size,
         })
     })
 }
@@ -96,7 +106,7 @@ pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
     let (example, at, _) = found.first()?;
     let steps = found.iter().filter_map(|(volume, at, objects)| {
         let holders = topology.holders(*volume);
-        (holders.len() > 1 && !is_left_alone(topology, *volume)).then(|| Step::Restore {
+        (holders.len() > 1 && !is_unrepairable(topology, *volume)).then(|| Step::Restore {
             volume: *volume,
             at: (*at).clone(),
             objects: (*objects).clone(),

@@ -50,14 +50,14 @@ impl FailureDetector {
             )
         };
         self.misses = targets.iter().filter(|member| is_silent(member)).map(count).collect();
-        let is_one_of_few = |member: &Member| {
-            let is_alike = |other: &&Member| other.kind == member.kind;
-            self.misses.keys().filter(is_alike).count() * 2 <= targets.iter().filter(is_alike).count()
+        let is_minority = |member: &Member| {
+            let is_same_kind = |other: &&Member| other.kind == member.kind;
+            self.misses.keys().filter(is_same_kind).count() * 2 <= targets.iter().filter(is_same_kind).count()
         };
         let hung = self
             .misses
             .iter()
-            .filter(|(member, misses)| **misses >= MISSES_MAX && is_one_of_few(member));
+            .filter(|(member, misses)| **misses >= MISSES_MAX && is_minority(member));
         hung.map(|(member, _)| member.clone()).collect()
     }
 }

@@ -83,7 +83,7 @@ pub fn in_force(file: &PolicyFile, by_default: bool, config: Option<&FilerConfig
 
 /// Which rule changes are allowed in response to the available servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Follow {
+pub enum RuleAdjustment {
     /// Only the rules of edited policies change.
     Edits,
     /// Rules may also lose copies, so that writes continue.
@@ -99,11 +99,11 @@ pub fn rule_changes(
     policies: &Policies,
     config: &FilerConfig,
     edited: &BTreeSet<String>,
-    follow: Follow,
+    follow: RuleAdjustment,
 ) -> RuleChanges {
     let is_due = |key: &str, present: Option<Placement>, wanted: Placement| {
         let lowers = present.is_none_or(|present| wanted.copies() < present.copies());
-        edited.contains(key) || follow == Follow::Fully || follow == Follow::Down && lowers
+        edited.contains(key) || follow == RuleAdjustment::Fully || follow == RuleAdjustment::Down && lowers
     };
     let mut changes = RuleChanges::default();
     for (collection, wanted) in rules(topology, policies) {
@@ -128,7 +128,7 @@ pub fn rule_changes(
     }
 
     let is_managed = |bucket: &str| {
-        let may_change = follow != Follow::Edits || edited.contains(key);
+        let may_change = follow != RuleAdjustment::Edits || edited.contains(key);
         edited.contains(bucket) || may_change && policies.get(bucket).is_some()
     };
     let pinned = overrides(config, policies).into_iter();

@@ -9,12 +9,12 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId, VolumeMap};
 
-use super::coverage::EMPTY;
+use super::coverage::EMPTY_VOLUME_BYTES;
 
 /// The creation of a volume has made all its copies, or has failed, within this time.
 const FINISHED_WITHIN: Duration = Duration::from_secs(10);
 /// A volume without a planned step is forgotten after this time, since it may have been deleted.
-const REMEMBERED: Duration = Duration::from_hours(24);
+const RETENTION: Duration = Duration::from_hours(24);
 
 /// The grace period and rate limit of repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl Limits {
 pub struct Grace {
     since: VolumeMap<Moment>,
     /// Each volume's number of copies when it was last fully replicated, and when that was.
-    whole: VolumeMap<(usize, Moment)>,
+    complete: VolumeMap<(usize, Moment)>,
     /// Since when volumes have lacked only copies that never existed.
     unfinished: VolumeMap<Moment>,
 }
@@ -63,29 +63,36 @@ pub struct Grace {
 impl Grace {
     /// Records a poll. A volume keeps its timer until it is fully replicated, because no copy is planned while its
     /// source hangs briefly.
-    pub fn note(&mut self, found: &Examination, living: &Topology, now: Moment) {
+    pub fn record(&mut self, found: &Examination, responsive: &Topology, now: Moment) {
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         let waiting = steps.filter(|step| waits(step)).map(Step::volume);
         let lacking = self
             .since
             .iter()
-            .filter(|(id, since)| now.since(**since) < REMEMBERED && lacks(living, **id));
+            .filter(|(id, since)| now.since(**since) < RETENTION && lacks(responsive, **id));
         self.since = timed(waiting.chain(lacking.map(|(id, _)| *id)), &self.since, now);
-        self.note_unfinished(living, now);
+        self.record_unfinished(responsive, now);
     }
 
     /// Finds volumes whose creation or raise was interrupted. They lack a copy that no server will bring back.
-    fn note_unfinished(&mut self, living: &Topology, now: Moment) {
-        let copies = |id: VolumeId| living.copies(id).count();
-        let (lacking, whole): (Vec<_>, Vec<_>) = living.volumes().into_iter().partition(|id| lacks(living, *id));
-        self.whole.retain(|_, (_, seen)| now.since(*seen) < REMEMBERED);
-        self.whole.extend(whole.into_iter().map(|id| (id, (copies(id), now))));
-        let has_lost = |id: VolumeId| self.whole.get(&id).map(|(had, _)| copies(id) < *had);
-        let is_anybody_away = lacking.iter().any(|id| has_lost(*id) == Some(true));
+    fn record_unfinished(&mut self, responsive: &Topology, now: Moment) {
+        let copies = |id: VolumeId| responsive.copies(id).count();
+        let (lacking, complete): (Vec<_>, Vec<_>) =
+            responsive.volumes().into_iter().partition(|id| lacks(responsive, *id));
+        self.complete.retain(|_, (_, seen)| now.since(*seen) < RETENTION);
+        self.complete
+            .extend(complete.into_iter().map(|id| (id, (copies(id), now))));
+        let has_lost = |id: VolumeId| self.complete.get(&id).map(|(had, _)| copies(id) < *had);
+        let is_any_server_down = lacking.iter().any(|id| has_lost(*id) == Some(true));
         let is_unfinished = |id: &VolumeId| match has_lost(*id) {
             Some(has_lost) => !has_lost,
             // Only a fully replicated volume takes writes, so one with data had all its copies before the first poll.
-            None => !is_anybody_away && living.copies(*id).all(|(_, _, copy)| copy.size <= EMPTY),
+            None => {
+                !is_any_server_down
+                    && responsive
+                        .copies(*id)
+                        .all(|(_, _, copy)| copy.size <= EMPTY_VOLUME_BYTES)
+            }
         };
         self.unfinished = timed(lacking.into_iter().filter(is_unfinished), &self.unfinished, now);
     }
@@ -105,10 +112,10 @@ impl Grace {
     }
 }
 
-fn lacks(living: &Topology, id: VolumeId) -> bool {
-    living
+fn lacks(responsive: &Topology, id: VolumeId) -> bool {
+    responsive
         .volume(id)
-        .is_none_or(|volume| living.copies(id).count() < volume.placement.copies())
+        .is_none_or(|volume| responsive.copies(id).count() < volume.placement.copies())
 }
 
 /// Maps each volume to its time in `before`, or else to `now`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 
 /// Findings whose text only names servers, so a changed text is reported as a new event.
-const NAMING: [&str; 8] = [
+const STABLE_TEXT_CODES: [&str; 8] = [
     "servers.gone",
     "servers.hang",
     "masters.hang",
@@ -17,7 +17,7 @@ const NAMING: [&str; 8] = [
     "gateways.one",
 ];
 /// Findings whose text may change with every poll.
-const OTHERS: [&str; 6] = [
+const VARYING_TEXT_CODES: [&str; 6] = [
     "volumes.lost",
     "bucket.unwritable",
     "servers.disk",
@@ -47,9 +47,9 @@ pub enum Change {
 
 /// The open findings by code, each with its start time and last reported text.
 #[derive(Debug, Default)]
-pub struct Ongoing(BTreeMap<&'static str, (Moment, String)>);
+pub struct OpenIncidents(BTreeMap<&'static str, (Moment, String)>);
 
-impl Ongoing {
+impl OpenIncidents {
     /// Their codes.
     #[must_use]
     pub fn codes(&self) -> BTreeSet<String> {
@@ -61,20 +61,22 @@ impl Ongoing {
         self.0.retain(|code, _| reported.contains(*code));
     }
 
-    /// Records the problem texts of one poll, by code. Only a complete poll (`is_whole`) ends findings, since a partial
+    /// Records the problem texts of one poll, by code. Only a complete poll (`is_complete`) ends findings, since a partial
     /// one omits some.
-    pub fn note(&mut self, found: &BTreeMap<&str, &str>, is_whole: bool, now: Moment) -> Vec<Change> {
-        let over = self.0.extract_if(.., |code, _| is_whole && !found.contains_key(code));
+    pub fn record(&mut self, found: &BTreeMap<&str, &str>, is_complete: bool, now: Moment) -> Vec<Change> {
+        let over = self
+            .0
+            .extract_if(.., |code, _| is_complete && !found.contains_key(code));
         let ended = over.map(|(code, (since, _))| Change::Ended {
             code,
             lasted: now.since(since),
         });
         let mut changes: Vec<Change> = ended.collect();
-        for code in NAMING.into_iter().chain(OTHERS) {
+        for code in STABLE_TEXT_CODES.into_iter().chain(VARYING_TEXT_CODES) {
             let Some(&problem) = found.get(code) else { continue };
-            let (_, told) = self.0.entry(code).or_insert((now, String::new()));
-            if told.is_empty() || told != problem && NAMING.contains(&code) {
-                problem.clone_into(told);
+            let (_, reported_text) = self.0.entry(code).or_insert((now, String::new()));
+            if reported_text.is_empty() || reported_text != problem && STABLE_TEXT_CODES.contains(&code) {
+                problem.clone_into(reported_text);
                 changes.push(Change::Began {
                     code,
                     problem: problem.to_owned(),
@@ -96,10 +98,10 @@ mod tests {
 
     #[test]
     fn a_finding_is_told_when_it_begins_spreads_and_ends() {
-        let (mut ongoing, mut now) = (Ongoing::default(), Moment::ZERO);
-        let mut look = |found: &[(&str, &str)], is_whole| {
+        let (mut ongoing, mut now) = (OpenIncidents::default(), Moment::ZERO);
+        let mut look = |found: &[(&str, &str)], is_complete| {
             now = now.after(Duration::from_secs(1));
-            ongoing.note(&found.iter().copied().collect(), is_whole, now)
+            ongoing.record(&found.iter().copied().collect(), is_complete, now)
         };
         let gone = "servers.gone";
         assert_eq!(look(&[(gone, "a"), ("volumes.torn", "1")], true), [began(gone, "a")]);

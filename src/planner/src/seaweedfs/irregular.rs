@@ -20,7 +20,7 @@ pub(super) enum Irregular {
     /// one.
     Encoded,
     /// A change of its replication was interrupted after reaching only some servers.
-    Unsettled,
+    ReplicationMismatch,
     /// It has all its copies, but one rack or data centre failure would destroy more than one.
     Misplaced,
 }
@@ -40,16 +40,16 @@ impl Irregular {
         } else if topology.servers.values().any(|server| server.shards.contains_key(&id)) {
             Some(Self::Encoded)
         } else if copies.iter().any(|(_, _, copy)| copy.placement != first.placement) {
-            Some(Self::Unsettled)
+            Some(Self::ReplicationMismatch)
         } else {
             // A torn copy is replaced first, by a correctly placed one.
-            let is_sound = copies.iter().all(|(_, _, copy)| !copy.is_torn());
-            (copies.len() == first.placement.copies() && too_close && is_sound).then_some(Self::Misplaced)
+            let is_intact = copies.iter().all(|(_, _, copy)| !copy.is_torn());
+            (copies.len() == first.placement.copies() && too_close && is_intact).then_some(Self::Misplaced)
         }
     }
 
     /// The finding and repair steps for `volumes`, which all have this irregularity.
-    pub(super) fn trouble<'a>(self, topology: &'a Topology, volumes: &[VolumeId], free: &mut Slots<'a>) -> Trouble {
+    pub(super) fn finding<'a>(self, topology: &'a Topology, volumes: &[VolumeId], free: &mut Slots<'a>) -> Trouble {
         let (code, severity, what, remedy) = match self {
             Self::Duplicate => (
                 "volumes.duplicate",
@@ -63,7 +63,7 @@ impl Irregular {
                 "both copies and erasure-coded shards",
                 "they are not repaired. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
             ),
-            Self::Unsettled => (
+            Self::ReplicationMismatch => (
                 "volumes.unsettled",
                 Severity::Warning,
                 "copies that disagree on their replication",
@@ -78,7 +78,7 @@ impl Irregular {
         };
         let step = |id: &VolumeId| match self {
             Self::Duplicate | Self::Encoded => None,
-            Self::Unsettled => settle(topology, *id),
+            Self::ReplicationMismatch => unify_replication(topology, *id),
             Self::Misplaced => spread(topology, *id, free),
         };
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
@@ -101,7 +101,7 @@ impl Irregular {
 
 /// Gives all copies the highest of their replications, since a volume's replication is never lowered. One that no
 /// servers can satisfy is not applied, as it may be a flipped bit. The next poll finds the missing copies.
-fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
+fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
     let placements = topology.copies(id).map(|(_, _, copy)| copy.placement);
     let placement = placements.max_by_key(|it| (it.copies(), it.digits()))?;
     super::policy::has_room(topology, placement, |_| true).then(|| Step::Raise {
@@ -116,7 +116,7 @@ fn settle(topology: &Topology, id: VolumeId) -> Option<Step> {
 /// Plans an additional copy that makes a misplaced one surplus. The next poll quarantines that one.
 fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
     let (from, volume) = super::source(topology, id)?;
-    let mends = |new: &Place| {
+    let fixes_placement = |new: &Place| {
         topology.copies(id).any(|(without, _, _)| {
             let others = topology.copies(id).filter(|(address, _, _)| *address != without);
             let places: Vec<&Place> = others.map(|(_, server, _)| &server.place).chain([new]).collect();
@@ -126,7 +126,7 @@ fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Opt
     let fit = topology
         .servers
         .iter()
-        .filter(|(_, it)| !it.volumes.contains_key(&id) && mends(&it.place));
+        .filter(|(_, it)| !it.volumes.contains_key(&id) && fixes_placement(&it.place));
     let to = reserve(free, fit.map(|(address, _)| address))?;
     Some(Step::Copy {
         volume: id,

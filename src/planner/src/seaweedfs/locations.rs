@@ -13,7 +13,7 @@ use quorate_model::Moment;
 use quorate_model::seaweedfs::{Topology, VolumeId, VolumeMap};
 
 /// How long a volume server caches a list, plus a margin.
-const CACHED: Duration = Duration::from_secs(610);
+const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
 
 /// The volumes with stale location caches. Every supervisor derives them itself, regardless of which one moved a copy.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +34,7 @@ impl StaleLocations {
         self.until.retain(|_, until| now < *until);
         // A newly elected master lacks some volumes for a while.
         self.listed.extend(volumes.iter().map(|id| (*id, now)));
-        self.listed.retain(|_, then| now.since(*then) < CACHED);
+        self.listed.retain(|_, then| now.since(*then) < LOCATION_CACHE_TTL);
         self.holders.retain(|id, _| self.listed.contains_key(id));
         self.exposed.retain(|id| self.listed.contains_key(id));
         for id in volumes {
@@ -52,13 +52,13 @@ impl StaleLocations {
     }
 
     pub(super) fn add(&mut self, volume: VolumeId, now: Moment) {
-        self.until.insert(volume, now.after(CACHED));
+        self.until.insert(volume, now.after(LOCATION_CACHE_TTL));
     }
 
     /// Restores a committed fence. The cap bounds the effect of another supervisor's clock.
     pub(super) fn restore(&mut self, volume: VolumeId, left: Duration, now: Moment) {
         let until = self.until.get_or_insert_with(volume, || now);
-        *until = now.after(left.min(CACHED)).max(*until);
+        *until = now.after(left.min(LOCATION_CACHE_TTL)).max(*until);
     }
 
     pub(super) fn remaining(&self, now: Moment) -> impl Iterator<Item = (VolumeId, Duration)> {

@@ -13,7 +13,7 @@ use quorate_model::{Finding, Moment, Severity};
 use super::volumes_have;
 
 /// How long a lost volume is reported.
-const TOLD: Duration = Duration::from_hours(24);
+const REPORT_DURATION: Duration = Duration::from_hours(24);
 /// The most volumes, buckets or servers that the finding names.
 const NAMED_MAX: usize = 5;
 
@@ -30,21 +30,21 @@ pub fn safe_id(used: VolumeId, known: VolumeId) -> Option<VolumeId> {
 
 /// The id for a volume that is created without the masters, above the `highest` known id. The masters keep counting
 /// until they learn of it, and a deposed supervisor may create one too: hence the margin and the random number
-/// `chance`.
+/// `random`.
 #[must_use]
-pub const fn spare_id(highest: VolumeId, chance: u32) -> Option<VolumeId> {
-    highest.checked_add(ID_MARGIN + chance % ID_MARGIN)
+pub const fn spare_id(highest: VolumeId, random: u32) -> Option<VolumeId> {
+    highest.checked_add(ID_MARGIN + random % ID_MARGIN)
 }
 
 /// The inventory of which servers held each volume.
 #[derive(Debug, Clone, Default)]
-pub struct Memory {
+pub struct VolumeInventory {
     last: VolumeMap<LastSeen>,
     /// Since when each lost volume has been reported.
     lost: BTreeMap<VolumeId, Moment>,
 }
 
-impl Memory {
+impl VolumeInventory {
     /// Merges a stored inventory. A volume that is lost in either stays lost until a copy is seen.
     pub fn merge(&mut self, stored: &VolumeMap<LastSeen>) {
         for (id, seen) in stored.iter() {
@@ -79,7 +79,7 @@ impl Memory {
 
     /// Records the volumes in `topology`, and reports the lost ones. A volume that vanishes while all its servers are
     /// up was deleted.
-    pub fn note(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
+    pub fn record(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
         // After an election, the servers register with the new master one by one.
         if topology.servers.is_empty() {
             return None;
@@ -92,9 +92,9 @@ impl Memory {
             if topology.volume(*id).is_some() {
                 return true;
             }
-            let away = last.holders.iter().any(|holder| !topology.servers.contains_key(holder));
+            let is_holder_down = last.holders.iter().any(|holder| !topology.servers.contains_key(holder));
             let since = before.get(id).copied().unwrap_or(now);
-            let is_lost = (last.is_lost || away) && now.since(since) < TOLD;
+            let is_lost = (last.is_lost || is_holder_down) && now.since(since) < REPORT_DURATION;
             self.lost.extend(is_lost.then_some((*id, since)));
             is_lost
         });
@@ -110,7 +110,7 @@ impl Memory {
                 last.is_lost = true;
             }
         }
-        self.trouble(topology)
+        self.finding(topology)
     }
 
     fn locate(&mut self, topology: &Topology, id: VolumeId) {
@@ -123,7 +123,7 @@ impl Memory {
             return;
         }
         let holders: BTreeSet<String> = holders().cloned().collect();
-        let is_dwindling = last.is_some_and(|last| {
+        let is_partly_deleted = last.is_some_and(|last| {
             let mut former = last.holders.difference(&holders);
             (last.is_dwindling && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
         });
@@ -134,7 +134,7 @@ impl Memory {
                 .map(|last| &(&last.holders | &last.absent) - &holders)
                 .unwrap_or_default(),
             holders,
-            is_dwindling,
+            is_dwindling: is_partly_deleted,
             is_lost: false,
         };
         self.last.insert(id, seen);
@@ -162,9 +162,9 @@ impl Memory {
         self.last.retain(|_, last| last.collection != collection);
     }
 
-    /// The finding for the volumes that were lost as of the last [`Memory::note`].
+    /// The finding for the volumes that were lost as of the last [`VolumeInventory::record`].
     #[must_use]
-    pub fn trouble(&self, topology: &Topology) -> Option<Trouble> {
+    pub fn finding(&self, topology: &Topology) -> Option<Trouble> {
         let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.is_lost).collect();
         let holders: BTreeSet<&str> = lost
             .iter()

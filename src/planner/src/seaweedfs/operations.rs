@@ -8,7 +8,7 @@ use quorate_model::seaweedfs::{
 };
 
 use super::policy::{WritableLayouts, default_rule, has_room, rules};
-use super::{Compared, Estimate, Limits, estimate, examine};
+use super::{AntiEntropyState, Estimate, Limits, estimate, examine};
 
 /// Why a request is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,7 +173,7 @@ pub fn forecast(
             collection == key
         }
     };
-    let found = examine(topology, after, &Compared::default());
+    let found = examine(topology, after, &AntiEntropyState::default());
     let is_raise = |step: &&Step| {
         matches!(step, Step::Raise { .. })
             && topology

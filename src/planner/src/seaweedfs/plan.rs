@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Disk, Examination, Policies, Removal, Step, Topology, VolumeId};
 
-use super::{Compared, Grace, Limits, Memory, Restrictions, examine_with};
+use super::{AntiEntropyState, Grace, Limits, Restrictions, VolumeInventory, examine_with};
 
 /// The delay after a failed repair.
 pub const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -47,9 +47,9 @@ pub struct Situation<'a> {
 #[derive(Debug, Clone, Default)]
 pub struct History {
     /// Which copies are known to be equal.
-    pub compared: Compared,
+    pub compared: AntiEntropyState,
     /// The last known location of each volume.
-    pub inventory: Memory,
+    pub inventory: VolumeInventory,
     grace: Grace,
     retries: BTreeMap<RetryKey, Retry>,
 }
@@ -119,13 +119,13 @@ pub fn plan(history: &mut History, situation: &Situation<'_>) -> Plan {
     // Copies that may differ go first, because objects can be unreadable until they are compared.
     let mut steps = history.compared.due(topology, now);
     let found = examine_with(topology, policies, &history.compared, situation.restrictions);
-    steps.extend(found.troubles.iter().flat_map(|trouble| &trouble.steps).cloned());
-    let doubtful = history.compared.doubtful(topology, now);
-    let mut routine: BTreeSet<VolumeId> = doubtful.iter().map(Step::volume).collect();
+    steps.extend(found.troubles.iter().flat_map(|finding| &finding.steps).cloned());
+    let routine_steps = history.compared.routine_comparisons(topology, now);
+    let mut routine: BTreeSet<VolumeId> = routine_steps.iter().map(Step::volume).collect();
     for step in &steps {
         routine.remove(&step.volume());
     }
-    history.grace.note(&found, topology, now);
+    history.grace.record(&found, topology, now);
     history.retries.retain(|_, retry| now < retry.at.after(RETRY_MAX));
 
     let mut space = SpaceBudget::of(situation.disks);
@@ -137,7 +137,7 @@ pub fn plan(history: &mut History, situation: &Situation<'_>) -> Plan {
     };
     for step in steps
         .into_iter()
-        .chain(doubtful)
+        .chain(routine_steps)
         .filter(|step| !situation.running.contains_key(&step.volume()))
     {
         let limits = situation.limits.of(&step, topology, policies);
@@ -154,7 +154,7 @@ impl History {
     /// Records a completed step, with the topology on which it was planned.
     pub fn succeeded(&mut self, step: &Step, topology: &Topology, now: Moment) {
         self.retries.remove(&retry_key(step));
-        self.compared.note(step, topology, now);
+        self.compared.record(step, topology, now);
     }
 
     /// Delays the next attempt of a step.

@@ -112,14 +112,14 @@ fn rule(layouts: &WritableLayouts<'_>, bucket: &str, policy: &Policy) -> Placeme
     })
 }
 
-/// Whether a new volume with this placement fits on the servers that pass the filter `there`.
-pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn(&String) -> bool) -> bool {
+/// Whether a new volume with this placement fits on the servers that pass the filter `is_available`.
+pub(super) fn has_room(topology: &Topology, placement: Placement, is_available: impl Fn(&String) -> bool) -> bool {
     let (centers, racks, servers) = placement.digits();
     let mut free: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
     for (_, server) in topology
         .servers
         .iter()
-        .filter(|(address, server)| server.free > 0 && there(address))
+        .filter(|(address, server)| server.free > 0 && is_available(address))
     {
         let Place { center, rack } = &server.place;
         *free.entry(center).or_default().entry(rack).or_default() += 1;
@@ -133,9 +133,9 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, there: impl Fn
 pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<Trouble> {
     let layouts = WritableLayouts::of(topology);
     let rules = layouts.rules(policies);
-    let mut troubles = degraded(&layouts, &rules, policies);
-    troubles.extend(below_policy(topology, &rules, policies, free));
-    troubles
+    let mut findings = degraded(&layouts, &rules, policies);
+    findings.extend(below_policy(topology, &rules, policies, free));
+    findings
 }
 
 fn degraded(layouts: &WritableLayouts<'_>, rules: &BTreeMap<String, Placement>, policies: &Policies) -> Vec<Trouble> {
@@ -144,17 +144,17 @@ fn degraded(layouts: &WritableLayouts<'_>, rules: &BTreeMap<String, Placement>, 
         (copies < target).then(|| format!("{} {copies} instead of {target}", label(bucket)))
     };
     let lowered: Vec<String> = rules.iter().filter_map(fewer).collect();
-    let mut troubles = Vec::new();
-    let shut = rules.iter().filter(|(bucket, rule)| !layouts.accepts(bucket, **rule));
-    let shut: Vec<String> = shut.map(|(bucket, _)| label(bucket)).collect();
-    if !shut.is_empty() {
-        troubles.push(Trouble {
+    let mut findings = Vec::new();
+    let unwritable = rules.iter().filter(|(bucket, rule)| !layouts.accepts(bucket, **rule));
+    let unwritable: Vec<String> = unwritable.map(|(bucket, _)| label(bucket)).collect();
+    if !unwritable.is_empty() {
+        findings.push(Trouble {
 finding: Finding::new(
 "bucket.unwritable",
 Severity::Critical,
 format!(
                 "nothing can be written to {}: too few volume servers have free slots for the minimum number of copies",
-                listed(&shut)
+                listed(&unwritable)
             ),
 "start the missing volume servers or raise their `-max`. To accept single copies, run \
  `quorate storage policy --default --minimum 1`, or relax the bucket's own policy"
@@ -164,7 +164,7 @@ steps: Vec::new(),
 });
     }
     if !lowered.is_empty() {
-        troubles.push(Trouble {
+        findings.push(Trouble {
             finding: Finding::new(
                 "bucket.fewer_copies",
                 Severity::Warning,
@@ -174,7 +174,7 @@ steps: Vec::new(),
             steps: Vec::new(),
         });
     }
-    troubles
+    findings
 }
 
 fn below_policy<'a>(
@@ -191,10 +191,11 @@ fn below_policy<'a>(
             continue;
         };
         // A volume that lacks copies under its own replication gets those first.
-        let is_sound = copies.iter().all(|(_, _, copy)| copy.damage.is_none()) || copies.len() == 1;
-        let whole = copies.len() == volume.placement.copies() && is_sound && Irregular::of(topology, id).is_none();
+        let is_intact = copies.iter().all(|(_, _, copy)| copy.damage.is_none()) || copies.len() == 1;
+        let is_healthy =
+            copies.len() == volume.placement.copies() && is_intact && Irregular::of(topology, id).is_none();
         // Data with a single copy does not wait until the whole target can be met.
-        if whole
+        if is_healthy
             && (rule.copies() == policy.copies || copies.len() == 1 && policies.inherits(&volume.collection))
             && volume.placement.copies() < rule.copies()
         {

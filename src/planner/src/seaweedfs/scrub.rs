@@ -53,7 +53,7 @@ pub struct Scrub {
 struct Checked {
     size: u64,
     read_only: bool,
-    again: Moment,
+    next_due: Moment,
     damage: Option<Damage>,
 }
 
@@ -78,11 +78,11 @@ impl Scrub {
             }
             true
         });
-        let is_there = |(volume, at): &(VolumeId, String)| {
+        let is_listed = |(volume, at): &(VolumeId, String)| {
             let server = topology.servers.get(at);
             server.is_some_and(|server| server.volumes.contains_key(volume))
         };
-        self.urgent.retain(is_there);
+        self.urgent.retain(is_listed);
     }
 
     /// The checks that are due.
@@ -90,7 +90,7 @@ impl Scrub {
     pub fn due(&self, topology: &Topology, depth: Depth, now: Moment) -> Vec<Check> {
         let check = |at: &String, volume: VolumeId, copy: &Volume| {
             let last = self.checked.get(&(volume, at.clone(), depth));
-            let is_due = last.is_none_or(|last| now >= last.again || copy.size > last.size.saturating_mul(2));
+            let is_due = last.is_none_or(|last| now >= last.next_due || copy.size > last.size.saturating_mul(2));
             // Includes copies that seem empty: the masters receive a new copy's counters five seconds late.
             is_due.then(|| self.check(volume, at, copy, depth))
         };
@@ -130,7 +130,7 @@ impl Scrub {
             .iter_mut()
             .filter(|((_, _, depth), _)| *depth == Depth::Tail)
         {
-            checked.again = Moment::ZERO;
+            checked.next_due = Moment::ZERO;
         }
     }
 
@@ -146,7 +146,7 @@ impl Scrub {
 
     /// Records the result of a check. New damage may have been copied from another server, so the other copies become
     /// due at once.
-    pub fn note(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
+    pub fn record(&mut self, check: Check, damage: Option<Damage>, now: Moment) {
         let before = self.checked.get(&(check.volume, check.at.clone(), check.depth));
         if damage.is_some() && check.depth == Depth::Objects && before.is_none_or(|it| it.damage.is_none()) {
             let first = |volume| (volume, String::new(), Depth::Tail);
@@ -158,8 +158,8 @@ impl Scrub {
         if check.is_urgent {
             self.urgent.remove(&(check.volume, check.at.clone()));
         }
-        let again = now.after(if damage.is_some() { DAMAGED_EVERY } else { READ_EVERY });
-        self.keep(check, damage, again);
+        let next_due = now.after(if damage.is_some() { DAMAGED_EVERY } else { READ_EVERY });
+        self.keep(check, damage, next_due);
     }
 
     /// Records a failed check and schedules a retry. The previous result is kept.
@@ -171,7 +171,7 @@ impl Scrub {
     /// Schedules a new check of the copy that `step` has repaired. After a quarantine the remaining copies are checked,
     /// since only their indexes were compared. Reading their objects beforehand would block writes to the volume for
     /// that long.
-    pub fn mended(&mut self, step: &Step) {
+    pub fn repaired(&mut self, step: &Step) {
         if let Step::Restore { volume, at, .. } | Step::Replace { volume, at, .. } = step {
             for depth in [Depth::Tail, Depth::Objects] {
                 self.checked.remove(&(*volume, at.clone(), depth));
@@ -187,18 +187,18 @@ impl Scrub {
         {
             for at in holders.iter().filter(|at| !gone.contains(at)) {
                 if let Some(checked) = self.checked.get_mut(&(*volume, at.clone(), Depth::Objects)) {
-                    checked.again = Moment::default();
+                    checked.next_due = Moment::default();
                 }
                 self.urgent.insert((*volume, at.clone()));
             }
         }
     }
 
-    fn keep(&mut self, check: Check, damage: Option<Damage>, again: Moment) {
+    fn keep(&mut self, check: Check, damage: Option<Damage>, next_due: Moment) {
         let checked = Checked {
             size: check.size,
             read_only: check.read_only,
-            again,
+            next_due,
             damage,
         };
         self.checked.insert((check.volume, check.at, check.depth), checked);

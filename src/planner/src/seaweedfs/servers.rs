@@ -108,7 +108,7 @@ steps: Vec::new(),
 /// The finding for running volume servers that have not registered with the leading master. After an election they
 /// register one by one.
 #[must_use]
-pub fn unheard(running: &BTreeSet<String>) -> Trouble {
+pub fn unregistered_finding(running: &BTreeSet<String>) -> Trouble {
     let names: Vec<&str> = running.iter().map(String::as_str).collect();
     Trouble {
         finding: Finding::new(
@@ -141,18 +141,20 @@ pub fn new_leader() -> Trouble {
 /// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but checks only once a
 /// minute.
 #[must_use]
-pub fn exhausted(room: &BTreeMap<String, Disk>) -> BTreeSet<String> {
-    let full = room.iter().filter(|(_, disk)| disk.free < disk.reserve);
+pub fn exhausted(disks_by_server: &BTreeMap<String, Disk>) -> BTreeSet<String> {
+    let full = disks_by_server.iter().filter(|(_, disk)| disk.free < disk.reserve);
     full.map(|(server, _)| server.clone()).collect()
 }
 
 /// Reports the volume servers without disk space for another copy. In `topology`, it clears their free slots and marks
 /// the copies of [`exhausted`] ones as read-only.
 #[must_use]
-pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<Trouble> {
+pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<Trouble> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
     let largest = volumes.map(|volume| volume.size).max().unwrap_or_default();
-    let full = room.iter().filter(|(_, disk)| disk.usable() < largest.max(1));
+    let full = disks_by_server
+        .iter()
+        .filter(|(_, disk)| disk.usable() < largest.max(1));
     let named: Vec<String> = full
         .clone()
         .map(|(server, disk)| {
@@ -164,7 +166,7 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<T
             )
         })
         .collect();
-    let exhausted = exhausted(room);
+    let exhausted = exhausted(disks_by_server);
     for (server, _) in full {
         if let Some(known) = topology.servers.get_mut(server) {
             known.free = 0;
@@ -188,31 +190,31 @@ pub fn disks(topology: &mut Topology, room: &BTreeMap<String, Disk>) -> Option<T
 
 /// A failed read from the filers, with its error.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Unread {
+pub enum FilerReadError {
     /// Object names: the metadata store is unavailable.
     Names(String),
     /// A file with replication settings.
     Rules(String),
 }
 
-/// The finding for the filers, which hold all object names. `answer`: whether each filer that the masters list
-/// responds. `unread`: a failed read from one that does.
+/// The finding for the filers, which hold all object names. `responsive`: whether each filer that the masters list
+/// responds. `read_error`: a failed read from one that does.
 #[must_use]
-pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Option<Trouble> {
-    let silent = answer.iter().filter(|(_, answers)| !**answers);
+pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerReadError>) -> Option<Trouble> {
+    let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let machines = "check their hosts and logs, and restart them";
-    let (code, severity, problem, remedy) = if answer.is_empty() {
+    let (code, severity, problem, remedy) = if responsive.is_empty() {
         let problem = "no filer is running: all S3 requests fail";
         ("filers.none", Severity::Critical, problem.to_owned(), machines)
-    } else if silent.len() == answer.len() {
+    } else if silent.len() == responsive.len() {
         let problem = format!("no filer answers, and so no S3 gateway: {} hang", silent.join(", "));
         ("filers.hang", Severity::Critical, problem, machines)
-    } else if let Some(Unread::Names(why)) = unread {
+    } else if let Some(FilerReadError::Names(why)) = read_error {
         let problem = format!("the filers cannot query their metadata store: {why}");
         let remedy = "check that database and the filers' logs";
         ("filers.names", Severity::Critical, problem, remedy)
-    } else if let Some(Unread::Rules(why)) = unread {
+    } else if let Some(FilerReadError::Rules(why)) = read_error {
         let problem = format!("the replication settings in the filers are unreadable: {why}");
         (
             "filers.rules",
@@ -232,14 +234,14 @@ pub fn filers(answer: &BTreeMap<String, bool>, unread: Option<&Unread>) -> Optio
     })
 }
 
-/// The finding for the S3 gateways. `answer`: whether each gateway that the masters list responds. Having none is a
+/// The finding for the S3 gateways. `responsive`: whether each gateway that the masters list responds. Having none is a
 /// problem only if there were some before.
 #[must_use]
-pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Trouble> {
-    let silent = answer.iter().filter(|(_, answers)| !**answers);
+pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<Trouble> {
+    let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
-    let (code, severity, problem) = match (answer.len(), silent.len()) {
-        (0, _) if were_there => {
+    let (code, severity, problem) = match (responsive.len(), silent.len()) {
+        (0, _) if existed_before => {
             let problem = "no S3 gateway is running".to_owned();
             ("gateways.none", Severity::Critical, problem)
         }
@@ -266,7 +268,7 @@ pub fn gateways(answer: &BTreeMap<String, bool>, were_there: bool) -> Option<Tro
 
 /// A kind of stateless server, of which any one can do the work of all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Front {
+pub enum FrontendKind {
     /// Filers.
     Filers,
     /// S3 gateways.
@@ -274,16 +276,24 @@ pub enum Front {
 }
 
 /// The finding for a single remaining filer or gateway. The masters forget a dead server, so it is missed only by
-/// comparison with `most`, the largest set that responded at the same time.
+/// comparison with `largest_set`, the largest set that responded at the same time.
 #[must_use]
-pub fn last_one(front: Front, answer: &BTreeMap<String, bool>, most: &BTreeSet<String>) -> Option<Trouble> {
-    let (left, _) = answer
+pub fn single_frontend(
+    front: FrontendKind,
+    responsive: &BTreeMap<String, bool>,
+    largest_set: &BTreeSet<String>,
+) -> Option<Trouble> {
+    let (left, _) = responsive
         .first_key_value()
-        .filter(|_| answer.len() == 1 && most.len() > 1)?;
-    let lost: Vec<&str> = most.iter().filter(|it| *it != left).map(String::as_str).collect();
+        .filter(|_| responsive.len() == 1 && largest_set.len() > 1)?;
+    let lost: Vec<&str> = largest_set
+        .iter()
+        .filter(|it| *it != left)
+        .map(String::as_str)
+        .collect();
     let (code, what) = match front {
-        Front::Filers => ("filers.one", "filers"),
-        Front::Gateways => ("gateways.one", "S3 gateways"),
+        FrontendKind::Filers => ("filers.one", "filers"),
+        FrontendKind::Gateways => ("gateways.one", "S3 gateways"),
     };
     Some(Trouble {
         finding: Finding::new(

@@ -23,18 +23,18 @@ pub fn withheld(
     silent: &BTreeSet<String>,
     repaired: &BTreeSet<VolumeId>,
 ) -> BTreeMap<VolumeId, String> {
-    let mut withheld = as_far_as_possible(topology, silent, &BTreeSet::new());
-    withheld.extend(as_far_as_possible(topology, silent, repaired));
+    let mut withheld = fence_where_writable(topology, silent, &BTreeSet::new());
+    withheld.extend(fence_where_writable(topology, silent, repaired));
     withheld
 }
 
 /// Whether at most half of the servers are silent. If more are, the supervisors' own network is the likelier cause.
-pub(super) fn are_few(topology: &Topology, silent: &BTreeSet<String>) -> bool {
+pub(super) fn is_minority(topology: &Topology, silent: &BTreeSet<String>) -> bool {
     silent.len() * 2 <= topology.servers.len()
 }
 
 /// The volumes to fence in those buckets that stay writable without them.
-fn as_far_as_possible(
+fn fence_where_writable(
     topology: &Topology,
     silent: &BTreeSet<String>,
     repaired: &BTreeSet<VolumeId>,
@@ -42,13 +42,13 @@ fn as_far_as_possible(
     if silent.is_empty() && repaired.is_empty() {
         return BTreeMap::new();
     }
-    let few = are_few(topology, silent);
+    let few = is_minority(topology, silent);
     let is_silent = |server: &String| few && silent.contains(server);
     let held = |id: VolumeId| {
         let mut copies = topology.copies(id);
         copies.find(|(server, _, _)| is_silent(server) || repaired.contains(&id))
     };
-    let (mut able, mut room, mut candidates) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
+    let (mut writable_buckets, mut room, mut candidates) = (BTreeSet::new(), BTreeMap::new(), Vec::new());
     for id in topology.volumes() {
         let Some(volume) = topology.volume(id) else { continue };
         let can_grow = *room
@@ -56,11 +56,11 @@ fn as_far_as_possible(
             .or_insert_with(|| has_room(topology, volume.placement, |it| !is_silent(it)));
         let held = held(id);
         if can_grow || held.is_none() && topology.takes_writes(id) {
-            able.insert(&volume.collection);
+            writable_buckets.insert(&volume.collection);
         }
         candidates.extend(held.map(|(server, _, copy)| (id, server, &copy.collection)));
     }
-    candidates.retain(|(_, _, collection)| able.contains(collection));
+    candidates.retain(|(_, _, collection)| writable_buckets.contains(collection));
     candidates
         .into_iter()
         .map(|(id, server, _)| (id, server.clone()))

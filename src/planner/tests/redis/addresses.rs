@@ -8,7 +8,7 @@ use crate::scene::{Scene, address, id};
 fn moved(scene: &Scene) -> Vec<NodeId> {
     let mut known = Nodes::new();
     Scene::whole().view(1, |view| known.clone_from(&view.nodes));
-    let lines = relocated(&known, &scene.sights).into_iter();
+    let lines = relocated(&known, &scene.observations).into_iter();
     lines.map(|line| line.id.clone()).collect()
 }
 
@@ -16,7 +16,9 @@ fn moved(scene: &Scene) -> Vec<NodeId> {
 fn also_at(scene: &mut Scene, nth: usize, at: usize, run: &str) {
     Scene::whole().view(nth, |view| {
         run.clone_into(&mut view.run);
-        scene.sights.insert(address(at), Sight::Answers(Box::new(view.clone())));
+        scene
+            .observations
+            .insert(address(at), Sight::Answers(Box::new(view.clone())));
     });
 }
 

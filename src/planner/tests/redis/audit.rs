@@ -71,7 +71,7 @@ fn each_unsafe_takeover_is_refused() {
         scene.dies(1);
         fault(&mut record, &mut scene);
         assert_eq!(
-            audit(&record, &scene.sights, &takeover(4)).err(),
+            audit(&record, &scene.observations, &takeover(4)).err(),
             expected,
             "case {nth}"
         );
@@ -92,11 +92,11 @@ fn data_is_given_up_only_by_policy_and_commit() {
         (Policy::Cache, 1, true),
     ] {
         (record.spec.policy, record.state.approved) = (policy, vec![step.clone(); approvals]);
-        assert_eq!(audit(&record, &scene.sights, &step).is_ok(), allowed);
+        assert_eq!(audit(&record, &scene.observations, &step).is_ok(), allowed);
     }
     for node in [id(4), id(3)] {
         assert_eq!(
-            audit(&record, &scene.sights, &Step::Replicate { node, master: id(2) }),
+            audit(&record, &scene.observations, &Step::Replicate { node, master: id(2) }),
             Err(Violation::OnlyCopy)
         );
     }
@@ -108,9 +108,9 @@ fn a_lagging_replica_that_is_ahead_of_an_eligible_one_wins() {
     second_replica_ahead(&mut scene);
     scene.dies(1);
     record.state.lagging = [id(5)].into();
-    Offsets::default().exclude(&mut scene.sights, &record.eligibility());
-    assert_eq!(assess(&record, &scene.sights).steps().next(), Some(&takeover(5)));
-    assert_eq!(audit(&record, &scene.sights, &takeover(5)), Ok(()));
+    Offsets::default().exclude(&mut scene.observations, &record.eligibility());
+    assert_eq!(assess(&record, &scene.observations).steps().next(), Some(&takeover(5)));
+    assert_eq!(audit(&record, &scene.observations, &takeover(5)), Ok(()));
 }
 
 #[test]
@@ -118,11 +118,11 @@ fn an_observer_that_was_frozen_does_not_overrule_the_record() {
     for (second, code) in [(1, "master.dead"), (10, "shard.lost")] {
         let (mut record, mut scene, mut offsets) = (record(), Scene::whole(), Offsets::default());
         record.state.lagging = [id(4)].into();
-        offsets.compare(&mut scene.sights, Moment::ZERO);
+        offsets.compare(&mut scene.observations, Moment::ZERO);
         scene.dies(1);
-        offsets.compare(&mut scene.sights, Moment::from_micros(second * 1_000_000));
-        offsets.exclude(&mut scene.sights, &record.eligibility());
-        assert_eq!(assess(&record, &scene.sights).troubles[0].code, code);
+        offsets.compare(&mut scene.observations, Moment::from_micros(second * 1_000_000));
+        offsets.exclude(&mut scene.observations, &record.eligibility());
+        assert_eq!(assess(&record, &scene.observations).troubles[0].code, code);
     }
 }
 
@@ -131,18 +131,21 @@ fn a_node_in_maintenance_is_not_forgotten_while_it_is_away() {
     let (mut record, mut scene) = (record(), Scene::whole());
     record.spec.nodes = 5;
     scene.dies(4);
-    let forget = assess(&record, &scene.sights).steps().next().cloned().unwrap();
+    let forget = assess(&record, &scene.observations).steps().next().cloned().unwrap();
     maintain(&mut record, 4);
-    assert_eq!(assess(&record, &scene.sights).steps().next(), None);
-    assert_eq!(audit(&record, &scene.sights, &forget), Err(Violation::Maintenance));
+    assert_eq!(assess(&record, &scene.observations).steps().next(), None);
+    assert_eq!(
+        audit(&record, &scene.observations, &forget),
+        Err(Violation::Maintenance)
+    );
 }
 
 #[test]
 fn a_switchover_needs_a_synchronized_replica_of_that_master() {
     let mut scene = Scene::whole();
-    assert_eq!(switchover_target(&scene.sights, &id(1), None), Ok(id(4)));
-    assert!(switchover_target(&scene.sights, &id(1), Some(&id(5))).is_err());
-    assert!(switchover_target(&scene.sights, &id(4), None).is_err());
+    assert_eq!(switchover_target(&scene.observations, &id(1), None), Ok(id(4)));
+    assert!(switchover_target(&scene.observations, &id(1), Some(&id(5))).is_err());
+    assert!(switchover_target(&scene.observations, &id(4), None).is_err());
     scene.view(4, |view| view.replication.link_up = false);
-    assert!(switchover_target(&scene.sights, &id(1), Some(&id(4))).is_err());
+    assert!(switchover_target(&scene.observations, &id(1), Some(&id(4))).is_err());
 }

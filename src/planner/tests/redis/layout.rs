@@ -3,22 +3,24 @@
 use std::collections::BTreeMap;
 
 use quorate_model::redis::{NodeId, Role, SLOTS, Shift, Sight, SlotSet, Step};
-use quorate_planner::redis::{Wanted, dismiss, find, follow, invite, rebalance, replaced_by, reshard, resume, vacate};
+use quorate_planner::redis::{
+    SlotSelection, find, follow, plan_join, plan_removal, rebalance, replaced_by, reshard, resume, vacate,
+};
 
 use super::scene::{Scene, address, id};
 
 /// The sizes after the moves, of the masters 1 to 4.
-fn after(scene: &Scene, shifts: &[Shift]) -> Vec<usize> {
+fn after(scene: &Scene, migrations: &[Shift]) -> Vec<usize> {
     let mut owned: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
-    for shard in quorate_planner::redis::examine(&scene.sights).shards {
+    for shard in quorate_planner::redis::examine(&scene.observations).shards {
         owned.insert(shard.master, shard.slots);
     }
-    for shift in shifts {
-        let from = owned.get_mut(&shift.from).unwrap();
-        assert!(shift.slots.iter().all(|slot| from.contains(slot)), "{shift}");
-        *from = from.iter().filter(|slot| !shift.slots.contains(*slot)).collect();
-        let to = owned.entry(shift.to.clone()).or_default();
-        shift.slots.ranges().for_each(|range| to.insert(range));
+    for migration in migrations {
+        let from = owned.get_mut(&migration.from).unwrap();
+        assert!(migration.slots.iter().all(|slot| from.contains(slot)), "{migration}");
+        *from = from.iter().filter(|slot| !migration.slots.contains(*slot)).collect();
+        let to = owned.entry(migration.to.clone()).or_default();
+        migration.slots.ranges().for_each(|range| to.insert(range));
     }
     assert_eq!(owned.values().map(SlotSet::len).sum::<usize>(), usize::from(SLOTS));
     let size = |nth| owned.get(&id(nth)).map_or(0, SlotSet::len);
@@ -28,7 +30,7 @@ fn after(scene: &Scene, shifts: &[Shift]) -> Vec<usize> {
 /// A cluster in which node 4 is a master without slots.
 fn with_an_empty_master() -> Scene {
     let mut scene = Scene::whole();
-    scene.others_say(4, |line| line.role = Role::Master);
+    scene.others_report(4, |line| line.role = Role::Master);
     scene.view(4, |view| {
         view.nodes.get_mut(&id(4)).unwrap().role = Role::Master;
         view.keys = 0;
@@ -38,65 +40,78 @@ fn with_an_empty_master() -> Scene {
 
 #[test]
 fn a_balanced_cluster_stays_as_it_is() {
-    assert_eq!(rebalance(&Scene::whole().sights, &BTreeMap::new()), Ok(Vec::new()));
+    assert_eq!(
+        rebalance(&Scene::whole().observations, &BTreeMap::new()),
+        Ok(Vec::new())
+    );
 }
 
 #[test]
 fn a_new_master_gets_its_share_and_no_slot_moves_in_vain() {
     let scene = with_an_empty_master();
-    let shifts = rebalance(&scene.sights, &BTreeMap::new()).unwrap();
-    assert_eq!(after(&scene, &shifts), [4096; 4]);
-    assert!(shifts.iter().all(|shift| shift.to == id(4)), "{shifts:?}");
+    let migrations = rebalance(&scene.observations, &BTreeMap::new()).unwrap();
+    assert_eq!(after(&scene, &migrations), [4096; 4]);
+    assert!(
+        migrations.iter().all(|migration| migration.to == id(4)),
+        "{migrations:?}"
+    );
 }
 
 #[test]
 fn a_weight_of_two_means_twice_the_slots() {
     let scene = with_an_empty_master();
-    let shifts = rebalance(&scene.sights, &[(id(1), 2), (id(4), 1)].into()).unwrap();
-    let sizes = after(&scene, &shifts);
+    let migrations = rebalance(&scene.observations, &[(id(1), 2), (id(4), 1)].into()).unwrap();
+    let sizes = after(&scene, &migrations);
     assert!(
         sizes[0].abs_diff(6554) <= 1 && sizes[1..].iter().all(|size| size.abs_diff(3277) <= 1),
         "{sizes:?}"
     );
-    let refused = rebalance(&Scene::whole().sights, &[(id(1), 0)].into()).unwrap_err();
+    let refused = rebalance(&Scene::whole().observations, &[(id(1), 0)].into()).unwrap_err();
     assert!(refused.contains("too few to elect"), "{refused}");
 }
 
 #[test]
 fn a_master_gives_all_its_slots_to_the_others() {
     let mut scene = with_an_empty_master();
-    let shifts = vacate(&scene.sights, &id(1)).unwrap();
-    assert_eq!(after(&scene, &shifts), [0, 5462, 5461, 5461]);
+    let migrations = vacate(&scene.observations, &id(1)).unwrap();
+    assert_eq!(after(&scene, &migrations), [0, 5462, 5461, 5461]);
     scene = Scene::whole();
-    assert!(vacate(&scene.sights, &id(1)).is_err(), "two masters would be left");
-    assert_eq!(vacate(&scene.sights, &id(4)), Ok(Vec::new()), "a replica has none");
+    assert!(
+        vacate(&scene.observations, &id(1)).is_err(),
+        "two masters would be left"
+    );
+    assert_eq!(
+        vacate(&scene.observations, &id(4)),
+        Ok(Vec::new()),
+        "a replica has none"
+    );
 }
 
 #[test]
 fn so_many_slots_or_these_go_where_they_are_wanted() {
     let scene = with_an_empty_master();
-    let shifts = reshard(&scene.sights, &id(4), &Wanted::Number(300, Vec::new())).unwrap();
-    let sizes = after(&scene, &shifts);
+    let migrations = reshard(&scene.observations, &id(4), &SlotSelection::Number(300, Vec::new())).unwrap();
+    let sizes = after(&scene, &migrations);
     assert_eq!(sizes[3], 300);
     assert!(sizes[..3].iter().all(|size| size.abs_diff(5361) <= 1), "{sizes:?}");
-    let shifts = reshard(&scene.sights, &id(4), &Wanted::Number(10, vec![id(2)])).unwrap();
-    assert_eq!(after(&scene, &shifts), [5461, 5452, 5461, 10]);
+    let migrations = reshard(&scene.observations, &id(4), &SlotSelection::Number(10, vec![id(2)])).unwrap();
+    assert_eq!(after(&scene, &migrations), [5461, 5452, 5461, 10]);
     let these: SlotSet = "5460-5461 9000".parse().unwrap();
-    let shifts = reshard(&scene.sights, &id(3), &Wanted::Slots(these)).unwrap();
-    assert_eq!(after(&scene, &shifts), [5460, 5460, 5464, 0]);
+    let migrations = reshard(&scene.observations, &id(3), &SlotSelection::Slots(these)).unwrap();
+    assert_eq!(after(&scene, &migrations), [5460, 5460, 5464, 0]);
     for (to, wanted) in [
-        (5, Wanted::Number(1, Vec::new())),
-        (1, Wanted::Number(9999, vec![id(2)])),
+        (5, SlotSelection::Number(1, Vec::new())),
+        (1, SlotSelection::Number(9999, vec![id(2)])),
     ] {
-        assert!(reshard(&scene.sights, &id(to), &wanted).is_err());
+        assert!(reshard(&scene.observations, &id(to), &wanted).is_err());
     }
 }
 
 #[test]
 fn who_takes_over_from_the_receiver_gets_the_rest() {
     let mut scene = Scene::whole();
-    let before = scene.sights.clone();
-    let begun = reshard(&before, &id(1), &Wanted::Number(10, vec![id(2)])).unwrap();
+    let before = scene.observations.clone();
+    let begun = reshard(&before, &id(1), &SlotSelection::Number(10, vec![id(2)])).unwrap();
     assert_eq!(resume(&before, Some(0), &begun).unwrap(), begun);
     assert_eq!(replaced_by(&[id(4)], &before), None);
     scene.follows(1, 4);
@@ -105,16 +120,16 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
         let next = view.nodes.get_mut(&id(4)).unwrap();
         (next.slots, next.role) = (slots, Role::Master);
     });
-    assert_eq!(replaced_by(&[id(4)], &scene.sights), Some(id(4)));
-    let rest = resume(&scene.sights, Some(0), &begun).unwrap();
+    assert_eq!(replaced_by(&[id(4)], &scene.observations), Some(id(4)));
+    let rest = resume(&scene.observations, Some(0), &begun).unwrap();
     assert_eq!((&rest[0].to, &rest[0].slots), (&id(4), &begun[0].slots));
 }
 
 #[test]
 fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
-    let before = with_an_empty_master().sights;
-    let begun = reshard(&before, &id(4), &Wanted::Number(10, vec![id(2)])).unwrap();
-    let refusal = resume(&Scene::whole().sights, None, &begun).unwrap_err();
+    let before = with_an_empty_master().observations;
+    let begun = reshard(&before, &id(4), &SlotSelection::Number(10, vec![id(2)])).unwrap();
+    let refusal = resume(&Scene::whole().observations, None, &begun).unwrap_err();
     assert!(refusal.contains("is not a master"), "{refusal}");
 }
 
@@ -122,49 +137,52 @@ fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
 fn nothing_moves_while_a_master_is_dead() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    let refused = rebalance(&scene.sights, &BTreeMap::new()).unwrap_err();
+    let refused = rebalance(&scene.observations, &BTreeMap::new()).unwrap_err();
     assert!(refused.contains("quorate redis fix"), "{refused}");
 }
 
 #[test]
 fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
     let scene = Scene::whole();
-    assert_eq!(find(&scene.sights, &address(2)), Ok(id(2)));
-    assert_eq!(find(&scene.sights, "00000003"), Ok(id(3)));
+    assert_eq!(find(&scene.observations, &address(2)), Ok(id(2)));
+    assert_eq!(find(&scene.observations, "00000003"), Ok(id(3)));
     for name in ["0000", "", "10.9.9.9:1"] {
-        assert!(find(&scene.sights, name).is_err(), "{name}");
+        assert!(find(&scene.observations, name).is_err(), "{name}");
     }
 }
 
 #[test]
 fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
     let mut scene = Scene::whole();
-    let mut view = match &scene.sights[&address(5)] {
+    let mut view = match &scene.observations[&address(5)] {
         Sight::Answers(view) => view.clone(),
-        sight => panic!("{sight}"),
+        observation => panic!("{observation}"),
     };
     let mut own = view.own().unwrap().clone();
     (view.id, own.id, own.role, view.keys) = (id(7), id(7), Role::Master, 0);
     view.nodes = [(id(7), own)].into();
-    scene.sights.insert(address(7), Sight::Answers(view.clone()));
-    let steps = invite(&scene.sights, &address(7)).unwrap();
+    scene.observations.insert(address(7), Sight::Answers(view.clone()));
+    let steps = plan_join(&scene.observations, &address(7)).unwrap();
     assert!(
         matches!(&steps[..], [Step::Meet { node, .. }, Step::Functions { .. }] if *node == id(7)),
         "{steps:?}"
     );
     assert!(
-        invite(&scene.sights, &address(5)).is_err(),
+        plan_join(&scene.observations, &address(5)).is_err(),
         "it belongs to the cluster already"
     );
     view.keys = 3;
-    scene.sights.insert(address(7), Sight::Answers(view));
-    assert!(invite(&scene.sights, &address(7)).is_err(), "its keys would be lost");
+    scene.observations.insert(address(7), Sight::Answers(view));
+    assert!(
+        plan_join(&scene.observations, &address(7)).is_err(),
+        "its keys would be lost"
+    );
     // Master 2 has lost its replica.
-    scene.sights.insert(address(5), Sight::Refuses);
-    let step = follow(&scene.sights, &id(7), None).unwrap();
+    scene.observations.insert(address(5), Sight::Refuses);
+    let step = follow(&scene.observations, &id(7), None).unwrap();
     assert_eq!(step.to_string(), format!("{} follows {}", id(7), id(2)));
     assert!(
-        follow(&scene.sights, &id(7), Some(&id(4))).is_err(),
+        follow(&scene.observations, &id(7), Some(&id(4))).is_err(),
         "a replica cannot be followed"
     );
 }
@@ -172,15 +190,15 @@ fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
 #[test]
 fn whoever_leaves_is_forgotten_by_all_and_leaves_nobody_without_a_master() {
     let scene = Scene::whole();
-    assert!(dismiss(&scene.sights, &id(1)).is_err(), "it has slots");
-    let steps = dismiss(&scene.sights, &id(4)).unwrap();
+    assert!(plan_removal(&scene.observations, &id(1)).is_err(), "it has slots");
+    let steps = plan_removal(&scene.observations, &id(4)).unwrap();
     assert!(matches!(steps[0], Step::Reset { .. }));
     assert_eq!(steps.len(), 6, "{steps:?}");
     let mut scene = with_an_empty_master();
     scene.view(5, |view| {
         view.nodes.get_mut(&id(5)).unwrap().role = Role::Replica { of: id(4) }
     });
-    let steps = dismiss(&scene.sights, &id(4)).unwrap();
+    let steps = plan_removal(&scene.observations, &id(4)).unwrap();
     assert!(
         matches!(&steps[0], Step::Replicate { node, .. } if *node == id(5)),
         "{steps:?}"
@@ -191,8 +209,12 @@ fn whoever_leaves_is_forgotten_by_all_and_leaves_nobody_without_a_master() {
 fn the_replica_of_a_silent_master_is_not_emptied() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    assert!(dismiss(&scene.sights, &id(4)).unwrap_err().contains("only copy"));
-    assert!(dismiss(&scene.sights, &id(5)).is_ok());
+    assert!(
+        plan_removal(&scene.observations, &id(4))
+            .unwrap_err()
+            .contains("only copy")
+    );
+    assert!(plan_removal(&scene.observations, &id(5)).is_ok());
 }
 
 /// Three machines have two servers each, as in Kubernetes: every address differs, and only the announced names identify
@@ -205,8 +227,8 @@ fn a_replica_is_on_another_machine_than_its_master() {
         scene.each(|view| view.nodes.get_mut(&id(nth)).unwrap().host = machine(nth));
     }
     // In the scene node 4 follows node 1, which is on the same machine, and so on.
-    let found = quorate_planner::redis::examine(&scene.sights);
-    let codes: Vec<&str> = found.troubles.iter().map(|trouble| trouble.code.as_str()).collect();
+    let found = quorate_planner::redis::examine(&scene.observations);
+    let codes: Vec<&str> = found.troubles.iter().map(|finding| finding.code.as_str()).collect();
     assert_eq!(codes, ["shard.one_host"; 3]);
     let swap: Vec<String> = found.steps().map(ToString::to_string).collect();
     assert_eq!(
@@ -223,7 +245,7 @@ fn a_replica_is_on_another_machine_than_its_master() {
             view.keys = 0;
         }
     });
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     let follows: Vec<_> = found.steps().collect();
     assert_eq!(follows.len(), 3, "{found:#?}");
     for step in follows {
@@ -241,7 +263,7 @@ fn no_slot_moves_while_a_disk_takes_no_writes() {
     let mut scene = with_an_empty_master();
     scene.view(1, |view| view.disk_fails = true);
     assert!(
-        rebalance(&scene.sights, &BTreeMap::new())
+        rebalance(&scene.observations, &BTreeMap::new())
             .unwrap_err()
             .contains("nodes.conf")
     );

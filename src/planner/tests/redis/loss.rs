@@ -7,7 +7,7 @@ use super::scene::{Scene, address, id};
 use super::{codes, steps};
 
 fn as_cache(scene: &Scene) -> Vec<String> {
-    let found = examine_declared(&scene.sights, 6, Policy::Cache);
+    let found = examine_declared(&scene.observations, 6, Policy::Cache);
     found.steps().map(ToString::to_string).collect()
 }
 
@@ -35,7 +35,7 @@ fn only_a_cache_gives_a_lost_shard_up_and_to_a_neighbour() {
 fn a_cache_gives_nothing_up_while_the_master_may_live() {
     let mut scene = Scene::whole();
     scene.dies(4);
-    scene.sights.insert(address(1), Sight::Silent);
+    scene.observations.insert(address(1), Sight::Silent);
     assert_eq!(as_cache(&scene), Vec::<String>::new());
 }
 
@@ -68,15 +68,17 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
     let may = |change: fn(&mut Scene)| {
         let mut scene = Scene::whole();
         change(&mut scene);
-        may_write_alone(&id(1), &scene.sights)
+        may_write_alone(&id(1), &scene.observations)
     };
     assert!(may(|scene| scene.dies(4)));
     assert!(!may(|scene| claims(scene, 4, "0-5460")));
     assert!(!may(|scene| (3..=6).for_each(|nth| scene.dies(nth))));
     assert!(!may(
-        |scene| scene.others_say(1, |line| line.failing = Failing::Suspected)
+        |scene| scene.others_report(1, |line| line.failing = Failing::Suspected)
     ));
-    assert!(!may(|scene| scene.others_say(1, |line| line.slots = SlotSet::default())));
+    assert!(!may(
+        |scene| scene.others_report(1, |line| line.slots = SlotSet::default())
+    ));
 }
 
 /// The fence was lifted while the successor wrote its `nodes.conf`.
@@ -84,12 +86,12 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
 fn a_silent_replica_that_has_ended_its_stream_may_be_taking_over() {
     let may = |has_stream: bool, failing: Failing| {
         let mut scene = Scene::whole();
-        scene.sights.insert(address(4), Sight::Silent);
-        scene.others_say(4, |line| line.failing = failing);
+        scene.observations.insert(address(4), Sight::Silent);
+        scene.others_report(4, |line| line.failing = failing);
         scene.view(1, |view| {
             view.replication.unacknowledged_s = has_stream.then(|| (address(4), 3)).into_iter().collect();
         });
-        may_write_alone(&id(1), &scene.sights)
+        may_write_alone(&id(1), &scene.observations)
     };
     assert!(!may(false, Failing::No));
     assert!(may(true, Failing::No) && may(false, Failing::Suspected));
@@ -109,7 +111,7 @@ fn a_claim_counts_before_most_have_heard_of_it() {
         let mut scene = Scene::whole();
         scene.dies(1);
         claims(&mut scene, heir, slots);
-        scene.sights
+        scene.observations
     };
     assert!(is_given_away(&known(1), &after(2, "0-10922")));
     assert_eq!(successor_of(&known(1)[&id(1)], &after(4, "0-5460")), Some(id(4)));
@@ -120,11 +122,11 @@ fn a_claim_counts_while_its_master_does_not_answer() {
     let mut scene = Scene::whole();
     scene.dies(1);
     scene.dies(2);
-    scene.others_say(1, |line| line.slots = SlotSet::default());
-    scene.others_say(2, |line| {
+    scene.others_report(1, |line| line.slots = SlotSet::default());
+    scene.others_report(2, |line| {
         (line.slots, line.config_epoch) = ("0-10922".parse().unwrap(), 9);
     });
-    assert!(is_given_away(&known(1), &scene.sights));
+    assert!(is_given_away(&known(1), &scene.observations));
 }
 
 #[test]
@@ -132,14 +134,14 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
     let after = |heir: usize, slots: &str, is_claimed: bool| {
         let mut scene = Scene::whole();
         scene.dies(1);
-        scene.others_say(1, |line| line.slots = SlotSet::default());
-        scene.others_say(heir, |line| {
+        scene.others_report(1, |line| line.slots = SlotSet::default());
+        scene.others_report(heir, |line| {
             (line.role, line.slots) = (Role::Master, slots.parse().unwrap());
         });
         if is_claimed {
             claims(&mut scene, heir, slots);
         }
-        [1, 4].map(|nth| is_given_away(&known(nth), &scene.sights))
+        [1, 4].map(|nth| is_given_away(&known(nth), &scene.observations))
     };
     assert_eq!(after(2, "0-10922", true), [true, true]);
     assert_eq!(after(2, "0-10922", false), [false, false], "hearsay");
@@ -151,7 +153,7 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
 #[test]
 fn a_master_that_is_cut_off_on_the_bus_is_not_taken_for_one_that_is_back() {
     let mut scene = Scene::whole();
-    scene.others_say(1, |line| {
+    scene.others_report(1, |line| {
         (line.failing, line.heard_unix_ms) = (Failing::Agreed, line.heard_unix_ms - 5000);
     });
     assert_eq!(
@@ -181,7 +183,7 @@ fn a_stale_replica_is_barred_until_it_is_in_sync_and_that_of_an_empty_shard_is_n
 fn a_stale_replica_is_barred_while_its_master_is_only_silent() {
     for (behind_ms, bars) in [(0, 0), (5000, 1)] {
         let mut scene = Scene::whole();
-        scene.sights.insert(address(1), Sight::Silent);
+        scene.observations.insert(address(1), Sight::Silent);
         scene.view(4, |view| {
             (view.replication.behind_bytes, view.replication.behind_ms) = (Some(9), Some(behind_ms));
         });
@@ -201,9 +203,9 @@ fn a_replica_that_lacks_writes_does_not_take_over_while_another_one_is_silent() 
         (787, Sight::Refuses, true),
     ] {
         let mut scene = Scene::whole();
-        scene.others_say(5, |line| line.role = Role::Replica { of: id(1) });
+        scene.others_report(5, |line| line.role = Role::Replica { of: id(1) });
         scene.dies(1);
-        scene.sights.insert(address(5), other);
+        scene.observations.insert(address(5), other);
         scene.view(4, |view| view.replication.behind_bytes = Some(lacks));
         let is_takeover = |step: &String| step.contains("takes over");
         assert_eq!(steps(&scene).iter().any(is_takeover), takes_over, "{lacks}");
@@ -245,7 +247,7 @@ fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
     let gone = Sight::Unreachable {
         why: "no route".to_owned(),
     };
-    for (sight, heard_ms_ago, pinged_ms_ago, expected) in [
+    for (observation, heard_ms_ago, pinged_ms_ago, expected) in [
         (&gone, 1500, Some(1100), "master.dead"),
         (&gone, 1500, Some(900), "master.quiet"),
         (&gone, 1500, None, "master.quiet"),
@@ -253,12 +255,16 @@ fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
         (&Sight::Silent, 1500, Some(1100), "master.quiet"),
     ] {
         let mut scene = Scene::whole();
-        scene.sights.insert(address(1), sight.clone());
-        scene.others_say(1, |line| line.heard_unix_ms -= heard_ms_ago - 500);
+        scene.observations.insert(address(1), observation.clone());
+        scene.others_report(1, |line| line.heard_unix_ms -= heard_ms_ago - 500);
         scene.view(2, |view| {
             view.nodes.get_mut(&id(1)).unwrap().pinged_unix_ms = pinged_ms_ago.map_or(0, |ms| view.at_unix_ms - ms);
         });
-        assert_eq!(codes(&scene), [expected], "{sight}, {heard_ms_ago}, {pinged_ms_ago:?}");
+        assert_eq!(
+            codes(&scene),
+            [expected],
+            "{observation}, {heard_ms_ago}, {pinged_ms_ago:?}"
+        );
     }
 }
 
@@ -271,7 +277,7 @@ fn a_replica_whose_stream_drops_all_packets_is_reported_and_is_no_successor() {
             view.replication.unacknowledged_s = [(address(4), seconds)].into();
         });
         assert_eq!(codes(&scene), expected);
-        let shards = examine_declared(&scene.sights, 6, Policy::Store).shards;
+        let shards = examine_declared(&scene.observations, 6, Policy::Store).shards;
         assert_eq!(
             shards.iter().filter(|shard| shard.successor.is_some()).count(),
             successors

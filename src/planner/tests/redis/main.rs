@@ -17,25 +17,25 @@ use std::collections::BTreeSet;
 
 use quorate_model::Moment;
 use quorate_model::redis::{Due, Failing, Opinion, Policy, Repair, Role, Sight, SlotSet, Step, Winner};
-use quorate_planner::redis::{Gate, Grace, Standstill, deserted, gate, standstill, successor};
+use quorate_planner::redis::{FrozenAction, Gate, Grace, frozen_action, gate, successor, vanished_masters};
 
 use scene::{Scene, id};
 
 /// The codes of everything that is found.
 fn codes(scene: &Scene) -> Vec<String> {
-    let found = quorate_planner::redis::examine(&scene.sights);
-    found.troubles.into_iter().map(|trouble| trouble.finding.code).collect()
+    let found = quorate_planner::redis::examine(&scene.observations);
+    found.troubles.into_iter().map(|finding| finding.finding.code).collect()
 }
 
 fn steps(scene: &Scene) -> Vec<String> {
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     found.steps().map(ToString::to_string).collect()
 }
 
 #[test]
 fn a_whole_cluster_has_no_trouble() {
     let scene = Scene::whole();
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     assert_eq!(found.troubles, []);
     assert_eq!((found.served, found.shards.len()), (16_384, 3));
     assert!(found.shards.iter().all(|shard| shard.replicas.len() == 1));
@@ -56,7 +56,7 @@ fn a_master_that_takes_the_cluster_for_down_serves_nothing() {
     scene.view(1, |view| view.ok = false);
     assert_eq!(codes(&scene), ["master.hesitates"]);
     assert!(steps(&scene).is_empty());
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     assert_eq!(found.served, 16_384 - 5461);
 }
 
@@ -74,7 +74,7 @@ fn two_of_three_masters_are_replaced_at_once() {
 fn whoever_sees_less_than_half_does_nothing() {
     let mut scene = Scene::whole();
     for nth in [1, 2, 3, 4] {
-        scene.sights.insert(scene::address(nth), Sight::Silent);
+        scene.observations.insert(scene::address(nth), Sight::Silent);
     }
     assert_eq!(codes(&scene), ["view.partial"]);
     assert!(steps(&scene).is_empty());
@@ -89,7 +89,7 @@ fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
         own.importing.insert(16_000, id(2));
     });
     assert_eq!(codes(&scene), ["slot.open"]);
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     let cleared = Step::Settle {
         node: id(1),
         slot: 16_000,
@@ -100,9 +100,9 @@ fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
 /// A firewall between us and the master is no reason to depose it.
 #[test]
 fn a_master_that_others_reach_is_left_alone() {
-    for sight in [Sight::Refuses, Sight::Silent] {
+    for observation in [Sight::Refuses, Sight::Silent] {
         let mut scene = Scene::whole();
-        scene.sights.insert(scene::address(1), sight);
+        scene.observations.insert(scene::address(1), observation);
         assert_eq!(codes(&scene), ["master.quiet"]);
         assert!(steps(&scene).is_empty());
     }
@@ -113,9 +113,9 @@ fn a_master_that_others_reach_is_left_alone() {
 fn a_master_whose_machine_is_gone_is_replaced_once_nobody_has_heard_from_it() {
     let mut scene = Scene::whole();
     let why = "no connection within 500ms".to_owned();
-    scene.sights.insert(scene::address(1), Sight::Unreachable { why });
+    scene.observations.insert(scene::address(1), Sight::Unreachable { why });
     assert_eq!(codes(&scene), ["master.quiet"]);
-    scene.others_say(1, |line| line.heard_unix_ms -= 3000);
+    scene.others_report(1, |line| line.heard_unix_ms -= 3000);
     assert_eq!(codes(&scene), ["master.dead"]);
     scene.view(2, |view| view.nodes.get_mut(&id(1)).unwrap().heard_unix_ms += 2000);
     assert_eq!(codes(&scene), ["master.quiet"]);
@@ -140,7 +140,7 @@ fn a_script_that_runs_is_proof_of_life() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let why = "BUSY Redis is busy running a script".to_owned();
-    scene.sights.insert(scene::address(1), Sight::Busy { why });
+    scene.observations.insert(scene::address(1), Sight::Busy { why });
     assert_eq!(codes(&scene), ["master.quiet"]);
 }
 
@@ -160,7 +160,7 @@ fn a_replica_without_the_data_never_takes_over() {
         let mut scene = Scene::whole();
         scene.dies(1);
         scene.view(4, change);
-        let found = quorate_planner::redis::examine(&scene.sights);
+        let found = quorate_planner::redis::examine(&scene.observations);
         assert!(found.steps().all(|step| matches!(step, Step::Bar { .. })), "{found:#?}");
         let Repair::Person { remedy } = &found.troubles[0].repair else {
             panic!("{found:#?}");
@@ -195,7 +195,7 @@ fn of_two_replicas_the_one_with_more_takes_over() {
 #[test]
 fn a_master_that_is_back_is_introduced_again() {
     let mut scene = Scene::whole();
-    scene.others_say(1, |line| line.failing = Failing::Agreed);
+    scene.others_report(1, |line| line.failing = Failing::Agreed);
     assert_eq!(codes(&scene), ["master.back"]);
     let steps = steps(&scene);
     assert_eq!(steps.len(), 8, "all but its replica forget it, and then meet it");
@@ -226,8 +226,8 @@ fn a_node_that_most_forgot_meets_them_again() {
 fn nodes_of_two_clusters_never_meet() {
     let (mut scene, mut other) = (Scene::whole(), Scene::whole());
     other.is_another();
-    let both = scene.sights.clone().into_iter().chain(other.sights);
-    scene.sights = both.collect();
+    let both = scene.observations.clone().into_iter().chain(other.observations);
+    scene.observations = both.collect();
     assert_eq!(codes(&scene), ["cluster.two"]);
     assert!(steps(&scene).is_empty());
 }
@@ -236,8 +236,8 @@ fn nodes_of_two_clusters_never_meet() {
 #[test]
 fn a_copy_of_a_node_stops_everything() {
     let mut scene = Scene::whole();
-    let copy = scene.sights[&scene::address(1)].clone();
-    scene.sights.insert("10.9.9.9:6379".to_owned(), copy);
+    let copy = scene.observations[&scene::address(1)].clone();
+    scene.observations.insert("10.9.9.9:6379".to_owned(), copy);
     assert_eq!(codes(&scene), ["node.twice"]);
     assert!(steps(&scene).is_empty());
 }
@@ -310,7 +310,7 @@ fn an_empty_master_becomes_the_replica_that_is_missing() {
         own.role = Role::Master;
         view.keys = 0;
     });
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     assert!(found.steps().any(|step| *step
         == Step::Replicate {
             node: id(4),
@@ -324,14 +324,14 @@ fn due_after(scene: &Scene, millis: u64) -> Vec<String> {
 }
 
 fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     let mut due = Due::default();
     let begin = Moment::from_micros(1_000_000);
     let end = begin.after(std::time::Duration::from_millis(millis));
     due.note(&found, begin);
     due.note(&found, end);
     let due = quorate_planner::redis::due(&found, &due, grace, end);
-    due.map(|trouble| trouble.code.clone()).collect()
+    due.map(|finding| finding.code.clone()).collect()
 }
 
 #[test]
@@ -372,10 +372,10 @@ fn a_node_that_was_forgotten_is_not_brought_back_at_once() {
 fn what_changes_from_look_to_look_is_never_due() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    let found = quorate_planner::redis::examine(&scene.sights);
+    let found = quorate_planner::redis::examine(&scene.observations);
     let (begin, mut due) = (Moment::from_micros(1), Due::default());
     due.note(&found, begin);
-    due.note(&quorate_planner::redis::examine(&Scene::whole().sights), begin);
+    due.note(&quorate_planner::redis::examine(&Scene::whole().observations), begin);
     due.note(&found, begin.after(std::time::Duration::from_secs(5)));
     let now = begin.after(std::time::Duration::from_secs(5));
     assert_eq!(
@@ -388,17 +388,17 @@ fn what_changes_from_look_to_look_is_never_due() {
 fn nobody_mends_what_only_one_supervisor_sees() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    let found = quorate_planner::redis::examine(&scene.sights);
-    let trouble = &found.troubles[0];
+    let found = quorate_planner::redis::examine(&scene.observations);
+    let finding = &found.troubles[0];
     let opinion = |steps: Vec<Step>| Opinion {
         voter: "s2".into(),
         cluster: "cache".to_owned(),
         steps,
     };
     let same = opinion(found.steps().cloned().collect());
-    assert!(!quorate_planner::redis::agree(trouble, &[], 1));
-    assert!(!quorate_planner::redis::agree(trouble, &[opinion(Vec::new())], 1));
-    assert!(quorate_planner::redis::agree(trouble, &[opinion(Vec::new()), same], 1));
+    assert!(!quorate_planner::redis::agree(finding, &[], 1));
+    assert!(!quorate_planner::redis::agree(finding, &[opinion(Vec::new())], 1));
+    assert!(quorate_planner::redis::agree(finding, &[opinion(Vec::new()), same], 1));
 }
 
 /// As a server is after its first start.
@@ -418,7 +418,7 @@ fn fresh(nodes: usize) -> Scene {
 #[test]
 fn empty_nodes_become_a_cluster_with_every_slot_once() {
     let addresses: Vec<String> = (1..=6).map(scene::address).collect();
-    let steps = quorate_planner::redis::create(&addresses, &fresh(6).sights, 3).unwrap();
+    let steps = quorate_planner::redis::create(&addresses, &fresh(6).observations, 3).unwrap();
     let claimed = steps.iter().filter_map(|step| match step {
         Step::Claim { slots, .. } => Some(slots.to_string()),
         _ => None,
@@ -439,7 +439,7 @@ fn a_creation_that_was_interrupted_goes_on() {
         scene.view(1, |view| {
             view.nodes.get_mut(&id(1)).unwrap().slots = slots.parse().unwrap();
         });
-        quorate_planner::redis::create(&addresses, &scene.sights, 3)
+        quorate_planner::redis::create(&addresses, &scene.observations, 3)
     };
     let steps = create("0-5460").unwrap();
     assert_eq!(
@@ -452,7 +452,7 @@ fn a_creation_that_was_interrupted_goes_on() {
 #[test]
 fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     let addresses: Vec<String> = (1..=6).map(scene::address).collect();
-    let create = |scene: &Scene, masters| quorate_planner::redis::create(&addresses, &scene.sights, masters);
+    let create = |scene: &Scene, masters| quorate_planner::redis::create(&addresses, &scene.observations, masters);
     let mut scene = fresh(6);
     scene.view(4, |view| view.keys = 7);
     assert!(create(&scene, 3).unwrap_err().contains("10.0.0.4:6379 holds 7 keys"));
@@ -463,7 +463,7 @@ fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     );
     assert!(create(&fresh(6), 2).unwrap_err().contains("at least 3"));
     let mut scene = fresh(6);
-    scene.sights.insert(scene::address(2), Sight::Refuses);
+    scene.observations.insert(scene::address(2), Sight::Refuses);
     assert!(create(&scene, 3).unwrap_err().contains("connection refused"));
 }
 
@@ -482,7 +482,7 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
         from: id(1),
     };
     for data in [true, false] {
-        assert_eq!(gate(&id(1), data, &scene.sights), Gate::After(step.clone()));
+        assert_eq!(gate(&id(1), data, &scene.observations), Gate::After(step.clone()));
     }
     let mut replaced = without(1);
     replaced.each(|view| {
@@ -490,17 +490,17 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
         let new = view.nodes.get_mut(&id(4)).unwrap();
         (new.role, new.slots, new.config_epoch) = (Role::Master, slots, 9);
     });
-    assert!(matches!(gate(&id(1), false, &replaced.sights), Gate::Open { .. }));
+    assert!(matches!(gate(&id(1), false, &replaced.observations), Gate::Open { .. }));
 }
 
 #[test]
 fn a_master_without_data_never_starts_before_those_who_may_have_it() {
     let mut scene = without(1);
-    scene.sights.insert(scene::address(4), Sight::Refuses);
-    assert!(matches!(gate(&id(1), false, &scene.sights), Gate::Closed { .. }));
-    assert!(matches!(gate(&id(1), true, &scene.sights), Gate::Open { .. }));
+    scene.observations.insert(scene::address(4), Sight::Refuses);
+    assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
+    assert!(matches!(gate(&id(1), true, &scene.observations), Gate::Open { .. }));
     let nobody = scene
-        .sights
+        .observations
         .keys()
         .map(|address| (address.clone(), Sight::Refuses))
         .collect();
@@ -509,24 +509,24 @@ fn a_master_without_data_never_starts_before_those_who_may_have_it() {
     // Nothing was ever written.
     let mut empty = without(1);
     empty.view(4, |view| (view.keys, view.replication.offset) = (0, 0));
-    assert!(matches!(gate(&id(1), false, &empty.sights), Gate::Open { .. }));
+    assert!(matches!(gate(&id(1), false, &empty.observations), Gate::Open { .. }));
 }
 
 /// A hung replica requests no synchronization until it resumes.
 #[test]
 fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
     let at = scene::address(1);
-    assert_eq!(deserted(&at, &Scene::whole().sights), BTreeSet::new());
+    assert_eq!(vanished_masters(&at, &Scene::whole().observations), BTreeSet::new());
     for is_known in [true, false] {
         let mut scene = Scene::whole();
         match is_known {
             true => scene.loses_its_name(1),
             false => scene.loses_its_disk(1),
         }
-        assert_eq!(deserted(&at, &scene.sights), BTreeSet::from([id(1)]));
-        scene.sights.insert(scene::address(4), Sight::Silent);
-        assert_eq!(deserted(&at, &scene.sights), BTreeSet::from([id(1)]));
-        assert!(matches!(gate(&id(1), false, &scene.sights), Gate::Closed { .. }));
+        assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
+        scene.observations.insert(scene::address(4), Sight::Silent);
+        assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
+        assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
     }
     // The replica hung before it could announce its master.
     let mut scene = Scene::whole();
@@ -534,10 +534,10 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
     for who in [2, 3] {
         scene.view(who, |view| view.nodes.get_mut(&id(4)).unwrap().role = Role::Master);
     }
-    scene.sights.insert(scene::address(4), Sight::Silent);
-    assert!(matches!(gate(&id(1), false, &scene.sights), Gate::Closed { .. }));
+    scene.observations.insert(scene::address(4), Sight::Silent);
+    assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
     // A master that is down at another address does not delay this server.
-    assert_eq!(deserted(&at, &without(2).sights), BTreeSet::new());
+    assert_eq!(vanished_masters(&at, &without(2).observations), BTreeSet::new());
 }
 
 #[test]
@@ -547,10 +547,10 @@ fn a_master_that_stops_hands_over_to_a_replica_that_has_everything() {
         node: id(4),
         from: id(1),
     };
-    assert_eq!(successor(&id(1), &scene.sights), Some(step));
-    assert_eq!(successor(&id(4), &scene.sights), None);
+    assert_eq!(successor(&id(1), &scene.observations), Some(step));
+    assert_eq!(successor(&id(4), &scene.observations), None);
     scene.view(4, |view| view.replication.link_up = false);
-    assert_eq!(successor(&id(1), &scene.sights), None);
+    assert_eq!(successor(&id(1), &scene.observations), None);
 }
 
 /// Regression test: `check` must not report a running migration as abandoned, nor `fix` take it over.
@@ -565,7 +565,8 @@ fn a_move_that_goes_on_is_left_alone() {
     scene.view(1, |view| view.moving = true);
     assert_eq!(codes(&scene), ["slot.moving"]);
     assert!(steps(&scene).is_empty());
-    let refused = quorate_planner::redis::rebalance(&scene.sights, &std::collections::BTreeMap::new()).unwrap_err();
+    let refused =
+        quorate_planner::redis::rebalance(&scene.observations, &std::collections::BTreeMap::new()).unwrap_err();
     assert!(refused.contains("wait until it finishes"), "{refused}");
 }
 
@@ -573,22 +574,28 @@ fn a_move_that_goes_on_is_left_alone() {
 #[test]
 fn a_frozen_master_that_alone_has_its_data_is_never_killed() {
     let mut scene = Scene::whole();
-    scene.sights.remove(&scene::address(1));
+    scene.observations.remove(&scene::address(1));
     let replace = Step::TakeOver {
         node: id(4),
         from: id(1),
     };
-    assert_eq!(standstill(&id(1), &scene.sights), Standstill::Replace(replace));
+    assert_eq!(
+        frozen_action(&id(1), &scene.observations),
+        FrozenAction::Replace(replace)
+    );
     scene.view(4, |view| (view.keys, view.replication.offset) = (0, 0));
-    assert!(matches!(standstill(&id(1), &scene.sights), Standstill::Kill { .. }));
+    assert!(matches!(
+        frozen_action(&id(1), &scene.observations),
+        FrozenAction::Kill { .. }
+    ));
     scene.view(4, |view| {
         (view.replication.link_up, view.replication.syncing) = (false, true);
     });
-    assert_eq!(standstill(&id(1), &scene.sights), Standstill::Wait);
-    scene.sights.remove(&scene::address(4));
-    assert_eq!(standstill(&id(1), &scene.sights), Standstill::Wait);
+    assert_eq!(frozen_action(&id(1), &scene.observations), FrozenAction::Wait);
+    scene.observations.remove(&scene::address(4));
+    assert_eq!(frozen_action(&id(1), &scene.observations), FrozenAction::Wait);
     let nobody = std::collections::BTreeMap::new();
-    assert_eq!(standstill(&id(1), &nobody), Standstill::Wait);
+    assert_eq!(frozen_action(&id(1), &nobody), FrozenAction::Wait);
 }
 
 /// It kept its data and lost its `nodes.conf`: it takes itself for a cluster of its own.
@@ -649,9 +656,9 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     let mut scene = Scene::whole();
     scene.loses_its_disk(4);
     let elsewhere = "10.0.0.44:6379".to_owned();
-    let new = scene.sights.insert(scene::address(4), Sight::Refuses).unwrap();
-    scene.sights.insert(elsewhere.clone(), new);
-    scene.others_say(4, |line| {
+    let new = scene.observations.insert(scene::address(4), Sight::Refuses).unwrap();
+    scene.observations.insert(elsewhere.clone(), new);
+    scene.others_report(4, |line| {
         (line.connected, line.address) = (false, Some(scene::address(4)));
     });
     let meets = format!("{} meets {} at {elsewhere}", id(1), id(9));
@@ -660,10 +667,10 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     // It has joined, so the declared number of servers is reachable.
     let mut scene = Scene::whole();
     scene.loses_its_name(4);
-    scene.others_say(4, |line| line.address = Some("10.0.0.44:6379".to_owned()));
-    scene.others_say(9, |line| line.role = Role::Replica { of: id(1) });
+    scene.others_report(4, |line| line.address = Some("10.0.0.44:6379".to_owned()));
+    scene.others_report(9, |line| line.role = Role::Replica { of: id(1) });
     let steps = |declared| {
-        let found = quorate_planner::redis::examine_declared(&scene.sights, declared, Policy::Store);
+        let found = quorate_planner::redis::examine_declared(&scene.observations, declared, Policy::Store);
         found.steps().map(ToString::to_string).collect::<Vec<_>>()
     };
     let forgets = format!("{} forgets {}", id(1), id(4));
@@ -696,14 +703,14 @@ fn slots_without_an_owner_go_to_whoever_has_their_keys() {
 
 #[test]
 fn a_full_master_is_found_and_gets_no_more_slots() {
-    use quorate_planner::redis::{Wanted, reshard};
+    use quorate_planner::redis::{SlotSelection, reshard};
     let mut scene = Scene::whole();
     scene.view(1, |view| view.refuses = Some("it is full".to_owned()));
     assert_eq!(codes(&scene), ["master.refuses"]);
-    let few = |from| Wanted::Number(10, vec![id(from)]);
-    let refusal = reshard(&scene.sights, &id(1), &few(2)).unwrap_err();
+    let few = |from| SlotSelection::Number(10, vec![id(from)]);
+    let refusal = reshard(&scene.observations, &id(1), &few(2)).unwrap_err();
     assert!(refusal.contains("it is full"), "{refusal}");
-    assert_eq!(reshard(&scene.sights, &id(2), &few(1)).unwrap().len(), 1);
+    assert_eq!(reshard(&scene.observations, &id(2), &few(1)).unwrap().len(), 1);
 }
 
 /// Regression test: otherwise the new master reports migrated keys as missing, and the target refuses the slot.
@@ -728,8 +735,8 @@ fn who_takes_over_amid_a_move_learns_of_it() {
     let learns = format!("{} learns that keys of slot 7 have left for {}", id(4), id(2));
     assert!(steps(&scene).contains(&learns), "{:?}", steps(&scene));
     let winner = |scene: &Scene| {
-        let troubles = quorate_planner::redis::examine(&scene.sights).troubles;
-        let mut steps = troubles.iter().flat_map(|trouble| trouble.steps()).cloned();
+        let findings = quorate_planner::redis::examine(&scene.observations).troubles;
+        let mut steps = findings.iter().flat_map(|finding| finding.steps()).cloned();
         steps.find_map(|step| match step {
             Step::Finish { winner, .. } => Some(winner),
             _ => None,
@@ -740,7 +747,7 @@ fn who_takes_over_amid_a_move_learns_of_it() {
         Some(Winner::Receiver),
         "keys that had left may have begun anew"
     );
-    assert_eq!(quorate_planner::redis::examine(&scene.sights).served, 16_383);
+    assert_eq!(quorate_planner::redis::examine(&scene.observations).served, 16_383);
     // As a supervisor has it take over.
     scene.view(4, |view| {
         let own = view.nodes.get_mut(&view.id).unwrap();

@@ -50,7 +50,7 @@ fn a_slot_that_two_masters_take_for_each_others_goes_back_with_its_keys() {
 #[test]
 fn a_dead_receiver_without_slots_is_given_up_only_by_a_person() {
     let mut scene = Scene::whole();
-    scene.others_say(5, |line| line.role = quorate_model::redis::Role::Master);
+    scene.others_report(5, |line| line.role = quorate_model::redis::Role::Master);
     scene.dies(5);
     scene.view(1, |view| {
         view.nodes.get_mut(&id(1)).unwrap().migrating = [(7, id(5)), (8, id(5))].into();
@@ -64,7 +64,7 @@ fn a_dead_receiver_without_slots_is_given_up_only_by_a_person() {
         steps(&scene)
     );
     let ends = format!("{} ends the migration of slot 7", id(1));
-    let removal = quorate_planner::redis::dismiss(&scene.sights, &id(5)).unwrap();
+    let removal = quorate_planner::redis::plan_removal(&scene.observations, &id(5)).unwrap();
     assert_eq!(removal[0].to_string(), ends);
     // It had a successor after all.
     scene.view(2, |view| view.orphans = "8".parse().unwrap());

@@ -8,7 +8,7 @@ use crate::scene::{Scene, address, id};
 
 fn extent(seen: u64, covered: u64) -> AofExtent {
     AofExtent {
-        history: "history 0".to_owned(),
+        replication_id: "history 0".to_owned(),
         seen,
         covered,
         has_unobserved: covered > seen,
@@ -27,19 +27,19 @@ fn a_restart_needs_a_known_gap_and_an_aof_that_covers_every_replica() {
         (900, 5000, None),
         (900, 9_001_000, Some(9_000_000)),
     ] {
-        assert_eq!(extent(seen, covered).recoverable(&id(1), &scene.sights), saved);
+        assert_eq!(extent(seen, covered).recoverable(&id(1), &scene.observations), saved);
     }
     scene.follows(5, 1);
     scene.view(5, |view| view.replication.offset = 3000);
-    assert_eq!(extent(5000, 2000).recoverable(&id(1), &scene.sights), None);
+    assert_eq!(extent(5000, 2000).recoverable(&id(1), &scene.observations), None);
     scene.each(|view| view.replication.history = "another".to_owned());
-    assert_eq!(extent(5000, 5000).recoverable(&id(1), &scene.sights), None);
+    assert_eq!(extent(5000, 5000).recoverable(&id(1), &scene.observations), None);
 }
 
 #[test]
 fn an_aof_is_expendable_only_on_proof() {
     let mut scene = Scene::whole();
-    assert_eq!(extent(1, 1).is_ahead_of(&id(4), &scene.sights), None);
+    assert_eq!(extent(1, 1).is_ahead_of(&id(4), &scene.observations), None);
     scene.view(4, |view| {
         view.replication.inherited = Some(("history 0".to_owned(), 1000));
     });
@@ -49,7 +49,7 @@ fn an_aof_is_expendable_only_on_proof() {
         (900, 950, None),
         (1001, 900, None),
     ] {
-        assert_eq!(extent(seen, covered).is_ahead_of(&id(4), &scene.sights), ahead);
+        assert_eq!(extent(seen, covered).is_ahead_of(&id(4), &scene.observations), ahead);
     }
 }
 
@@ -67,12 +67,12 @@ fn supervisors_delay_only_a_takeover_that_may_lose_writes() {
             grace.apply(&mut [(address(4), Sight::Silent)].into(), Moment::ZERO);
         }
         scene.dies(1);
-        scene.sights.insert(address(1), master);
+        scene.observations.insert(address(1), master);
         scene.view(4, |view| view.replication.behind_bytes = Some(gap));
         let first = (0..10).find(|second| {
-            let mut sights = scene.sights.clone();
-            grace.apply(&mut sights, Moment::from_micros(second * 1_000_000));
-            examine(&sights)
+            let mut observations = scene.observations.clone();
+            grace.apply(&mut observations, Moment::from_micros(second * 1_000_000));
+            examine(&observations)
                 .steps()
                 .any(|step| matches!(step, Step::TakeOver { .. }))
         });

@@ -9,7 +9,7 @@ const NOW_MS: u64 = 1_800_000_000_000;
 const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
 pub(crate) struct Scene {
-    pub(crate) sights: Sights,
+    pub(crate) observations: Sights,
 }
 
 pub(crate) fn id(nth: usize) -> NodeId {
@@ -81,16 +81,16 @@ impl Scene {
             orphans: SlotSet::default(),
             at_unix_ms: NOW_MS,
         };
-        let sights = (1..=6).map(|nth| (address(nth), Sight::Answers(Box::new(view(nth)))));
+        let observations = (1..=6).map(|nth| (address(nth), Sight::Answers(Box::new(view(nth)))));
         Self {
-            sights: sights.collect(),
+            observations: observations.collect(),
         }
     }
 
     /// Changes the view of every reachable node.
     pub(crate) fn each(&mut self, mut change: impl FnMut(&mut View)) {
-        for sight in self.sights.values_mut() {
-            if let Sight::Answers(view) = sight {
+        for observation in self.observations.values_mut() {
+            if let Sight::Answers(view) = observation {
                 change(view);
             }
         }
@@ -109,7 +109,7 @@ impl Scene {
     }
 
     /// Changes the line that all other nodes report for one node.
-    pub(crate) fn others_say(&mut self, nth: usize, change: impl Fn(&mut NodeLine)) {
+    pub(crate) fn others_report(&mut self, nth: usize, change: impl Fn(&mut NodeLine)) {
         self.each(|view| {
             if view.id != id(nth)
                 && let Some(line) = view.nodes.get_mut(&id(nth))
@@ -121,8 +121,8 @@ impl Scene {
 
     /// Kills a node: its connections break immediately, and Redis has not flagged it yet.
     pub(crate) fn dies(&mut self, nth: usize) {
-        self.sights.insert(address(nth), Sight::Refuses);
-        self.others_say(nth, |line| line.connected = false);
+        self.observations.insert(address(nth), Sight::Refuses);
+        self.others_report(nth, |line| line.connected = false);
         self.each(|view| {
             if view.master() == Some(&id(nth)) {
                 view.replication.link_up = false;
@@ -151,19 +151,19 @@ impl Scene {
 
     /// The same shape with other names and addresses.
     pub(crate) fn is_another(&mut self) {
-        let text = serde_json::to_string(&self.sights).unwrap();
+        let text = serde_json::to_string(&self.observations).unwrap();
         let text = text
             .replace("10.0.0", "10.0.7")
             .replace(&"a".repeat(32), &"b".repeat(32));
-        self.sights = serde_json::from_str(&text).unwrap();
+        self.observations = serde_json::from_str(&text).unwrap();
     }
 
     /// All are started again at other addresses.
     pub(crate) fn moves(&mut self) {
-        let sights = std::mem::take(&mut self.sights);
-        self.sights = sights
+        let observations = std::mem::take(&mut self.observations);
+        self.observations = observations
             .into_iter()
-            .map(|(address, sight)| (address.replace("10.0.0", "10.0.1"), sight))
+            .map(|(address, observation)| (address.replace("10.0.0", "10.0.1"), observation))
             .collect();
         self.each(|view| {
             let own = view.id.clone();
@@ -188,10 +188,10 @@ impl Scene {
     /// Started again at its own address, now known to all as node 9.
     pub(crate) fn loses_its_name(&mut self, nth: usize) {
         let at = address(nth);
-        let Some(Sight::Answers(mut view)) = self.sights.remove(&at) else {
+        let Some(Sight::Answers(mut view)) = self.observations.remove(&at) else {
             panic!("{at} does not answer");
         };
-        self.others_say(nth, |line| {
+        self.others_report(nth, |line| {
             line.address = None;
             line.connected = false;
         });
@@ -212,6 +212,6 @@ impl Scene {
             },
         );
         (view.id, view.keys) = (id(9), 0);
-        self.sights.insert(at, Sight::Answers(view));
+        self.observations.insert(at, Sight::Answers(view));
     }
 }

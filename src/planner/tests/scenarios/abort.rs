@@ -37,7 +37,7 @@ fn nobody_caught_up_in_time() {
 
     let plan = scene.plan();
     assert!(matches!(plan.task("m1"), Some(Task::Promote { .. })));
-    scene.hear(ready("m1", 2, "0-1-131", &["m2", "m3"]));
+    scene.receive(ready("m1", 2, "0-1-131", &["m2", "m3"]));
     assert!(scene.plan().opens(), "it is its own read fence");
 }
 
@@ -66,7 +66,7 @@ fn commits_that_cannot_be_frozen_abort_once_a_replica_holds_what_was_written() {
     );
     assert!(plan.orders.is_empty());
     assert!(plan.waits_for("everything that the old primary wrote"));
-    scene.hear(following("m3", 1, "m1", "0-1-120"));
+    scene.receive(following("m3", 1, "m1", "0-1-120"));
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m1")));
     assert!(
@@ -82,7 +82,7 @@ fn an_old_primary_that_neither_freezes_nor_can_be_bounded_is_killed() {
     let mut scene = Scene::handing_over();
     scene.pass(1_601);
     stuck(&mut scene);
-    scene.hear(following("m3", 1, "m1", "0-1-100"));
+    scene.receive(following("m3", 1, "m1", "0-1-100"));
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
     assert_eq!(plan.task("m1"), Some(&Task::Revoke));
@@ -104,7 +104,7 @@ fn a_late_successor_is_better_than_an_abort() {
     scene.pass(650);
     scene.refresh();
     frozen(&mut scene, "0-1-130");
-    scene.hear(following("m2", 1, "m1", "0-1-130"));
+    scene.receive(following("m2", 1, "m1", "0-1-130"));
     assert_eq!(scene.plan().elects(), Some(&node("m2")));
 }
 
@@ -117,15 +117,15 @@ fn the_old_primary_dies_while_frozen() {
     for name in ["m1", "m2", "m3"] {
         assert_eq!(plan.task(name), Some(&Task::Revoke), "an ordinary failover now");
     }
-    scene.hear(revoked("m2", 2, "0-1-130"));
-    scene.hear(revoked("m3", 2, "0-1-130"));
+    scene.receive(revoked("m2", 2, "0-1-130"));
+    scene.receive(revoked("m3", 2, "0-1-130"));
     assert_eq!(scene.plan().elects(), Some(&node("m2")));
 }
 
 #[test]
 fn a_restarted_old_primary_is_never_opened_in_place() {
     let mut scene = Scene::handing_over();
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     scene.pass(601);
     scene.refresh();
     let plan = scene.plan();
@@ -153,8 +153,8 @@ fn after_an_abort_a_failover_still_needs_everyone_who_could_acknowledge() {
     scene.crash("m1");
     scene.step();
     assert_eq!(scene.state.epoch, Epoch(3));
-    scene.hear(revoked("m2", 3, "0-1-130"));
+    scene.receive(revoked("m2", 3, "0-1-130"));
     assert_eq!(scene.plan().elects(), None);
-    scene.hear(revoked("m3", 3, "0-1-125"));
+    scene.receive(revoked("m3", 3, "0-1-125"));
     assert_eq!(scene.plan().elects(), Some(&node("m2")));
 }

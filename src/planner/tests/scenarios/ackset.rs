@@ -15,7 +15,7 @@ fn two() -> Scene {
         ack_set: [(node("m2"), incarnation("m2"))].into(),
         evidence: Vec::new(),
     });
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     scene
 }
 
@@ -47,7 +47,7 @@ fn a_replica_that_caught_up_joins_by_a_commit_first() {
 #[test]
 fn a_replica_that_is_behind_waits() {
     let mut scene = two();
-    scene.hear(serving("m1", 1, "0-1-400", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-400", &["m2"]));
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None);
     assert!(plan.waits_for("300 transactions are missing"));
@@ -57,7 +57,7 @@ fn a_replica_that_is_behind_waits() {
 fn a_replica_of_another_primary_or_epoch_does_not_join() {
     for report in [following("m3", 0, "m1", "0-1-100"), following("m3", 1, "m2", "0-1-100")] {
         let mut scene = two();
-        scene.hear(report);
+        scene.receive(report);
         assert_eq!(scene.plan().ack_set(), None);
     }
 }
@@ -70,12 +70,12 @@ fn a_failed_member_is_cut_then_a_barrier_then_it_leaves() {
     assert!(plan.waits_for("m1 to stop accepting acknowledgements from m3"));
     assert_eq!(counted(&scene), ["m2"]);
 
-    scene.hear(serving("m1", 1, "0-1-150", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-150", &["m2"]));
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None, "rows up to 150 may be on m3 only");
     assert!(plan.waits_for("everything up to 0-1-150"));
 
-    scene.hear(following("m2", 1, "m1", "0-1-150"));
+    scene.receive(following("m2", 1, "m1", "0-1-150"));
     let plan = scene.step();
     assert_eq!(plan.ack_set(), Some(vec!["m2"]));
 }
@@ -106,11 +106,11 @@ fn alone() -> Scene {
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
     scene.pass(1_200);
     scene.refresh_except(&["m2", "m3"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     let plan = scene.step();
     assert_eq!(plan.ack_set(), None, "m3 may still acknowledge");
     assert!(counted(&scene).is_empty());
-    scene.hear(serving("m1", 1, "0-1-100", &[]));
+    scene.receive(serving("m1", 1, "0-1-100", &[]));
     assert!(!scene.plan().orders[&node("m1")].unprotected, "not before it is agreed");
     assert_eq!(
         scene.step().ack_set(),
@@ -140,11 +140,11 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
         }
         report
     };
-    scene.hear(lone(&scene, "0-1-150", false));
-    scene.hear(following("m2", 1, "m1", "0-1-140"));
+    scene.receive(lone(&scene, "0-1-150", false));
+    scene.receive(following("m2", 1, "m1", "0-1-140"));
     scene.pass(1_100);
-    scene.hear(lone(&scene, "0-1-150", false));
-    scene.hear(following("m2", 1, "m1", "0-1-150"));
+    scene.receive(lone(&scene, "0-1-150", false));
+    scene.receive(following("m2", 1, "m1", "0-1-150"));
     let plan = scene.step();
     assert!(
         matches!(plan.changes[..], [Change::Protection { on: true, .. }]),
@@ -153,9 +153,9 @@ fn what_was_written_without_protection_is_on_a_replica_before_it_joins() {
     assert!(!scene.plan().orders[&node("m1")].unprotected);
     assert!(scene.plan().waits_for("m1 to wait for acknowledgements again"));
 
-    scene.hear(lone(&scene, "0-1-160", true));
+    scene.receive(lone(&scene, "0-1-160", true));
     assert_eq!(scene.plan().ack_set(), None, "ten rows are on m1 only");
-    scene.hear(following("m2", 1, "m1", "0-1-160"));
+    scene.receive(following("m2", 1, "m1", "0-1-160"));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     assert!(!scene.state.unprotected);
 }
@@ -168,18 +168,18 @@ fn members_that_all_lost_their_disks_join_anew_without_a_commit_that_waits_for_n
     for name in ["m2", "m3"] {
         let mut report = following(name, 1, "m1", "0-1-90");
         report.incarnation = Incarnation::new(format!("{name}-new"));
-        scene.hear(report);
+        scene.receive(report);
     }
     scene.pass(1_100);
     scene.refresh();
     for (passed, left) in [(vec!["m3"], vec!["m3"]), (vec![], vec![])] {
-        scene.hear(serving("m1", 1, "0-1-100", &passed));
+        scene.receive(serving("m1", 1, "0-1-100", &passed));
         assert_eq!(scene.step().ack_set(), Some(left));
         assert!(!scene.state.unprotected);
     }
     let mut last = serving("m1", 1, "0-1-100", &[]);
     last.order_index = scene.state.index;
-    scene.hear(last);
+    scene.receive(last);
     while !scene.plan().changes.is_empty() && scene.state.ack_set.is_empty() {
         let plan = scene.step();
         assert_eq!(plan.ack_set(), None, "ten rows are on m1 only");
@@ -195,14 +195,14 @@ fn members_that_all_lost_their_disks_join_anew_without_a_commit_that_waits_for_n
 #[test]
 fn a_replica_that_falls_away_again_before_it_joined_lets_commits_go_on() {
     let mut scene = alone();
-    scene.hear(following("m2", 1, "m1", "0-1-100"));
+    scene.receive(following("m2", 1, "m1", "0-1-100"));
     scene.pass(1_100);
-    scene.hear(serving("m1", 1, "0-1-100", &[]));
-    scene.hear(following("m2", 1, "m1", "0-1-100"));
+    scene.receive(serving("m1", 1, "0-1-100", &[]));
+    scene.receive(following("m2", 1, "m1", "0-1-100"));
     scene.step();
     assert!(!scene.state.unprotected);
     scene.pass(2_500);
-    scene.hear(serving("m1", 1, "0-1-100", &[]));
+    scene.receive(serving("m1", 1, "0-1-100", &[]));
     scene.step();
     assert!(scene.state.unprotected);
 }
@@ -234,7 +234,7 @@ fn a_member_that_lost_what_it_received_leaves() {
     let mut scene = Scene::open();
     scene.again("m3", |report| report.vouch = false);
     assert_eq!(counted(&scene), ["m2"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.plan();
     assert!(plan.waits_for("its confirmation that it has lost nothing"));
@@ -245,11 +245,11 @@ fn a_wiped_member_leaves_and_is_registered_afterwards() {
     let mut scene = Scene::open();
     let mut wiped = following("m3", 1, "m1", "0-1-100");
     wiped.incarnation = Incarnation::new("new");
-    scene.hear(wiped);
+    scene.receive(wiped);
     let plan = scene.plan();
     assert!(plan.changes.is_empty());
     assert!(plan.waits_for("m3 to leave the ack set"));
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.step();
     assert!(matches!(plan.changes.as_slice(), [Change::NodeRegistered { .. }]));
@@ -335,7 +335,7 @@ fn a_member_that_is_silent_in_several_reports_leaves_and_joins_once_it_is_steady
         stream(&mut scene, "m3", silence_ms);
     }
     assert_eq!(counted(&scene), ["m2"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     for _ in 0..9 {
         scene.pass(100);

@@ -49,7 +49,7 @@ fn a_replica_whose_server_hangs_is_stuck_and_leaves_the_ack_set() {
     );
 
     assert_eq!(counted(&scene), ["m2"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     let plan = scene.plan();
     assert_eq!(plan.ack_set(), None, "it comes back only with an answer");
@@ -66,7 +66,7 @@ fn the_last_member_stays_though_its_server_hangs() {
         ack_set: [(node("m2"), incarnation("m2"))].into(),
         evidence: Vec::new(),
     });
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     scene.pass(3_000);
     scene.refresh_except(&["m3"]);
     hangs(&mut scene, "m2", 3_000);
@@ -117,7 +117,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     assert_eq!(state(&scene, "m3"), (NodeState::Stuck, error.to_owned()));
     let forecast = scene.plan().forecast;
     assert!(forecast.note.contains("only m3 could acknowledge"), "{forecast:?}");
-    scene.hear(following("m3", 1, "m1", "0-1-100"));
+    scene.receive(following("m3", 1, "m1", "0-1-100"));
     assert_eq!(state(&scene, "m3").0, NodeState::Healthy);
 }
 

@@ -46,15 +46,15 @@ fn ordered(scene: &Scene, name: &str, task: Task) -> Vec<&'static str> {
 #[test]
 fn an_election_without_all_of_the_ack_set() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
 }
 
 #[test]
 fn an_election_of_one_who_lacks_rows() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-101"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-101"));
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
     assert!(with(&scene, elect(&scene, "m3", "0-1-101", &["m2"])).is_empty());
 }
@@ -62,8 +62,8 @@ fn an_election_of_one_who_lacks_rows() {
 #[test]
 fn an_election_on_a_member_that_does_not_vouch_or_was_wiped() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     scene.again("m3", |report| report.vouch = false);
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
     scene.again("m3", |report| {
@@ -78,7 +78,7 @@ fn an_election_below_what_was_agreed() {
     let mut scene = Scene::elected();
     scene.crash("m2");
     scene.step();
-    scene.hear(revoked("m3", 3, "0-1-99"));
+    scene.receive(revoked("m3", 3, "0-1-99"));
     assert!(with(&scene, elect(&scene, "m3", "0-1-99", &["m1"])).contains(&"I14"));
 }
 
@@ -87,15 +87,15 @@ fn an_election_in_the_wrong_phase_or_with_itself_as_witness() {
     let scene = Scene::open();
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I1"));
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m2"])).contains(&"I3"));
 }
 
 #[test]
 fn an_old_primary_opened_in_place_after_a_restart() {
     let mut scene = Scene::handing_over();
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     assert!(with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4"));
 }
 
@@ -143,7 +143,7 @@ fn a_bootstrap_over_data() {
     let mut scene = Scene::forming();
     let mut used = gated("m2");
     used.pristine = false;
-    scene.hear(used);
+    scene.receive(used);
     let change = Change::Begin {
         epoch: Epoch(1),
         cause: Cause::Bootstrap,
@@ -161,7 +161,7 @@ fn an_opening_before_the_epoch_row_or_before_the_readers_are_gone() {
         evidence: vec![quorate_model::mariadb::Evidence::new("m2", "ready")],
     };
     assert!(with(&scene, open.clone()).contains(&"I15"));
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.again("m1", |report| report.fenced = Epoch(1));
     scene.seen.leader_since = scene.now;
     assert!(with(&scene, open.clone()).contains(&"I9"));
@@ -235,7 +235,7 @@ fn roles_that_nobody_was_elected_for() {
 #[test]
 fn a_diverged_or_unseen_node_told_to_follow() {
     let mut scene = Scene::elected();
-    scene.hear(revoked("m1", 2, "0-1-104"));
+    scene.receive(revoked("m1", 2, "0-1-104"));
     let follow = || Task::Follow {
         source: node("m2"),
         source_door: "m2:4000".to_owned(),
@@ -245,7 +245,7 @@ fn a_diverged_or_unseen_node_told_to_follow() {
     assert!(ordered(&scene, "m1", follow()).contains(&"I12"));
     scene.crash("m1");
     assert!(ordered(&scene, "m1", follow()).contains(&"I12"));
-    scene.hear(following("m1", 1, "m9", "0-1-90"));
+    scene.receive(following("m1", 1, "m9", "0-1-90"));
     assert!(ordered(&scene, "m1", follow()).is_empty());
 }
 

@@ -38,7 +38,7 @@ fn primary_killed() {
 #[test]
 fn blocked_on_a_member() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     insta::assert_snapshot!(words(&scene.plan()));
 }
 

@@ -31,7 +31,7 @@ fn a_node_that_is_down_is_booted_behind_the_gate_and_waited_for() {
 fn data_without_memory_is_never_bootstrapped() {
     let mut scene = Scene::forming();
     scene.step();
-    scene.hear(revoked("m3", 0, "0-3-7"));
+    scene.receive(revoked("m3", 0, "0-3-7"));
     let plan = scene.plan();
     assert!(plan.changes.is_empty());
     assert!(plan.waits_for("restore their Raft logs"));
@@ -55,7 +55,7 @@ fn the_first_election_prefers_priority_then_name() {
         let mut report = gated(name);
         report.promised = Epoch(1);
         report.progress = Progress::Revoked { epoch: Epoch(1) };
-        scene.hear(report);
+        scene.receive(report);
     }
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "waits a little for m1");
@@ -63,7 +63,7 @@ fn the_first_election_prefers_priority_then_name() {
     let mut report = gated("m1");
     report.promised = Epoch(1);
     report.progress = Progress::Revoked { epoch: Epoch(1) };
-    scene.hear(report);
+    scene.receive(report);
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m1")));
     assert_eq!(plan.ack_set(), Some(vec!["m2", "m3"]));
@@ -79,7 +79,7 @@ fn the_first_election_does_not_wait_for_ever() {
         let mut report = gated(name);
         report.promised = Epoch(1);
         report.progress = Progress::Revoked { epoch: Epoch(1) };
-        scene.hear(report);
+        scene.receive(report);
     }
     assert_eq!(scene.plan().elects(), Some(&node("m2")));
 }
@@ -89,7 +89,7 @@ fn a_copied_data_directory_is_not_registered() {
     let mut scene = Scene::forming();
     let mut report = gated("m3");
     report.incarnation = incarnation("m1");
-    scene.hear(report);
+    scene.receive(report);
     let plan = scene.step();
     assert_eq!(plan.changes.len(), 2);
     assert!(plan.waits_for("m1 has the same"));
@@ -114,7 +114,7 @@ fn a_node_that_dies_after_the_first_epoch_began_does_not_stop_it() {
         let mut report = gated(name);
         report.promised = Epoch(1);
         report.progress = Progress::Revoked { epoch: Epoch(1) };
-        scene.hear(report);
+        scene.receive(report);
     }
     scene.crash("m3");
     scene.again("m3", |report| report.pristine = false);

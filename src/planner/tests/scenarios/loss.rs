@@ -9,7 +9,7 @@ use super::scene::{Ask as _, Scene, gated, incarnation, node, ready, revoked, se
 /// The machines of `m1`, which led, and of `m3` are gone; `m2` has 100 transactions.
 fn two_lost() -> Scene {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     scene.pass(12_000);
     scene.refresh_except(&["m1", "m3"]);
     scene
@@ -50,7 +50,7 @@ fn the_last_node_leads_once_an_operator_has_given_up_all_others() {
     give_up(&mut scene, "m1");
     assert_eq!(scene.step().elects(), Some(&node("m2")));
     assert!(scene.state.unprotected);
-    scene.hear(ready("m2", 2, "0-2-2000000000001", &[]));
+    scene.receive(ready("m2", 2, "0-2-2000000000001", &[]));
     assert!(scene.step().opens());
     assert!(!scene.state.accepts_loss(), "consent is for one outage");
 }
@@ -126,8 +126,8 @@ fn a_replica_that_the_candidate_has_no_binlog_for_does_not_hide_the_way_to_go_on
 fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
     let mut scene = Scene::failed_over();
     scene.state.ack_set.remove(&node("m3"));
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m1", 2, ""));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, ""));
     scene.again("m1", |report| report.incarnation = incarnation("new"));
     scene.pass(15_000);
     scene.refresh_except(&["m3"]);
@@ -140,7 +140,7 @@ fn an_old_primary_with_a_new_disk_does_not_hide_the_way_to_go_on_alone() {
 fn whoever_comes_back_before_the_election_is_heard() {
     let mut scene = two_lost();
     give_up(&mut scene, "m3");
-    scene.hear(revoked("m3", 2, "0-1-105"));
+    scene.receive(revoked("m3", 2, "0-1-105"));
     give_up(&mut scene, "m1");
     assert_eq!(scene.step().elects(), Some(&node("m3")));
 }
@@ -151,12 +151,12 @@ fn whoever_comes_back_after_the_election_has_diverged_and_is_made_anew() {
     give_up(&mut scene, "m3");
     give_up(&mut scene, "m1");
     scene.step();
-    scene.hear(ready("m2", 2, "0-2-2000000000001", &[]));
+    scene.receive(ready("m2", 2, "0-2-2000000000001", &[]));
     scene.step();
-    scene.hear(serving("m2", 2, "0-2-2000000000001", &[]));
+    scene.receive(serving("m2", 2, "0-2-2000000000001", &[]));
     let mut late = revoked("m3", 2, "0-1-105");
     late.fenced = Epoch(2);
-    scene.hear(late);
+    scene.receive(late);
     // The other one has its turn first, and stays away.
     scene.pass(31_000);
     scene.refresh_except(&["m1"]);
@@ -168,22 +168,22 @@ fn whoever_comes_back_after_the_election_has_diverged_and_is_made_anew() {
 #[test]
 fn one_that_lacks_what_was_agreed_leads_if_nobody_else_is_left() {
     let mut scene = Scene::elected();
-    scene.hear(ready("m2", 2, "0-2-2000000000001", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-2000000000001", &["m3"]));
     scene.step();
     scene.crash("m2");
     scene.step();
     assert_eq!(scene.state.epoch, Epoch(3));
     let mut old = gated("m1");
     (old.promised, old.fenced) = (Epoch(3), Epoch(3));
-    scene.hear(old);
-    scene.hear(revoked("m1", 3, "0-1-90"));
+    scene.receive(old);
+    scene.receive(revoked("m1", 3, "0-1-90"));
     scene.pass(12_000);
     scene.refresh_except(&["m2", "m3"]);
     assert_eq!(ask(&scene, "m3").map(|loss| loss.leader), Ok(node("m1")));
     give_up(&mut scene, "m3");
     give_up(&mut scene, "m2");
     assert_eq!(scene.step().elects(), Some(&node("m1")));
-    scene.hear(ready("m1", 3, "0-1-3000000000001", &[]));
+    scene.receive(ready("m1", 3, "0-1-3000000000001", &[]));
     assert!(scene.step().opens());
     assert_eq!(scene.state.timeline.errant(&set("0-1-95")).len(), 1);
     assert!(scene.state.timeline.errant(&set("0-1-90")).is_empty());

@@ -55,9 +55,9 @@ fn reopen(scene: &mut Scene, primary: &str, barrier: &str, replicas: [&str; 2]) 
         barrier: barrier.parse().unwrap(),
         evidence: Vec::new(),
     });
-    scene.hear(serving(primary, 2, barrier, &replicas));
+    scene.receive(serving(primary, 2, barrier, &replicas));
     for name in replicas {
-        scene.hear(following(name, 2, primary, barrier));
+        scene.receive(following(name, 2, primary, barrier));
     }
 }
 
@@ -167,9 +167,9 @@ fn a_switchover_never_promotes_it() {
     );
     scene.switchover(None);
     freeze(&mut scene, "0-1-130");
-    scene.hear(following("m2", 1, "m1", "0-1-130"));
+    scene.receive(following("m2", 1, "m1", "0-1-130"));
     assert_eq!(scene.plan().elects(), None);
-    scene.hear(following("m3", 1, "m1", "0-1-130"));
+    scene.receive(following("m3", 1, "m1", "0-1-130"));
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
 }
 
@@ -179,13 +179,13 @@ fn a_failover_promotes_it_if_no_other_node_has_every_write() {
     assert_eq!(scene.plan().forecast.successor, Some(node("m3")));
     scene.crash("m1");
     scene.step();
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     assert_eq!(scene.plan().elects(), None, "m2 may have acknowledged more");
     let mut equal = scene.clone();
-    equal.hear(revoked("m2", 2, "0-1-100"));
+    equal.receive(revoked("m2", 2, "0-1-100"));
     assert_eq!(equal.plan().elects(), Some(&node("m3")));
 
-    scene.hear(revoked("m2", 2, "0-1-102"));
+    scene.receive(revoked("m2", 2, "0-1-102"));
     assert_eq!(scene.step().elects(), Some(&node("m2")));
     reopen(&mut scene, "m2", "0-2-103", ["m1", "m3"]);
     assert_eq!(scene.step().ack_set(), Some(vec!["m1", "m3"]));
@@ -208,7 +208,7 @@ fn a_committed_rebuild_starts_only_if_an_operator_requested_it() {
     let mut scene = open();
     break_replication(&mut scene);
     scene.step();
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     scene.step();
     maintain(&mut scene, "m2", true);
     let requested = scene.plan();

@@ -9,7 +9,7 @@ use super::scene::{Ask, Scene, following, node, ready, set};
 fn ready_scene() -> Scene {
     let mut scene = Scene::elected();
     scene.again("m1", |report| report.fenced = Epoch(1));
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.seen.last_grant = Some((Epoch(1), scene.now));
     scene
 }
@@ -115,7 +115,7 @@ fn a_bounded_fence_waits_for_nobody() {
 #[test]
 fn a_row_of_another_epoch_opens_nothing() {
     let mut scene = Scene::elected();
-    scene.hear(ready("m2", 1, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 1, "0-2-101", &["m3"]));
     assert!(!scene.plan().opens());
 }
 
@@ -125,7 +125,7 @@ fn whoever_returns_helps_a_candidate_whose_ack_set_is_gone() {
     assert_eq!(scene.state.ack_set.len(), 1);
     scene.pass(3_000);
     scene.again("m2", |_| {});
-    scene.hear(following("m1", 2, "m2", "0-1-100"));
+    scene.receive(following("m1", 2, "m2", "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.ack_set(), Some(vec!["m1", "m3"]));
     assert!(matches!(scene.plan().task("m2"), Some(Task::Promote { ack_set, .. }) if ack_set.len() == 2));

@@ -19,7 +19,7 @@ fn back() -> Scene {
         epoch: Epoch(1),
         why: "not ready under epoch 1: the server was restarted".into(),
     };
-    scene.hear(returned);
+    scene.receive(returned);
     scene
 }
 
@@ -35,13 +35,13 @@ fn a_primary_that_comes_back_in_a_pause_opens_again() {
     let mut scene = back();
     assert_eq!(scene.step().begins(), Some(&Cause::PrimaryDown));
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
     }
     assert_eq!(scene.plan().elects(), None, "in a pause nobody takes over from it");
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.step().elects(), Some(&node("m1")));
     assert!(matches!(scene.plan().task("m1"), Some(Task::Promote { .. })));
-    scene.hear(ready("m1", 2, "0-1-2000000000001", &["m2", "m3"]));
+    scene.receive(ready("m1", 2, "0-1-2000000000001", &["m2", "m3"]));
     assert!(scene.step().opens());
 }
 
@@ -50,7 +50,7 @@ fn once_the_pause_is_over_anybody_may_take_over() {
     let mut scene = back();
     scene.step();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
     }
     assert!(scene.plan().waits_for("resume"));
     scene.commit(Change::Resumed { why: "done".to_owned() });
@@ -77,7 +77,7 @@ fn a_primary_that_somebody_stopped_stays_closed_in_a_pause() {
                 }),
             };
         });
-        scene.hear(revoked("m1", 1, "0-1-100"));
+        scene.receive(revoked("m1", 1, "0-1-100"));
         stays_closed(&scene, "stopped on purpose");
     }
 }

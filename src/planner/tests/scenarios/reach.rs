@@ -165,7 +165,7 @@ fn unreached(scene: &mut Scene, candidate: &str, replica: &str, millis: u64) {
     let doing = "waits for the acknowledgement".to_owned();
     scene.again(candidate, |report| report.progress = Progress::Busy { epoch, doing });
     scene.facts(candidate, |facts| facts.waiting_commits = 1);
-    scene.hear(following(replica, epoch.0, candidate, "0-1-100"));
+    scene.receive(following(replica, epoch.0, candidate, "0-1-100"));
     scene.streams_end(&[replica]);
     scene.pass(millis);
     scene.refresh();
@@ -177,7 +177,7 @@ fn candidates_that_no_replica_reaches_are_tried_once_each_and_then_rarely() {
     unreached(&mut scene, "m2", "m3", 6_000);
     assert!(scene.step().begins().is_some());
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 3, "0-1-100"));
+        scene.receive(revoked(name, 3, "0-1-100"));
     }
     assert_eq!(scene.step().elects(), Some(&node("m3")));
     unreached(&mut scene, "m3", "m2", 6_000);

@@ -23,7 +23,7 @@ fn applies(scene: &mut Scene, names: &[&str], millis: u64) {
 fn busy() -> Scene {
     let mut scene = Scene::failed_over();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
         scene.facts(name, |facts| facts.applied = set("0-1-99"));
     }
     scene.step();
@@ -67,7 +67,7 @@ fn lacks(scene: &mut Scene, names: &[&str]) {
 fn a_candidate_that_still_applies_is_given_up_for_one_that_is_ready() {
     let mut scene = busy();
     assert_eq!(scene.plan().begins(), None, "nobody is ready");
-    scene.hear(following("m1", 2, "m2", "0-1-100"));
+    scene.receive(following("m1", 2, "m2", "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.begins(), Some(&Cause::CandidateLost));
     assert_eq!(scene.state.epoch, Epoch(3));
@@ -81,7 +81,7 @@ fn a_candidate_that_still_applies_is_given_up_for_one_that_is_ready() {
     let plan = scene.plan();
     assert_eq!(plan.elects(), None, "the first to be revoked are those that need long");
     assert!(plan.waits_for("expect about as long again"));
-    scene.hear(revoked("m1", 3, "0-1-100"));
+    scene.receive(revoked("m1", 3, "0-1-100"));
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m1")));
     assert_eq!(plan.ack_set(), Some(vec!["m2", "m3"]), "they receive while they apply");
@@ -96,7 +96,7 @@ fn the_role_does_not_wander_between_two_that_both_need_long() {
         assert_eq!(scene.plan().begins(), None);
     }
     scene.facts("m3", |facts| facts.applied = set("0-1-100"));
-    scene.hear(revoked("m1", 2, "0-1-40"));
+    scene.receive(revoked("m1", 2, "0-1-40"));
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost), "m3 was done first");
 }
 
@@ -108,7 +108,7 @@ fn a_transaction_that_keeps_one_replica_busy_keeps_the_other_busy_too() {
     scene.facts("m3", |facts| facts.applied = set("0-1-98"));
     scene.facts("m3", |facts| facts.applied = set("0-1-99"));
     assert_eq!(scene.plan().begins(), None, "m3 needs as long as m2");
-    scene.hear(following("m1", 2, "m2", "0-1-100"));
+    scene.receive(following("m1", 2, "m2", "0-1-100"));
     assert_eq!(scene.step().begins(), Some(&Cause::CandidateLost), "m1 has everything");
 }
 
@@ -118,7 +118,7 @@ fn a_backlog_that_moves_is_no_reason_to_wait() {
     for applied in 40..60 {
         scene.pass(200);
         for name in ["m2", "m3"] {
-            scene.hear(revoked(name, 2, "0-1-100"));
+            scene.receive(revoked(name, 2, "0-1-100"));
             scene.facts(name, |facts| facts.applied = set(&format!("0-1-{applied}")));
         }
     }
@@ -134,7 +134,7 @@ fn a_replica_behind_a_lock_of_a_reader_is_passed_over() {
     scene.step();
     for name in ["m2", "m3"] {
         let applied = if name == "m2" { "0-1-99" } else { "0-1-100" };
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
         scene.facts(name, |facts| facts.applied = set(applied));
     }
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
@@ -144,7 +144,7 @@ fn a_replica_behind_a_lock_of_a_reader_is_passed_over() {
 fn an_applier_that_stopped_by_an_error_never_gets_ready() {
     let mut scene = Scene::failed_over();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
         scene.facts(name, |facts| {
             facts.applied = set("0-1-99");
             facts.applier = false;
@@ -154,7 +154,7 @@ fn an_applier_that_stopped_by_an_error_never_gets_ready() {
     let plan = scene.plan();
     assert_eq!(plan.elects(), None);
     assert!(plan.waits_for("error 1146"), "{:#?}", plan.held_back);
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.plan().elects(), Some(&node("m1")));
 }
 
@@ -192,7 +192,7 @@ fn a_handover_to_a_replica_that_applies_for_minutes_is_refused() {
 #[test]
 fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
     let mut scene = Scene::elected();
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     let mut epochs = 0;
     for _ in 0..30 {
         if let Some(elected) = scene.state.primary.clone() {
@@ -205,7 +205,7 @@ fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
             scene.step();
             let epoch = scene.state.epoch.0;
             for name in ["m1", "m2", "m3"] {
-                scene.hear(revoked(name, epoch, "0-1-100"));
+                scene.receive(revoked(name, epoch, "0-1-100"));
             }
             scene.step();
             assert_eq!(scene.state.phase, Phase::Elected);
@@ -220,7 +220,7 @@ fn a_step_that_fails_everywhere_for_one_reason_ends_the_epochs() {
 fn a_candidate_without_the_privileges_is_not_the_first_choice() {
     let mut scene = Scene::failed_over();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
     }
     lacks(&mut scene, &["m2"]);
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
@@ -251,7 +251,7 @@ fn a_granted_privilege_is_a_reason_to_try_again() {
     stuck(&mut scene, "m2", "access denied");
     scene.pass(6_000);
     scene.refresh();
-    scene.hear(revoked("m1", 2, "0-1-40"));
+    scene.receive(revoked("m1", 2, "0-1-40"));
     assert_eq!(scene.plan().begins(), None);
     scene.again("m3", |report| report.findings.clear());
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));

@@ -36,7 +36,7 @@ fn stopped(names: &[&str], error: &str) -> Scene {
 fn rebuilding() -> Scene {
     let mut scene = stopped(&["m2"], MISSING_TABLE);
     assert_eq!(scene.step().rebuilds(), Some("m2"));
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m3"]));
     scene
 }
@@ -79,7 +79,7 @@ fn two_replicas_that_cannot_do_what_the_primary_did_are_rebuilt_one_after_the_ot
     }
     assert_eq!(scene.step().rebuilds(), Some("m2"));
     assert!(scene.plan().waits_for("the rebuild of m2 to end"));
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     assert_eq!(
         scene.step().ack_set(),
         Some(vec!["m3"]),
@@ -113,9 +113,9 @@ fn a_replica_that_cannot_do_what_the_primary_did_leaves_the_ack_set_and_is_rebui
     let plan = scene.plan();
     assert_eq!(plan.copies("m2"), None, "its relay logs may be the only second copy");
     assert!(plan.waits_for("m1 to stop accepting acknowledgements from m2"));
-    scene.hear(serving("m1", 1, "0-1-150", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-150", &["m3"]));
     assert!(scene.plan().waits_for("everything up to 0-1-150"));
-    scene.hear(following("m3", 1, "m1", "0-1-150"));
+    scene.receive(following("m3", 1, "m1", "0-1-150"));
     assert_eq!(scene.step().ack_set(), Some(vec!["m3"]));
     assert_eq!(
         scene.plan().copies("m2"),
@@ -169,7 +169,7 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
     let plan = scene.step();
     assert_eq!(plan.rebuilds(), Some("m2"));
     assert!(plan.waits_for("one at a time"), "{:#?}", plan.held_back);
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m3"]));
     let plan = scene.plan();
     assert_eq!(plan.copies("m2"), Some("m1"), "m3 is behind itself");
@@ -177,7 +177,7 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
 
     let mut made = following("m2", 1, "m1", "0-1-100");
     (made.incarnation, made.server_id) = (Incarnation::new("dir-new"), 12);
-    scene.hear(made);
+    scene.receive(made);
     scene.step();
     assert!(
         scene.state.rebuilds.is_empty(),
@@ -189,7 +189,7 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
         scene.commit(change);
     }
     assert_eq!(scene.state.ack_set.len(), 2, "m2 acknowledges again");
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]), "now m3 may leave");
     assert_eq!(scene.plan().copies("m3"), Some("m2"));
 }
@@ -197,12 +197,12 @@ fn two_stopped_replicas_are_rebuilt_one_after_the_other_the_first_from_the_prima
 /// Epoch 2 is open on `m2`; `m3` follows; `m1` has returned with errant transactions.
 fn diverged() -> Scene {
     let mut scene = Scene::elected();
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.router("r1", 2);
     scene.step();
-    scene.hear(serving("m2", 2, "0-2-120", &["m3"]));
-    scene.hear(following("m3", 2, "m2", "0-2-120"));
-    scene.hear(revoked("m1", 2, "0-1-104"));
+    scene.receive(serving("m2", 2, "0-2-120", &["m3"]));
+    scene.receive(following("m3", 2, "m2", "0-2-120"));
+    scene.receive(revoked("m1", 2, "0-1-104"));
     scene
 }
 
@@ -277,8 +277,8 @@ fn a_failover_takes_its_course_and_the_copy_goes_on() {
     let plan = scene.plan();
     assert_eq!(plan.copies("m2"), Some("m3"));
     assert_eq!(plan.task("m3"), Some(&Task::Revoke));
-    scene.hear(revoked("m3", 2, "0-1-100"));
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.step().elects(), Some(&node("m3")));
     assert_eq!(
         scene.plan().copies("m2"),
@@ -315,7 +315,7 @@ fn the_source_that_an_operator_named_is_kept() {
         accept_loss: false,
         why: "new disk".to_owned(),
     });
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     scene.step();
     assert_eq!(scene.plan().copies("m2"), Some("m1"));
     copying(&mut scene, "m2", "m3");
@@ -334,7 +334,7 @@ fn a_server_that_ends_at_every_start_is_rebuilt_and_one_that_was_killed_is_not()
                 exit: Some("left with code 1".into()),
             };
         });
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         scene.step();
         assert_eq!(scene.state.rebuilds.is_empty(), start < 10, "start {start}");
         scene.again("m3", |report| report.server = ServerState::Starting);
@@ -370,7 +370,7 @@ fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {
             // The last start fails although room was made.
             report.findings = (start < 19).then(|| full.clone()).into_iter().collect();
         });
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         scene.step();
         assert!(scene.state.rebuilds.is_empty(), "start {start}");
         scene.pass(6_500);
@@ -386,7 +386,7 @@ fn an_empty_directory_is_filled_from_a_copy_when_the_history_is_purged_a_fourth_
     scene.commit(Change::PolicyChanged { spec: declared });
     let mut fresh = gated("m4");
     (fresh.promised, fresh.fenced) = (Epoch(1), Epoch(1));
-    scene.hear(fresh);
+    scene.receive(fresh);
     scene.step();
     assert!(matches!(scene.plan().task("m4"), Some(Task::Follow { .. })));
     scene.again("m4", |report| {
@@ -462,7 +462,7 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
         },
     );
     assert!(later.degrades() && later.rebuilds.contains_key(&node("m2")));
-    scene.hear(serving("m1", 1, "0-1-100", &[]));
+    scene.receive(serving("m1", 1, "0-1-100", &[]));
     assert_eq!(scene.step().ack_set(), Some(vec![]));
     assert!(scene.state.unprotected);
     assert_eq!(scene.plan().copies("m2"), Some("m1"));
@@ -478,9 +478,9 @@ fn a_dead_member_leaves_before_one_that_is_to_be_rebuilt() {
         scene.step();
         scene.pass(1_200);
         scene.refresh_except(&["m3"]);
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         assert_eq!(scene.step().ack_set(), Some(vec!["m2"]), "m2 still acknowledges");
-        scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
         let plan = scene.plan();
         assert_eq!((plan.ack_set(), plan.copies("m2")), (None, None));
         assert!(matches!(plan.task("m1"), Some(Task::Serve { ack_set, .. }) if ack_set.contains(&node("m2"))));
@@ -492,7 +492,7 @@ fn a_node_in_trouble_soon_after_its_rebuild_is_not_copied_again_and_again() {
     let mut scene = rebuilding();
     let mut made = following("m2", 1, "m1", "0-1-100");
     (made.incarnation, made.server_id) = (Incarnation::new("dir-new"), 12);
-    scene.hear(made);
+    scene.receive(made);
     scene.step();
     stops(&mut scene, "m2", MISSING_TABLE);
     scene.pass(60_000);
@@ -518,11 +518,11 @@ fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
         }
         waits.push(scene.now.since(differs).as_secs());
         scene.step();
-        scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
         scene.step();
         let mut made = following("m2", 1, "m1", "0-1-100");
         (made.incarnation, made.server_id) = (Incarnation::new(format!("dir-{copy}")), 12 + copy);
-        scene.hear(made);
+        scene.receive(made);
         scene.step();
     }
     assert_eq!(waits, [0, 0, 60, 120, 180]);
@@ -534,15 +534,15 @@ fn who_became_primary_meanwhile_is_not_rebuilt() {
     scene.step();
     scene.crash("m1");
     scene.step();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-95"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-95"));
     assert_eq!(scene.step().elects(), Some(&node("m2")));
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.router("r1", 2);
     while scene.state.phase != Phase::Open {
         scene.step();
     }
-    scene.hear(serving("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(serving("m2", 2, "0-2-101", &["m3"]));
     scene.step();
     assert!(scene.state.rebuilds.is_empty());
 }
@@ -602,7 +602,7 @@ fn the_second_reading_finds_a_directory_that_is_given_up_without_need() {
 fn when_every_replica_has_diverged_none_is_given_up_and_the_plan_says_why() {
     let mut scene = Scene::open();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 1, "0-9-101"));
+        scene.receive(revoked(name, 1, "0-9-101"));
     }
     scene.pass(1_500);
     scene.refresh();
@@ -660,14 +660,14 @@ fn an_elected_primary_opens_alone_once_an_operator_agrees_to_it() {
     assert!(matches!(scene.plan().task("m2"), Some(Task::Promote { ack_set, .. }) if ack_set.is_empty()));
     assert_eq!(scene.step().ack_set(), Some(vec![]));
     assert!(scene.state.unprotected);
-    scene.hear(ready("m2", 2, "0-2-101", &[]));
+    scene.receive(ready("m2", 2, "0-2-101", &[]));
     assert!(scene.step().opens());
-    scene.hear(serving("m2", 2, "0-2-101", &[]));
+    scene.receive(serving("m2", 2, "0-2-101", &[]));
     // The machine is replaced, and comes with an empty directory.
     let mut fresh = gated("m3");
     fresh.incarnation = Incarnation::new("new-machine");
     (fresh.promised, fresh.fenced, fresh.server_id) = (Epoch(2), Epoch(2), 33);
-    scene.hear(fresh);
+    scene.receive(fresh);
     scene.step();
     assert!(matches!(
         scene.plan().task("m3"),
@@ -680,7 +680,7 @@ fn an_elected_primary_opens_alone_where_that_is_declared() {
     let mut scene = nobody_acknowledges();
     scene.policy(|policy| policy.empty_ack_set = EmptyAckSet::Degrade);
     assert_eq!(scene.step().ack_set(), Some(vec![]));
-    scene.hear(ready("m2", 2, "0-2-101", &[]));
+    scene.receive(ready("m2", 2, "0-2-101", &[]));
     assert!(scene.step().opens());
 }
 
@@ -688,7 +688,7 @@ fn an_elected_primary_opens_alone_where_that_is_declared() {
 #[test]
 fn nobody_opens_alone_who_may_lack_acknowledged_writes() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     scene.pass(12_000);
     scene.refresh_except(&["m1", "m3"]);
     let refused = rebuild_precheck(&scene.state, &scene.seen, scene.now, &node("m3"), None, true).unwrap_err();
@@ -705,7 +705,7 @@ fn the_last_node_takes_over_from_a_lost_primary_once_an_operator_agrees() {
     let mut scene = Scene::open();
     scene.pass(1_200);
     scene.refresh_except(&["m3"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     scene.pass(12_000);
     scene.refresh_except(&["m1", "m3"]);
@@ -726,7 +726,7 @@ fn the_last_node_takes_over_from_a_lost_primary_once_an_operator_agrees() {
         why: "two machines burnt down".to_owned(),
     });
     assert!(scene.step().begins().is_some());
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     assert_eq!(scene.step().elects(), Some(&node("m2")));
     assert!(scene.state.unprotected && scene.state.ack_set.is_empty());
 }

@@ -59,7 +59,7 @@ fn a_candidate_whose_disk_fills_before_it_opens_is_given_up() {
     scene.again("m2", |report| report.progress = Progress::Busy { epoch, doing });
     scene.pass(10_000);
     for name in ["m1", "m3"] {
-        scene.hear(following(name, epoch.0, "m2", "0-1-100"));
+        scene.receive(following(name, epoch.0, "m2", "0-1-100"));
     }
     scene.refresh();
     assert_eq!(scene.plan().begins(), None);

@@ -32,7 +32,7 @@ fn a_router_is_forgotten_only_after_the_door_is_shut_to_it() {
     assert!(matches!(plan.task("m1"), Some(Task::Serve { routers, .. }) if *routers == Admission::default()));
     let mut report = serving("m1", 1, "0-1-100", &["m2", "m3"]);
     report.admitted = Admission::default();
-    scene.hear(report);
+    scene.receive(report);
     scene.step();
     assert_eq!(scene.state.routers, Admission::default());
 }
@@ -147,7 +147,7 @@ fn replicas_without_a_source_are_read_only_while_the_failover_is_held() {
 fn revoked_replicas_are_read_unless_deposed_or_diverged() {
     let mut scene = Scene::failed_over();
     for (name, position) in [("m1", "0-1-100"), ("m2", "0-1-100"), ("m3", "0-3-101")] {
-        scene.hear(revoked(name, 2, position));
+        scene.receive(revoked(name, 2, position));
     }
     assert_eq!(scene.plan().routes.unwrap().readable, [], "older agents stay closed");
     for name in ["m1", "m2", "m3"] {

@@ -1,6 +1,6 @@
 //! The test fixture: a cluster's replicated state, reports and clock.
 
-mod ask;
+mod queries;
 mod reports;
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use quorate_model::{
 };
 use quorate_planner::{audit, plan};
 
-pub(crate) use ask::Ask;
+pub(crate) use queries::Ask;
 pub(crate) use reports::{following, gated, incarnation, ready, revoked, server_id, serving};
 
 pub(crate) fn set(text: &str) -> GtidSet {
@@ -49,7 +49,7 @@ impl Scene {
             spec: spec(&["m1", "m2", "m3"]),
         });
         for name in ["m1", "m2", "m3"] {
-            scene.hear(gated(name));
+            scene.receive(gated(name));
         }
         scene
     }
@@ -76,9 +76,9 @@ impl Scene {
             barrier: "0-1-1".parse().unwrap(),
             evidence: Vec::new(),
         });
-        scene.hear(serving("m1", 1, "0-1-100", &["m2", "m3"]));
+        scene.receive(serving("m1", 1, "0-1-100", &["m2", "m3"]));
         for name in ["m2", "m3"] {
-            scene.hear(following(name, 1, "m1", "0-1-100"));
+            scene.receive(following(name, 1, "m1", "0-1-100"));
         }
         scene.commit(Change::RoutersAdmitted {
             routers: Admission::Named([RouterId::new("r1")].into()),
@@ -101,8 +101,8 @@ impl Scene {
     /// As [`Self::failed_over`]; both replicas are revoked and `m2` is elected.
     pub(crate) fn elected() -> Self {
         let mut scene = Self::failed_over();
-        scene.hear(revoked("m2", 2, "0-1-100"));
-        scene.hear(revoked("m3", 2, "0-1-100"));
+        scene.receive(revoked("m2", 2, "0-1-100"));
+        scene.receive(revoked("m3", 2, "0-1-100"));
         scene.step();
         assert_eq!(scene.state.primary, Some(node("m2")));
         scene
@@ -174,7 +174,7 @@ impl Scene {
 
     /// Delivers a report now. If it is from a ready primary, the replicas that acknowledged its epoch row hold that
     /// row.
-    pub(crate) fn hear(&mut self, report: AgentReport) {
+    pub(crate) fn receive(&mut self, report: AgentReport) {
         if let Progress::Ready { barrier, .. } = &report.progress {
             let row: GtidSet = [*barrier].into_iter().collect();
             for member in &report.ackable {
@@ -193,7 +193,7 @@ impl Scene {
     pub(crate) fn again(&mut self, name: &str, change: impl FnOnce(&mut AgentReport)) {
         let mut report = self.seen.report(&node(name)).unwrap().clone();
         change(&mut report);
-        self.hear(report);
+        self.receive(report);
     }
 
     /// The facts of a running server change and are reported.
@@ -276,8 +276,8 @@ impl Scene {
         });
     }
 
-    /// Voter `s2` restarted `millis` ago, and only the nodes in `heard` have reported to it since.
-    pub(crate) fn restarted_witness(&mut self, millis: u64, heard: &[&str]) {
+    /// Voter `s2` restarted `millis` ago, and only the nodes in `reporting` have reported to it since.
+    pub(crate) fn restarted_witness(&mut self, millis: u64, reporting: &[&str]) {
         let nodes: Vec<_> = self
             .state
             .spec
@@ -286,7 +286,7 @@ impl Scene {
             .collect();
         self.view(|view| {
             for node in nodes {
-                if heard.contains(&node.as_str()) {
+                if reporting.contains(&node.as_str()) {
                     view.silence.insert(node, Duration::from_millis(50));
                 } else {
                     view.unheard.insert(node, Duration::from_millis(millis));

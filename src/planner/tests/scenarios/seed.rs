@@ -18,7 +18,7 @@ fn in_new_directory(report: AgentReport, suffix: &str) -> AgentReport {
 /// m2 was adopted; all nodes are registered.
 fn adopted() -> Scene {
     let mut scene = Scene::forming();
-    scene.hear(revoked("m2", 0, SEED));
+    scene.receive(revoked("m2", 0, SEED));
     scene.step();
     scene
 }
@@ -30,7 +30,7 @@ fn distributed() -> Scene {
         assert_eq!(scene.step().rebuilds(), Some(name));
         let plan = scene.plan();
         assert!(plan.copies(name).is_some() && plan.changes.is_empty(), "{plan:#?}");
-        scene.hear(in_new_directory(revoked(name, 0, SEED), "copy"));
+        scene.receive(in_new_directory(revoked(name, 0, SEED), "copy"));
         assert_eq!(scene.step().begins(), None);
     }
     assert_eq!(scene.step().begins(), Some(&Cause::Bootstrap));
@@ -63,10 +63,10 @@ fn empty_nodes_wait_while_the_seed_is_down_or_wiped() {
     let mut scene = adopted();
     scene.crash("m2");
     assert_eq!(scene.plan().changes, []);
-    scene.hear(revoked("m2", 0, SEED));
+    scene.receive(revoked("m2", 0, SEED));
     assert_eq!(scene.step().rebuilds(), Some("m1"));
     for name in ["m1", "m2"] {
-        scene.hear(in_new_directory(gated(name), "wiped"));
+        scene.receive(in_new_directory(gated(name), "wiped"));
     }
     scene.step();
     let plan = scene.plan();
@@ -79,7 +79,7 @@ fn nodes_that_are_wiped_before_the_first_election_are_not_elected() {
     scene.pass(2_100);
     scene.crash("m2");
     for name in ["m1", "m3"] {
-        scene.hear(in_new_directory(gated(name), "wiped"));
+        scene.receive(in_new_directory(gated(name), "wiped"));
     }
     revoke(&mut scene, &["m1", "m3"]);
     scene.step();
@@ -89,7 +89,7 @@ fn nodes_that_are_wiped_before_the_first_election_are_not_elected() {
 #[test]
 fn two_seeds_need_an_operator() {
     let mut scene = adopted();
-    scene.hear(revoked("m3", 0, OTHER_SEED));
+    scene.receive(revoked("m3", 0, OTHER_SEED));
     let plan = scene.plan();
     assert!(plan.changes.is_empty() && plan.waits_for("m2 and m3 hold separately adopted data"));
 }
@@ -97,7 +97,7 @@ fn two_seeds_need_an_operator() {
 #[test]
 fn a_seed_that_joins_a_running_cluster_is_not_rebuilt_automatically() {
     let mut scene = Scene::open();
-    scene.hear(revoked("m3", 1, SEED));
+    scene.receive(revoked("m3", 1, SEED));
     let plan = scene.plan();
     assert!(plan.rebuilds().is_none() && plan.waits_for("adopted after this cluster started"));
 }

@@ -6,7 +6,7 @@ use quorate_model::mariadb::{
     AgentReport, EmptyAckSet, Link, NodeRole, NodeState, Phase, Progress, ServerState, State,
 };
 use quorate_model::{Change, Incarnation};
-use quorate_planner::mariadb::{doubt, if_behind};
+use quorate_planner::mariadb::{plan_if_log_behind, unknown_without_quorum};
 use quorate_planner::rebuild_precheck;
 
 use super::scene::{Ask as _, Scene, node, revoked, serving, set, spec};
@@ -16,7 +16,7 @@ fn without_m3() -> Scene {
     let mut scene = Scene::open();
     scene.pass(1_200);
     scene.refresh_except(&["m3"]);
-    scene.hear(serving("m1", 1, "0-1-100", &["m2"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m2"]));
     assert_eq!(scene.step().ack_set(), Some(vec!["m2"]));
     scene
 }
@@ -87,7 +87,7 @@ fn a_rebuild_that_an_operator_began_can_be_called_off_to_end_an_outage() {
 #[test]
 fn the_small_side_of_a_cut_does_not_know() {
     let mut scene = Scene::open();
-    let doubts = |scene: &Scene| doubt(&scene.plan(), &scene.state, &scene.seen, scene.now);
+    let doubts = |scene: &Scene| unknown_without_quorum(&scene.plan(), &scene.state, &scene.seen, scene.now);
     scene.pass(12_000);
     scene.refresh_except(&["m2", "m3"]);
     hangs(&mut scene, 11_500);
@@ -109,10 +109,13 @@ fn a_supervisor_that_missed_a_failover_repeats_the_agents_and_advises_nothing() 
     let primary = after.state.primary.clone().unwrap();
     let epoch = after.state.epoch;
     seen.agents.get_mut(&primary).unwrap().value.progress = Progress::Serving { epoch };
-    assert_eq!(if_behind(&after.state, &declared, &seen, after.now), None);
-    assert_eq!(if_behind(&during.state, &declared, &during.seen, during.now), None);
+    assert_eq!(plan_if_log_behind(&after.state, &declared, &seen, after.now), None);
+    assert_eq!(
+        plan_if_log_behind(&during.state, &declared, &during.seen, during.now),
+        None
+    );
     for missed in [&State::default(), &before.state, &during.state] {
-        let plan = if_behind(missed, &declared, &seen, after.now).unwrap();
+        let plan = plan_if_log_behind(missed, &declared, &seen, after.now).unwrap();
         let blocked = plan.blocked.unwrap();
         assert!(blocked.unknown && blocked.remedy.unwrap().starts_with("ask another"));
         assert!(plan.held_back.is_empty() && plan.forecast.successor.is_none());
@@ -384,8 +387,8 @@ fn the_member_that_alone_may_have_the_last_transaction_is_asked_for() {
     assert!(scene.step().begins().is_some());
     let mut old = revoked("m1", 2, "0-1-100");
     old.final_binlog = Some(set("0-1-101"));
-    scene.hear(old);
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(old);
+    scene.receive(revoked("m2", 2, "0-1-100"));
     scene.pass(15_000);
     scene.refresh();
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
@@ -442,7 +445,7 @@ fn the_full_disk_of_a_candidate_is_named() {
 #[test]
 fn an_elected_primary_that_is_lost_with_a_member_is_not_counted_on() {
     let mut scene = Scene::elected();
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     scene.pass(15_000);
     scene.refresh_except(&["m2", "m3"]);
     let remedy = scene.plan().blocked.unwrap().remedy.unwrap();
@@ -566,8 +569,8 @@ fn the_forecast_counts_on_a_hung_server_whose_order_fails() {
 fn an_election_does_not_restart_the_time_of_an_outage() {
     let mut scene = Scene::failed_over();
     scene.pass(3_000);
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     scene.step();
     assert_eq!(scene.state.phase, Phase::Elected);
     scene.pass(3_000);
@@ -586,7 +589,7 @@ fn an_election_does_not_restart_the_time_of_an_outage() {
 #[test]
 fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
     let remedy = |scene: &mut Scene, silent: &[&str]| {
         scene.pass(15_000);
         scene.refresh_except(silent);
@@ -599,7 +602,7 @@ fn an_old_primary_with_an_unshared_tail_is_no_way_out_but_tells_what_is_at_stake
     );
     let mut old = revoked("m1", 2, "0-1-100");
     old.final_binlog = Some(set("0-1-102"));
-    scene.hear(old);
+    scene.receive(old);
     let said = remedy(&mut scene, &["m3"]);
     assert!(
         said.contains("has every write that was confirmed to a client, but readers may have seen later ones on m3"),
@@ -615,8 +618,8 @@ fn a_member_that_has_forgotten_is_not_waited_for_and_the_old_primary_is() {
     let unsure = |report: &mut AgentReport| report.vouch = false;
     for forget in [wiped, unsure] {
         let mut scene = Scene::failed_over();
-        scene.hear(revoked("m2", 2, "0-1-90"));
-        scene.hear(revoked("m3", 2, ""));
+        scene.receive(revoked("m2", 2, "0-1-90"));
+        scene.receive(revoked("m3", 2, ""));
         scene.again("m3", forget);
         scene.pass(15_000);
         scene.refresh_except(&["m1"]);
@@ -626,7 +629,7 @@ fn a_member_that_has_forgotten_is_not_waited_for_and_the_old_primary_is() {
 
         let mut old = revoked("m1", 2, "0-1-100");
         old.final_binlog = Some(set("0-1-102"));
-        scene.hear(old);
+        scene.receive(old);
         let said = scene.plan().blocked.unwrap().remedy.unwrap();
         let way = "With `quorate rebuild m3 --accept-loss` m1 becomes primary. m1 has every write that was confirmed";
         assert!(said.contains(way) && !said.contains("running"), "{said}");

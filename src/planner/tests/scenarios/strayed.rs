@@ -19,9 +19,9 @@ fn strays(scene: &mut Scene, name: &str) {
 fn a_node_with_a_difference_is_neither_elected_nor_acknowledges_while_there_are_others() {
     let mut scene = Scene::failed_over();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-100"));
+        scene.receive(revoked(name, 2, "0-1-100"));
     }
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     strays(&mut scene, "m2");
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m3")));
@@ -35,14 +35,14 @@ fn a_node_with_a_difference_is_neither_elected_nor_acknowledges_while_there_are_
 #[test]
 fn the_only_one_that_is_left_leads_and_the_others_are_rebuilt_from_it() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-90"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-90"));
     strays(&mut scene, "m2");
     assert_eq!(scene.plan().elects(), None, "m1 may come back");
     scene.pass(30_000);
     scene.refresh();
     assert_eq!(scene.step().elects(), Some(&node("m2")));
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     strays(&mut scene, "m2");
     scene.again("m1", |report| {
         report.promised = Epoch(2);
@@ -78,11 +78,11 @@ fn an_epoch_row_that_was_acknowledged_and_not_kept_opens_nothing() {
         report.promised = Epoch(2);
         report.fenced = Epoch(2);
     });
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
-    scene.hear(following("m3", 2, "m2", "0-1-100"));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(following("m3", 2, "m2", "0-1-100"));
     let plan = scene.plan();
     assert!(!plan.opens() && plan.waits_for("to hold the epoch row"));
-    scene.hear(following("m3", 2, "m2", "0-2-101"));
+    scene.receive(following("m3", 2, "m2", "0-2-101"));
     assert!(scene.plan().opens());
 }
 
@@ -112,8 +112,8 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
     );
 
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-101"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-101"));
     stop(&mut scene, "m2");
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
     stop(&mut scene, "m3");
@@ -160,7 +160,7 @@ fn the_last_one_with_a_difference_may_go_on_alone_while_the_other_is_rebuilt() {
         why: "it stopped at a transaction".to_owned(),
     };
     scene.commit(rebuild(false));
-    scene.hear(serving("m1", 1, "0-1-100", &["m3"]));
+    scene.receive(serving("m1", 1, "0-1-100", &["m3"]));
     scene.step();
     strays(&mut scene, "m3");
     scene.streams_end(&["m2", "m3"]);
@@ -194,8 +194,8 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     scene.refresh_except(&["m1"]);
     scene.witness("m1", 12_000);
     assert_eq!(scene.step().begins(), Some(&Cause::PrimarySilent));
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     strays(&mut scene, "m2");
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");

@@ -429,7 +429,7 @@ fn two_voters_that_have_just_started_do_not_depose_a_healthy_primary() {
     scene.pass(10_000);
     scene.refresh();
     for name in ["m2", "m3"] {
-        scene.hear(super::scene::following(name, 1, "m1", "0-1-100"));
+        scene.receive(super::scene::following(name, 1, "m1", "0-1-100"));
     }
     scene.restarted_witness(12_000, &["m2", "m3"]);
     let plan = scene.plan();
@@ -472,7 +472,7 @@ fn a_silent_candidate_is_given_up_if_there_is_another() {
     let plan = scene.plan();
     assert_eq!(plan.begins(), None, "m1 is down, m3 would have nobody to acknowledge");
     assert!(plan.waits_for("no replica could acknowledge"));
-    scene.hear(super::scene::revoked("m1", 2, "0-1-100"));
+    scene.receive(super::scene::revoked("m1", 2, "0-1-100"));
     assert_eq!(scene.plan().begins(), Some(&Cause::CandidateLost));
 }
 
@@ -484,7 +484,7 @@ fn a_candidate_whose_server_hangs_is_given_up() {
         scene.pass(seconds * 1000);
         scene.refresh_except(&["m1"]);
         if is_third_there {
-            scene.hear(super::scene::revoked("m1", 2, "0-1-100"));
+            scene.receive(super::scene::revoked("m1", 2, "0-1-100"));
         }
         scene.again("m2", |report| {
             if let ServerState::Running { age, .. } = &mut report.server {
@@ -506,7 +506,7 @@ fn a_candidate_whose_server_hangs_is_given_up() {
 #[test]
 fn a_candidate_stuck_for_long_is_given_up() {
     let mut scene = Scene::elected();
-    scene.hear(super::scene::revoked("m1", 2, "0-1-100"));
+    scene.receive(super::scene::revoked("m1", 2, "0-1-100"));
     scene.again("m2", |report| {
         report.progress = Progress::Stuck {
             epoch: quorate_model::Epoch(2),

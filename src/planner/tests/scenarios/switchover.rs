@@ -73,7 +73,7 @@ fn the_successor_must_have_everything_up_to_the_frozen_position() {
     let mut scene = Scene::handing_over();
     frozen(&mut scene, "0-1-130");
     assert_eq!(scene.plan().elects(), None);
-    scene.hear(following("m3", 1, "m1", "0-1-130"));
+    scene.receive(following("m3", 1, "m1", "0-1-130"));
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m3")));
     assert_eq!(plan.ack_set(), Some(vec!["m2"]));
@@ -91,9 +91,9 @@ fn a_named_target_is_waited_for() {
     let mut scene = Scene::open();
     scene.switchover(Some("m3"));
     frozen(&mut scene, "0-1-130");
-    scene.hear(following("m2", 1, "m1", "0-1-130"));
+    scene.receive(following("m2", 1, "m1", "0-1-130"));
     assert_eq!(scene.plan().elects(), None);
-    scene.hear(following("m3", 1, "m1", "0-1-130"));
+    scene.receive(following("m3", 1, "m1", "0-1-130"));
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
 }
 

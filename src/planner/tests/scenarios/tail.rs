@@ -40,7 +40,7 @@ fn it_starts_after_its_successor_unless_it_is_needed() {
 #[test]
 fn it_starts_after_the_clients_of_its_successor_have_logged_in() {
     let mut scene = Scene::elected();
-    scene.hear(ready("m2", 2, "0-2-101", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.again("m1", |report| {
         report.final_binlog = Some(set("0-1-100"));
         (report.fenced, report.promised) = (Epoch(2), Epoch(2));
@@ -54,7 +54,7 @@ fn it_starts_after_the_clients_of_its_successor_have_logged_in() {
 fn what_one_replica_has_received_to_the_end_is_kept() {
     let mut scene = killed_at("0-1-105");
     assert_eq!(kept(&scene), None, "nobody is known to have more than 100");
-    scene.hear(revoked("m3", 2, "0-1-105"));
+    scene.receive(revoked("m3", 2, "0-1-105"));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
 
@@ -62,9 +62,9 @@ fn what_one_replica_has_received_to_the_end_is_kept() {
 #[test]
 fn nothing_is_cut_before_every_member_of_the_ack_set_has_spoken() {
     let mut scene = killed_at("0-1-107");
-    scene.hear(revoked("m3", 2, "0-1-103"));
+    scene.receive(revoked("m3", 2, "0-1-103"));
     assert_eq!(kept(&scene), None);
-    scene.hear(revoked("m2", 2, "0-1-105"));
+    scene.receive(revoked("m2", 2, "0-1-105"));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
 }
 
@@ -72,7 +72,7 @@ fn nothing_is_cut_before_every_member_of_the_ack_set_has_spoken() {
 #[test]
 fn everything_is_kept_if_those_who_could_tell_have_lost_their_disks() {
     let mut scene = killed_at("0-1-107");
-    scene.hear(revoked("m2", 2, "0-1-103"));
+    scene.receive(revoked("m2", 2, "0-1-103"));
     scene.pass(4_000);
     scene.refresh_except(&["m3"]);
     // Seed 805 of the simulation: it came back, and the old primary had diverged.
@@ -84,8 +84,8 @@ fn everything_is_kept_if_those_who_could_tell_have_lost_their_disks() {
 #[test]
 fn once_another_leads_everything_ends_where_that_began() {
     let mut scene = killed_at("0-1-107");
-    scene.hear(revoked("m2", 2, "0-1-105"));
-    scene.hear(revoked("m3", 2, "0-1-103"));
+    scene.receive(revoked("m2", 2, "0-1-105"));
+    scene.receive(revoked("m3", 2, "0-1-103"));
     scene.step();
     assert_eq!(scene.state.primary, Some(node("m2")));
     assert_eq!(kept(&scene), Some(set("0-1-105")));
@@ -98,13 +98,13 @@ fn once_another_leads_everything_ends_where_that_began() {
 #[test]
 fn what_an_elected_node_held_already_is_not_cut_off() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-105"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-105"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     scene.step();
     scene.crash("m2");
     scene.again("m2", |report| report.final_binlog = Some(set("0-1-105")));
     scene.step();
-    scene.hear(revoked("m3", 3, "0-1-100"));
+    scene.receive(revoked("m3", 3, "0-1-100"));
     let plan = scene.plan();
     assert!(scene.state.ack_set.contains_key(&node("m3")));
     assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, Some(set("0-2-105")));
@@ -140,14 +140,14 @@ fn with_an_empty_ack_set_it_keeps_everything_and_leads_also_if_that_was_cut() {
     let mut scene = killed_at("0-1-102");
     scene.state.ack_set.clear();
     for name in ["m2", "m3"] {
-        scene.hear(revoked(name, 2, "0-1-99"));
+        scene.receive(revoked(name, 2, "0-1-99"));
     }
     assert_eq!(kept(&scene), Some(set("0-1-102")));
 
     let mut recovered = revoked("m1", 2, "0-1-100");
     recovered.final_binlog = Some(set("0-1-102"));
-    scene.hear(recovered);
+    scene.receive(recovered);
     assert_eq!(scene.plan().elects(), Some(&node("m1")));
-    scene.hear(revoked("m2", 2, "0-1-102"));
+    scene.receive(revoked("m2", 2, "0-1-102"));
     assert_eq!(scene.plan().elects(), Some(&node("m2")), "readers may have seen that");
 }

@@ -27,8 +27,8 @@ fn harmless(scene: &mut Scene, name: &str, epoch: u64) {
 /// `m1` is dead, and what was acknowledged last is on `m2` alone: it leads, though its server is newer than that of `m3`.
 fn led_by_the_newer_one() -> Scene {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-101"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-101"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     upgraded(&mut scene, &["m2"]);
     let plan = scene.step();
     assert_eq!(plan.elects(), Some(&node("m2")));
@@ -39,12 +39,12 @@ fn led_by_the_newer_one() -> Scene {
 #[test]
 fn the_older_one_leads_as_long_as_it_is_fit() {
     let mut scene = Scene::failed_over();
-    scene.hear(revoked("m2", 2, "0-1-100"));
-    scene.hear(revoked("m3", 2, "0-1-100"));
+    scene.receive(revoked("m2", 2, "0-1-100"));
+    scene.receive(revoked("m3", 2, "0-1-100"));
     upgraded(&mut scene, &["m2"]);
     assert_eq!(scene.plan().elects(), Some(&node("m3")));
     scene.crash("m3");
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     upgraded(&mut scene, &["m2"]);
     assert_ne!(scene.plan().elects(), Some(&node("m3")));
 }
@@ -53,7 +53,7 @@ fn the_older_one_leads_as_long_as_it_is_fit() {
 fn an_older_one_waits_for_its_upgrade_while_others_can_acknowledge() {
     let mut scene = Scene::elected();
     upgraded(&mut scene, &["m2", "m3"]);
-    scene.hear(revoked("m1", 2, "0-1-100"));
+    scene.receive(revoked("m1", 2, "0-1-100"));
     upgraded(&mut scene, &["m2", "m3"]);
     let plan = scene.plan();
     assert_eq!(plan.task("m1"), Some(&Task::Revoke));
@@ -70,12 +70,12 @@ fn an_older_one_waits_for_its_upgrade_while_others_can_acknowledge() {
 fn nothing_acknowledged_is_given_up_for_an_older_version_and_the_role_goes_back_to_it() {
     let mut scene = led_by_the_newer_one();
     assert!(matches!(scene.plan().task("m3"), Some(Task::Follow { .. })));
-    scene.hear(ready("m2", 2, "0-2-102", &["m3"]));
+    scene.receive(ready("m2", 2, "0-2-102", &["m3"]));
     harmless(&mut scene, "m1", 2);
-    scene.hear(following("m3", 2, "m2", "0-2-102"));
+    scene.receive(following("m3", 2, "m2", "0-2-102"));
     upgraded(&mut scene, &["m2"]);
     assert!(scene.step().opens());
-    scene.hear(serving("m2", 2, "0-2-102", &["m3"]));
+    scene.receive(serving("m2", 2, "0-2-102", &["m3"]));
     upgraded(&mut scene, &["m2"]);
     let plan = scene.step();
     let back = Cause::Switchover {

@@ -4,7 +4,7 @@ use quorate_model::UnixMillis;
 use quorate_model::cluster::Engine as _;
 use quorate_model::seaweedfs::{Change, Damage, Disk, RuleChanges, Seaweedfs, State};
 use quorate_planner::seaweedfs::{
-    DELTA_BYTES_MAX, History, Limits, Memory, Restrictions, Situation, Violation, VolumeFacts, Wait, audit,
+    DELTA_BYTES_MAX, History, Limits, Restrictions, Situation, Violation, VolumeFacts, VolumeInventory, Wait, audit,
     audit_rules, deltas, drain_steps, plan,
 };
 
@@ -149,9 +149,9 @@ fn a_drain_needs_a_server_in_the_right_rack() {
 
 #[test]
 fn a_large_inventory_is_committed_in_small_deltas_and_then_not_at_all() {
-    let (mut topology, mut memory, mut state) = (servers(&[1, 2], 5), Memory::default(), State::default());
+    let (mut topology, mut memory, mut state) = (servers(&[1, 2], 5), VolumeInventory::default(), State::default());
     (1_000_000..1_012_000).for_each(|id| put(&mut topology, id, 10, &["1", "2"]));
-    memory.note(&topology, Moment::ZERO);
+    memory.record(&topology, Moment::ZERO);
     let fences = (1_000_000..1_002_000).map(|id| (id, UnixMillis(1 << 41))).collect();
     let known = VolumeFacts {
         highest_id: 1_012_000,

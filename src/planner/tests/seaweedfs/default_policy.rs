@@ -1,7 +1,7 @@
 //! The default policy, and the rules in `filer.conf` that override a policy.
 
 use quorate_model::seaweedfs::{DefaultPolicy, FilerConfig, PathRule, PolicyFile, RuleChanges};
-use quorate_planner::seaweedfs::{Follow, audit_rules, default_rule, in_force, policy_gaps, rule_changes};
+use quorate_planner::seaweedfs::{RuleAdjustment, audit_rules, default_rule, in_force, policy_gaps, rule_changes};
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn default_policy(config: &FilerConfig, minimum: Option<usize>) -> Policies {
     )
 }
 
-fn changes(topology: &Topology, policies: &Policies, config: &FilerConfig, follow: Follow) -> RuleChanges {
+fn changes(topology: &Topology, policies: &Policies, config: &FilerConfig, follow: RuleAdjustment) -> RuleChanges {
     let changes = rule_changes(topology, policies, config, &BTreeSet::new(), follow);
     audit_rules(policies, &changes).unwrap();
     changes
@@ -68,12 +68,15 @@ fn it_targets_the_configured_replication_and_keeps_two_copies_without_consent() 
 fn the_root_rule_goes_down_at_once_and_away_when_the_servers_are_stable() {
     let mut config = config(2, &[]);
     let (policies, three, two) = (default_policy(&config, None), servers(&[1; 3], 5), servers(&[1; 2], 5));
-    assert!(changes(&three, &policies, &config, Follow::Fully).is_empty());
-    assert!(changes(&two, &policies, &config, Follow::Edits).is_empty());
-    config.default_rule = changes(&two, &policies, &config, Follow::Down).set["/"];
+    assert!(changes(&three, &policies, &config, RuleAdjustment::Fully).is_empty());
+    assert!(changes(&two, &policies, &config, RuleAdjustment::Edits).is_empty());
+    config.default_rule = changes(&two, &policies, &config, RuleAdjustment::Down).set["/"];
     assert_eq!(config.default_rule, Some(Placement::from_number(1)));
-    assert!(changes(&three, &policies, &config, Follow::Down).is_empty());
-    assert_eq!(changes(&three, &policies, &config, Follow::Fully).set["/"], None);
+    assert!(changes(&three, &policies, &config, RuleAdjustment::Down).is_empty());
+    assert_eq!(
+        changes(&three, &policies, &config, RuleAdjustment::Fully).set["/"],
+        None
+    );
 }
 
 #[test]
@@ -82,7 +85,15 @@ fn a_lack_of_free_slots_does_not_lower_buckets_that_are_writable() {
     put(&mut topology, 1, 2, &["1", "2", "3"]);
     for full in ["1", "2", "3"] {
         topology.servers.get_mut(full).unwrap().free = 0;
-        assert!(changes(&topology, &default_policy(&config, None), &config, Follow::Fully).is_empty());
+        assert!(
+            changes(
+                &topology,
+                &default_policy(&config, None),
+                &config,
+                RuleAdjustment::Fully
+            )
+            .is_empty()
+        );
     }
 }
 
@@ -114,7 +125,7 @@ fn lifecycle_rules_inherit_and_other_overrides_are_findings() {
         own: policy(4, 2).own,
         ..default_policy(&config, None)
     };
-    let inherit = changes(&servers(&[1; 4], 5), &policies, &config, Follow::Down).inherit;
+    let inherit = changes(&servers(&[1; 4], 5), &policies, &config, RuleAdjustment::Down).inherit;
     assert_eq!(Vec::from_iter(inherit), ["/buckets/b/tmp/", "/buckets/c/"]);
     let gaps = policy_gaps(&policies, &config);
     assert_eq!(

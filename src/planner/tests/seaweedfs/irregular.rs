@@ -19,9 +19,9 @@ fn s30_two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_cop
         (foreign.collection, foreign.size) = ("other".to_owned(), 7);
         assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "volumes.duplicate");
         assert_eq!(steps(&topology), [""; 0]);
-        let (mut compared, later) = (Compared::default(), Moment::ZERO.after(Duration::from_hours(2)));
+        let (mut compared, later) = (AntiEntropyState::default(), Moment::ZERO.after(Duration::from_hours(2)));
         assert_eq!(compared.due(&topology, Moment::ZERO), []);
-        assert_eq!(compared.doubtful(&topology, later), []);
+        assert_eq!(compared.routine_comparisons(&topology, later), []);
     }
 }
 
@@ -74,12 +74,12 @@ fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
 
 /// Returns a function that records a poll at a given second, and returns the volumes whose one-minute grace period has
 /// ended.
-fn looks() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
+fn poller() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
     let (mut grace, length) = (Grace::default(), Duration::from_secs(60));
     move |topology, seconds| {
         let found = look(topology, &Policies::new());
         let now = Moment::ZERO.after(Duration::from_secs(seconds));
-        grace.note(&found, topology, now);
+        grace.record(&found, topology, now);
         let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
         steps
             .filter(|step| grace.left(step, length, now).is_zero())
@@ -90,7 +90,7 @@ fn looks() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
 
 #[test]
 fn a_copy_that_never_existed_is_not_waited_for() {
-    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), looks());
+    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), poller());
     let (raised, half_made, old, sound) = (1, 2, 3, 4);
     put(&mut topology, raised, 0, &["1"]);
     put(&mut topology, old, 10, &["1"]);
@@ -113,7 +113,7 @@ fn a_copy_that_never_existed_is_not_waited_for() {
 
 #[test]
 fn s34_a_restart_during_a_repair_has_its_own_grace() {
-    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), looks());
+    let (mut topology, mut due) = (servers(&[1, 2, 3], 5), poller());
     put(&mut topology, 1, 10, &["1"]);
     assert!(due(&topology, 0).is_empty());
     put(&mut topology, 2, 10, &["2"]);
@@ -173,7 +173,7 @@ fn a_bucket_gets_a_volume_for_each_loss_while_slots_for_repairs_stay_free() {
 /// A supervisor that had not made the new copy took the old pair for whole, and what was written meanwhile stayed on one server.
 #[test]
 fn an_old_copy_that_returns_is_compared_by_any_supervisor() {
-    let mut compared = Compared::default();
+    let mut compared = AntiEntropyState::default();
     let mut due = |holders: &[&str]| {
         let mut topology = servers(&[1, 2, 3], 5);
         put(&mut topology, 1, 10, holders);

@@ -1,6 +1,6 @@
 //! Volumes of which no copy is left.
 
-use quorate_planner::seaweedfs::Memory;
+use quorate_planner::seaweedfs::VolumeInventory;
 
 use super::*;
 
@@ -8,18 +8,18 @@ use super::*;
 #[test]
 fn volumes_without_any_copy_are_remembered() {
     let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
-    let mut memory = Memory::default();
+    let mut memory = VolumeInventory::default();
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 0, &["3"]);
     put(&mut topology, 3, 0, &["1"]);
-    assert_eq!(memory.note(&topology, at(1)), None);
+    assert_eq!(memory.record(&topology, at(1)), None);
     // A bucket is deleted.
     topology.servers.get_mut("1").unwrap().volumes.remove(&3);
-    assert_eq!(memory.note(&topology, at(2)), None);
+    assert_eq!(memory.record(&topology, at(2)), None);
     let mut without = topology.clone();
     without.servers.remove("3");
-    let told = memory.note(&without, at(3)).unwrap();
+    let told = memory.record(&without, at(3)).unwrap();
     assert!(
         told.problem.starts_with("1 volume has no copy left, for example 2"),
         "{}",
@@ -27,26 +27,26 @@ fn volumes_without_any_copy_are_remembered() {
     );
     assert!(told.remedy.starts_with("restart 3 with its data"), "{}", told.remedy);
     assert_eq!(
-        memory.note(&Topology::default(), at(4)),
+        memory.record(&Topology::default(), at(4)),
         None,
         "after an election nobody is known"
     );
-    assert_eq!(memory.note(&topology, at(5)), None, "it is back");
+    assert_eq!(memory.record(&topology, at(5)), None, "it is back");
     // It comes back on a new disk.
-    assert!(memory.note(&without, at(6)).is_some());
+    assert!(memory.record(&without, at(6)).is_some());
     topology.servers.get_mut("3").unwrap().volumes.clear();
-    let told = memory.note(&topology, at(7)).unwrap();
+    let told = memory.record(&topology, at(7)).unwrap();
     assert!(told.remedy.contains("came back without them"), "{}", told.remedy);
-    assert_eq!(memory.note(&topology, at(90_000)), None);
+    assert_eq!(memory.record(&topology, at(90_000)), None);
 }
 
 #[test]
 fn a_bucket_may_have_been_deleted_if_living_servers_dropped_all_other_copies() {
     let after = |is_dropped: bool, has_more: bool| {
-        let (mut memory, mut topology) = (Memory::default(), servers(&[1, 2, 3], 5));
+        let (mut memory, mut topology) = (VolumeInventory::default(), servers(&[1, 2, 3], 5));
         put(&mut topology, 1, 10, &["1", "2"]);
         put(&mut topology, 2, 0, if has_more { &["3"] } else { &[] });
-        let mut note = |topology: &Topology| memory.note(topology, Moment::from_micros(1));
+        let mut note = |topology: &Topology| memory.record(topology, Moment::from_micros(1));
         note(&topology);
         if is_dropped {
             topology.servers.get_mut("1").unwrap().volumes.clear();
@@ -67,12 +67,12 @@ fn a_bucket_may_have_been_deleted_if_living_servers_dropped_all_other_copies() {
 
 #[test]
 fn an_empty_disk_and_a_dead_server_in_one_observation_are_a_loss() {
-    let (mut memory, mut topology) = (Memory::default(), servers(&[1, 2, 3], 5));
+    let (mut memory, mut topology) = (VolumeInventory::default(), servers(&[1, 2, 3], 5));
     put(&mut topology, 1, 10, &["1", "2"]);
-    memory.note(&topology, Moment::from_micros(1));
+    memory.record(&topology, Moment::from_micros(1));
     topology.servers.get_mut("1").unwrap().volumes.clear();
     topology.servers.remove("2");
-    let told = memory.note(&topology, Moment::from_micros(2)).unwrap();
+    let told = memory.record(&topology, Moment::from_micros(2)).unwrap();
     assert!(told.remedy.starts_with("restart 2 with its data"), "{}", told.remedy);
     assert!(memory.maybe_deleted().contains("b"));
 }

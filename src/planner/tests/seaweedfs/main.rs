@@ -18,7 +18,7 @@ use quorate_model::seaweedfs::{
     VolumeServer,
 };
 use quorate_model::{Moment, Severity};
-use quorate_planner::seaweedfs::{Compared, Unread, examine, filers, gateways, rules, withheld};
+use quorate_planner::seaweedfs::{AntiEntropyState, FilerReadError, examine, filers, gateways, rules, withheld};
 
 /// Servers `1` to `racks.len()`, each in the rack of that number.
 fn servers(racks: &[u8], free: u64) -> Topology {
@@ -55,7 +55,7 @@ fn put(topology: &mut Topology, id: VolumeId, placement: u32, at: &[&str]) {
 }
 
 fn look(topology: &Topology, policies: &Policies) -> Examination {
-    examine(topology, policies, &Compared::default())
+    examine(topology, policies, &AntiEntropyState::default())
 }
 
 /// What a round begins at once, if no rate is set.
@@ -145,7 +145,7 @@ fn a_loss_that_would_stop_writes_is_told_before() {
 
 #[test]
 fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
-    let found = |answer: &[(&str, bool)], unread: Option<Unread>| {
+    let found = |answer: &[(&str, bool)], unread: Option<FilerReadError>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
         filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.clone(), trouble.severity))
     };
@@ -155,7 +155,7 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
         found(&[("f1", true), ("f2", false)], None),
         Some(("filers.hang".to_owned(), Severity::Warning))
     );
-    let names = || Some(Unread::Names("no database".to_owned()));
+    let names = || Some(FilerReadError::Names("no database".to_owned()));
     assert_eq!(
         found(&[("f1", false)], names()),
         Some(("filers.hang".to_owned(), Severity::Critical))

@@ -16,7 +16,8 @@ fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
         let urgent: Vec<_> = urgent
             .map(|check| format!("{} at {}", check.volume, check.at))
             .collect();
-        due.into_iter().for_each(|check| scrub.note(check, None, Moment::ZERO));
+        due.into_iter()
+            .for_each(|check| scrub.record(check, None, Moment::ZERO));
         urgent
     };
     let put_aside = |gone: &[&str]| Step::PutAside {
@@ -26,9 +27,9 @@ fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
         valued: Vec::new(),
     };
     assert!(read(&mut scrub).is_empty());
-    scrub.mended(&put_aside(&[]));
+    scrub.repaired(&put_aside(&[]));
     assert!(read(&mut scrub).is_empty());
-    scrub.mended(&put_aside(&["2"]));
+    scrub.repaired(&put_aside(&["2"]));
     assert_eq!(read(&mut scrub), ["1 at 1", "1 at 3"]);
     assert!(scrub.due(&topology, Depth::Objects, Moment::ZERO).is_empty());
 }

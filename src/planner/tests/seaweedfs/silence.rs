@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::Opinion;
 use quorate_model::seaweedfs::{Disk, Fence};
-use quorate_planner::seaweedfs::{Silence, disks, exhausted, released};
+use quorate_planner::seaweedfs::{HangDetector, disks, exhausted, released};
 
 use super::*;
 
@@ -30,8 +30,12 @@ fn misses(server: &str) -> [Opinion<Fence>; 1] {
 
 #[test]
 fn a_fence_needs_two_pings_the_masters_and_another_supervisor() {
-    let (mut silence, first, nobody) = (Silence::default(), BTreeSet::from(["1".to_owned()]), BTreeSet::new());
-    let fenced = |silence: &Silence| silence.withheld(&cluster(), at(1)).into_keys().collect::<Vec<_>>();
+    let (mut silence, first, nobody) = (
+        HangDetector::default(),
+        BTreeSet::from(["1".to_owned()]),
+        BTreeSet::new(),
+    );
+    let fenced = |silence: &HangDetector| silence.withheld(&cluster(), at(1)).into_keys().collect::<Vec<_>>();
     assert!(silence.suspects().is_empty());
     silence.pinged(first.clone(), &nobody, at(0));
     assert_eq!(silence.suspects(), ["1"]);
@@ -52,14 +56,14 @@ fn a_fence_needs_two_pings_the_masters_and_another_supervisor() {
 
 #[test]
 fn a_repaired_volume_is_released_after_ten_minutes() {
-    let (mut silence, topology, marked) = (Silence::default(), cluster(), BTreeSet::from([1]));
+    let (mut silence, topology, marked) = (HangDetector::default(), cluster(), BTreeSet::from([1]));
     let copy = Step::Copy {
         volume: 1,
         from: "1".to_owned(),
         to: "2".to_owned(),
         size: 1,
     };
-    silence.tried(&copy, at(0));
+    silence.step_attempted(&copy, at(0));
     let released = |seconds| released(&topology, &marked, &silence.withheld(&topology, at(seconds)));
     assert!(released(600).is_empty());
     assert_eq!(released(611), marked);
@@ -72,7 +76,7 @@ fn a_server_with_a_full_disk_is_fenced_and_rules_do_without_it() {
         ("1".to_owned(), Disk::new(0, 1 << 30, 1)),
         ("2".to_owned(), Disk::new(15 << 20, 1 << 30, 1)),
     ]);
-    let (mut silence, mut topology) = (Silence::default(), cluster());
+    let (mut silence, mut topology) = (HangDetector::default(), cluster());
     silence.measured(exhausted(&room));
     assert_eq!(silence.withheld(&topology, at(0)).into_keys().collect::<Vec<_>>(), [1]);
     assert!(disks(&mut topology, &room).is_some());
@@ -87,7 +91,7 @@ fn is_withheld_after(silent_s: u64, then: &[&str]) -> bool {
         put(&mut topology, 1, 10, holders);
         topology
     };
-    let (mut silence, first) = (Silence::default(), BTreeSet::from(["1".to_owned()]));
+    let (mut silence, first) = (HangDetector::default(), BTreeSet::from(["1".to_owned()]));
     silence.observe(&held_by(&["1", "2"]), second(0));
     silence.pinged(first.clone(), &first, second(0));
     silence.pinged(first.clone(), &first, second(silent_s));
@@ -109,14 +113,14 @@ fn a_volume_is_withheld_after_a_hang_or_anybodys_repair_but_not_after_a_restart(
 }
 
 /// Server 1 is fenced at second 0.
-fn fenced() -> Silence {
-    let (mut silence, first) = (Silence::default(), BTreeSet::from(["1".to_owned()]));
+fn fenced() -> HangDetector {
+    let (mut silence, first) = (HangDetector::default(), BTreeSet::from(["1".to_owned()]));
     silence.pinged(first.clone(), &first, at(0));
     silence.agree(&misses("1"), 1);
     silence
 }
 
-fn allocated(silence: &mut Silence, topology: &Topology, policies: &Policies, second: u64) -> Vec<String> {
+fn allocated(silence: &mut HangDetector, topology: &Topology, policies: &Policies, second: u64) -> Vec<String> {
     let due = silence.allocate(topology, policies, at(second));
     due.iter().map(ToString::to_string).collect()
 }
@@ -127,7 +131,7 @@ fn a_bucket_whose_other_volumes_were_just_repaired_gets_a_new_one() {
     let (mut silence, mut topology, none) = (fenced(), cluster(), Policies::new());
     assert!(allocated(&mut silence, &topology, &none, 0).is_empty());
     let (from, to) = ("2".to_owned(), "3".to_owned());
-    silence.tried(
+    silence.step_attempted(
         &Step::Copy {
             volume: 2,
             from,

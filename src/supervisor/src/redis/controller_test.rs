@@ -112,7 +112,7 @@ impl Supervisor {
     fn poll(&mut self, generation: u64) {
         self.now = self.now.after(Duration::from_millis(250));
         self.handle(Input::Observed(Observation::Polled {
-            sights: self.scene.sights.clone(),
+            sights: self.scene.observations.clone(),
             generation,
         }));
         self.handle(Input::Voted);
@@ -161,12 +161,12 @@ impl Supervisor {
 
     /// Replica 4 is frozen while its master takes writes. It is thawed afterwards, before the next poll.
     fn outrun_replica(&mut self, seconds: u64) {
-        let frozen = self.scene.sights.insert(address(4), Sight::Silent).unwrap();
+        let frozen = self.scene.observations.insert(address(4), Sight::Silent).unwrap();
         for _ in 0..seconds {
             self.scene.view(1, |view| view.replication.offset += 1000);
             self.run(1);
         }
-        self.scene.sights.insert(address(4), frozen);
+        self.scene.observations.insert(address(4), frozen);
     }
 
     fn swap_roles(&mut self) {
@@ -287,7 +287,7 @@ fn lag_that_only_a_follower_sees_is_committed() {
     let (mut leader, mut follower) = (Supervisor::new(Policy::Store), Supervisor::new(Policy::Store));
     follower.term = None;
     follower.outrun_replica(3);
-    leader.scene.sights.insert(address(1), Sight::Silent);
+    leader.scene.observations.insert(address(1), Sight::Silent);
     leader.votes = follower.votes;
     leader.run(1);
     assert_eq!(leader.record.state.lagging, [id(4)].into());

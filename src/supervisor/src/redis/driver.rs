@@ -14,7 +14,7 @@ use quorate_api::rest::RedisStatus;
 use quorate_model::Moment;
 use quorate_model::cluster::JobId;
 use quorate_model::redis::{NodeId, Published, Sight, Sights, Spec, Step};
-use quorate_planner::redis::{answers, is_still_there};
+use quorate_planner::redis::{is_at_address, reachable_views};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
@@ -177,10 +177,10 @@ impl RedisDriver {
             .filter(|(_, sight)| matches!(sight, Sight::Answers(_)))
             .map(|(address, _)| address);
         let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
-        if let Some(known) = known.filter(|_| answers(sights).all(|view| view.nodes.len() < 2)) {
+        if let Some(known) = known.filter(|_| reachable_views(sights).all(|view| view.nodes.len() < 2)) {
             let unseen = known.nodes.iter().filter(|(address, _)| !sights.contains_key(*address));
             let polls = unseen
-                .map(async |(address, id)| is_still_there(id, &client.look_at(address).await).then(|| address.clone()));
+                .map(async |(address, id)| is_at_address(id, &client.look_at(address).await).then(|| address.clone()));
             seeds.extend(join_all(polls).await.into_iter().flatten());
         }
         seeds.into_iter().collect()

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{Change, Incident, Members, NodeId, SLOTS, Sight, Step, TakeoverCause, Trouble, name_of};
 use quorate_model::{Moment, Severity};
-use quorate_planner::redis::{Offsets, answers};
+use quorate_planner::redis::{Offsets, reachable_views};
 
 use super::controller::{Cx, Effects, Polled, committed_map};
 use super::history::History;
@@ -61,7 +61,7 @@ impl Journal {
             .is_some_and(|since| cx.now.since(since) < SUCCESSOR_MAX);
         if let Some(members) = polled.found.members.as_ref().filter(|_| !waits) {
             let gap = |former: &NodeId, new: &NodeId| {
-                offsets.gap(former, answers(&polled.sights).find(|view| view.id == *new)?)
+                offsets.gap(former, reachable_views(&polled.sights).find(|view| view.id == *new)?)
             };
             let lost = self.history.note(members, cx.unix, gap);
             if !lost.is_empty() {

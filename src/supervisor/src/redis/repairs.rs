@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
 use quorate_model::redis::{Change, Due, NodeId, Step, Trouble, Winner};
-use quorate_planner::redis::{Hold, Violation, answers, audit, due, plan, urgent_bars};
+use quorate_planner::redis::{Hold, Violation, audit, due, plan, reachable_views, urgent_bars};
 
 use super::controller::{Cx, Effects, Polled};
 use super::history::History;
@@ -186,7 +186,8 @@ impl Repairs {
     fn search(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
         let shards = &polled.found.shards;
         let may_act = cx.leads && cx.record.spec.automatic && cx.record.paused.is_none();
-        let is_calm = shards.iter().all(|shard| shard.serves) && answers(&polled.sights).all(|view| !view.moving);
+        let is_calm =
+            shards.iter().all(|shard| shard.serves) && reachable_views(&polled.sights).all(|view| !view.moving);
         let is_idle = self.running.is_none() && self.searching.is_none() && polled.generation == self.generation;
         if may_act
             && is_calm

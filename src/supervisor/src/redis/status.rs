@@ -12,7 +12,7 @@ use quorate_model::redis::{
     AgentReport, Examination, Incident, Member, Members, NodeId, Policy, Role, SLOTS, Shard, Sight, Trouble, View,
     name_of,
 };
-use quorate_planner::redis::{Hold, answers};
+use quorate_planner::redis::{Hold, reachable_views};
 
 use super::controller::{Cx, Polled, committed_map};
 use super::history::History;
@@ -50,7 +50,7 @@ pub(super) fn status(
     availability: &Availability,
 ) -> RedisStatus {
     let (found, map) = (&polled.found, committed_map(cx));
-    let views: Views<'_> = answers(&polled.sights).map(|view| (&view.id, view)).collect();
+    let views: Views<'_> = reachable_views(&polled.sights).map(|view| (&view.id, view)).collect();
     let gap = availability.earlier
         + availability
             .blocked_since

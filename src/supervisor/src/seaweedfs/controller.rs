@@ -138,7 +138,7 @@ impl SeaweedfsController {
                 self.history.expedite();
                 self.scrubber.scrub.expedite();
             }
-            self.history.inventory.note(&view.all, cx.now);
+            self.history.inventory.record(&view.all, cx.now);
             view.is_forced = self.jobs.forces_repair(cx);
             let situation = Situation {
                 topology: &view.living,
@@ -167,7 +167,7 @@ impl SeaweedfsController {
             .frontends
             .findings(&self.members.roster, self.policies.unread().as_ref(), &view);
         view.findings.extend(frontends);
-        view.findings.extend(self.history.inventory.trouble(&view.all));
+        view.findings.extend(self.history.inventory.finding(&view.all));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));
         self.repairs.planned(&view);
         let servers = server_list::list(
@@ -237,7 +237,7 @@ impl SeaweedfsController {
                 if let Outcome::Repaired(step, result) = &outcome {
                     self.fencing.repaired(step, result, cx.now);
                     if result.is_ok() {
-                        self.scrubber.scrub.mended(step);
+                        self.scrubber.scrub.repaired(step);
                     }
                 }
                 self.repairs.finish(volume, outcome, &mut self.history, cx.now);
@@ -313,7 +313,7 @@ impl SeaweedfsController {
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
             gateways: self.frontends.known_gateways(roster),
-            abandoned: self.fencing.silence.hopeless(cx.now),
+            abandoned: self.fencing.silence.abort_targets(cx.now),
             refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.wants_survey)),
         };
         if poll != self.poll {

@@ -10,9 +10,9 @@ use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::{Disk, Examination, FilerUpdate, Policies, PolicyEdit, Step, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 use quorate_planner::seaweedfs::{
-    Check, Compared, Depth, Estimate, Follow, Forecast, Limits, Rejection, Restrictions, Scrub, Situation, SpaceBudget,
-    audit, differ, disks, estimate, examine_with, forecast, hangs, in_force, masters, new_leader, rule_changes,
-    scripts,
+    AntiEntropyState, Check, Depth, Estimate, Forecast, Limits, Rejection, Restrictions, RuleAdjustment, Scrub,
+    Situation, SpaceBudget, audit, differ, disks, estimate, examine_with, forecast, hangs, in_force, masters,
+    new_leader, rule_changes, scripts,
 };
 use quorate_seaweedfs::{Client, Error, Lock};
 use tokio::time::{sleep, timeout};
@@ -111,7 +111,7 @@ impl<F: Fn(String)> Direct<F> {
         topology.servers.retain(|server, _| !hung.contains(server));
         let unchecked = self.check_copies(&topology).await;
         self.scrub.mark(&mut topology);
-        let (client, mut compared) = (&self.client, Compared::default());
+        let (client, mut compared) = (&self.client, AntiEntropyState::default());
         let (config, room, text) = tokio::join!(
             Box::pin(client.filer_config()),
             client.disks(&topology),
@@ -257,7 +257,7 @@ impl<F: Fn(String)> Direct<F> {
         .await
         {
             match result {
-                Ok(damage) => self.scrub.note(check, damage, Clock.now()),
+                Ok(damage) => self.scrub.record(check, damage, Clock.now()),
                 Err(why) => errors.push(why),
             }
         }
@@ -302,7 +302,7 @@ impl<F: Fn(String)> Direct<F> {
                             "{step}: {}",
                             if has_changed { "done" } else { "nothing was missing" }
                         ));
-                        self.scrub.mended(&step);
+                        self.scrub.repaired(&step);
                         done.push(step);
                     }
                     Err(error) => {
@@ -370,7 +370,7 @@ impl<F: Fn(String)> Direct<F> {
             &after,
             &config,
             &[edit.key().to_owned()].into(),
-            Follow::Edits,
+            RuleAdjustment::Edits,
         );
         Ok((
             effect,

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::seaweedfs::{Disk, Policies, Step, Topology, VolumeId};
-use quorate_planner::seaweedfs::{Silence, exhausted, released};
+use quorate_planner::seaweedfs::{HangDetector, exhausted, released};
 
 use super::effects::{Effects, Purpose, is_automatic};
 use super::{Action, Context, RepairError};
@@ -26,7 +26,7 @@ const PINGS_MIN: u8 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Fencing {
-    pub(super) silence: Silence,
+    pub(super) silence: HangDetector,
     topology: Arc<Topology>,
     observed: Moment,
     pings: u8,
@@ -57,14 +57,14 @@ impl Fencing {
     ) {
         self.pings = self.pings.saturating_add(u8::from(!self.topology.servers.is_empty()));
         self.silence.pinged(missed, by_masters, cx.now);
-        effects.push(Effect::Vote(self.silence.opinion()));
+        effects.push(Effect::Vote(self.silence.vote()));
     }
 
     pub(super) fn observe(&mut self, cx: &Context<'_>, started: Moment, topology: &Arc<Topology>) {
         if started >= self.observed {
             (self.observed, self.topology) = (started, topology.clone());
             self.silence.observe(topology, cx.now);
-            if self.silence.misleads(topology) {
+            if self.silence.is_fenced_server_listed(topology) {
                 self.expedite();
             }
         }
@@ -87,13 +87,13 @@ impl Fencing {
                 .copies(step.volume())
                 .any(|(at, _, _)| step.new_copies().0.contains(at))
         }) {
-            self.silence.tried(step, now);
+            self.silence.step_attempted(step, now);
         }
     }
 
     pub(super) fn repaired(&mut self, step: &Step, result: &Result<bool, RepairError>, now: Moment) {
         if matches!(result, Ok(_) | Err(RepairError::Failed(_))) {
-            self.silence.tried(step, now);
+            self.silence.step_attempted(step, now);
         }
     }
 

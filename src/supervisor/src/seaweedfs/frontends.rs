@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_model::UnixMillis;
 use quorate_model::seaweedfs::{Roster, Trouble};
-use quorate_planner::seaweedfs::{Front, Unread, filers, gateways, last_one, masters, scripts};
+use quorate_planner::seaweedfs::{FilerReadError, FrontendKind, filers, gateways, masters, scripts, single_frontend};
 
 use super::Frontends;
 use super::members::{KNOWN_FOR, age, rounded};
@@ -96,21 +96,28 @@ impl FrontendHealth {
         self.reached.iter().chain(roster.gateways.keys()).cloned().collect()
     }
 
-    pub(super) fn findings(&self, roster: &Roster, unread: Option<&Unread>, view: &ClusterView) -> Vec<Trouble> {
+    pub(super) fn findings(
+        &self,
+        roster: &Roster,
+        unread: Option<&FilerReadError>,
+        view: &ClusterView,
+    ) -> Vec<Trouble> {
         let last = |front, answers: &Answers, known: &BTreeMap<String, UnixMillis>| {
-            last_one(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
+            single_frontend(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
         };
         // Filers and gateways have not registered with a new master yet either.
         let is_telling = |answers: &&Answers| !view.is_partial || !answers.is_empty();
         let mut found = Vec::new();
         if let Some(answers) = self.filers.answers.as_ref().filter(is_telling) {
-            found.extend(filers(answers, unread).or_else(|| last(Front::Filers, answers, &roster.filers)));
+            found.extend(filers(answers, unread).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)));
         }
         if let Some(answers) = self.gateways.answers.as_ref().filter(is_telling) {
             let (known, mut reachable) = (self.known_gateways(roster), answers.clone());
             reachable.retain(|gateway, _| known.contains(gateway));
             let all_gone = answers.is_empty() && !known.is_empty();
-            found.extend(gateways(&reachable, all_gone).or_else(|| last(Front::Gateways, answers, &roster.gateways)));
+            found.extend(
+                gateways(&reachable, all_gone).or_else(|| last(FrontendKind::Gateways, answers, &roster.gateways)),
+            );
         }
         if let Some(answers) = &self.masters.answers {
             let silent = answers

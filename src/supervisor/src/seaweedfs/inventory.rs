@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::seaweedfs::{Change, InventoryDelta, Roster, Topology, VolumeId, VolumeMap};
 use quorate_model::{Moment, UnixMillis};
-use quorate_planner::seaweedfs::{Memory, VolumeFacts, deltas, growth};
+use quorate_planner::seaweedfs::{VolumeFacts, VolumeInventory, deltas, growth};
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::survey::ClusterView;
@@ -51,7 +51,7 @@ impl Inventory {
         &mut self,
         cx: &Context<'_>,
         view: &ClusterView,
-        memory: &Memory,
+        memory: &VolumeInventory,
         roster: &Roster,
         effects: &mut Effects,
     ) {
@@ -77,7 +77,7 @@ impl Inventory {
     pub(super) fn plan_deltas(
         &mut self,
         cx: &Context<'_>,
-        memory: &Memory,
+        memory: &VolumeInventory,
         fences: &VolumeMap<UnixMillis>,
         corrupt: &BTreeSet<VolumeId>,
     ) {

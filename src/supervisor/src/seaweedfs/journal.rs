@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use quorate_api::rest::{RepairView, TroubleView};
 use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::seaweedfs::Change;
-use quorate_planner::seaweedfs::{Change as Incident, Ongoing};
+use quorate_planner::seaweedfs::{Change as Incident, OpenIncidents};
 
 use super::effects::{Effects, is_automatic, is_pending};
 use super::{Context, Report};
@@ -22,7 +22,7 @@ const REPEATS_WITHIN: usize = 4;
 pub(super) struct Journal {
     pub(super) repairs: VecDeque<RepairView>,
     pub(super) incidents: VecDeque<RepairView>,
-    ongoing: Ongoing,
+    ongoing: OpenIncidents,
 }
 
 impl Journal {
@@ -67,7 +67,7 @@ impl Journal {
         effects: &mut Effects,
     ) {
         let found = troubles.iter().map(|it| (it.code.as_str(), it.problem.as_str()));
-        let changes = self.ongoing.note(&found.collect(), is_complete, cx.now);
+        let changes = self.ongoing.record(&found.collect(), is_complete, cx.now);
         if cx.term.is_none() {
             return;
         }

@@ -8,7 +8,7 @@ use quorate_model::seaweedfs::{
     Allocation, BrokenObjects, Damage, FilerConfig, FilerUpdate, Growth, KnownServer, LastSeen, PolicyEdit, Step, Task,
     Topology, VolumeId, VolumeMap,
 };
-use quorate_planner::seaweedfs::{Check, Unread};
+use quorate_planner::seaweedfs::{Check, FilerReadError};
 
 /// A result of the driver's polling.
 #[derive(Debug, Clone)]
@@ -27,7 +27,7 @@ pub enum Observation {
     /// Masters, filers and gateways, about every second.
     Frontends(Frontends),
     /// The filers' settings, and when they were requested.
-    Filer(Moment, Result<FilerConfig, Unread>),
+    Filer(Moment, Result<FilerConfig, FilerReadError>),
 }
 
 /// One poll of the volume servers.

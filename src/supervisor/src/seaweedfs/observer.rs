@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::{Topology, VolumeServer};
-use quorate_planner::seaweedfs::Unread;
+use quorate_planner::seaweedfs::FilerReadError;
 use quorate_seaweedfs::{Client, Error};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
@@ -213,9 +213,9 @@ impl<'a> Observer<'a> {
                 Ok(Ok(config)) => Some(Ok(config)),
                 // The survey reports this.
                 Ok(Err(Error::NoLeader(_))) => None,
-                Ok(Err(error)) if error.is_about_a_file() => Some(Err(Unread::Rules(chain(&error)))),
-                Ok(Err(error)) => Some(Err(Unread::Names(chain(&error)))),
-                Err(_) => Some(Err(Unread::Names(format!(
+                Ok(Err(error)) if error.is_about_a_file() => Some(Err(FilerReadError::Rules(chain(&error)))),
+                Ok(Err(error)) => Some(Err(FilerReadError::Names(chain(&error)))),
+                Err(_) => Some(Err(FilerReadError::Names(format!(
                     "no answer within {} s",
                     FILER_TIMEOUT.as_secs()
                 )))),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
 use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, PolicyFile, Topology};
-use quorate_planner::seaweedfs::{Follow, Unread, audit_rules, describe_rules, in_force, rule_changes};
+use quorate_planner::seaweedfs::{FilerReadError, RuleAdjustment, audit_rules, describe_rules, in_force, rule_changes};
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::journal::{STEPS_MAX, first};
@@ -34,7 +34,7 @@ pub(super) struct PolicySync {
     /// The last readable policy file. It applies until it is imported.
     file: PolicyFile,
     failures: usize,
-    failure: Option<Unread>,
+    failure: Option<FilerReadError>,
     servers: BTreeSet<String>,
     servers_changed: Moment,
     master: (String, Moment),
@@ -62,7 +62,7 @@ impl PolicySync {
         }
     }
 
-    pub(super) fn observe(&mut self, started: Moment, config: Result<FilerConfig, Unread>) {
+    pub(super) fn observe(&mut self, started: Moment, config: Result<FilerConfig, FilerReadError>) {
         if started < self.read_at {
             return;
         }
@@ -79,9 +79,9 @@ impl PolicySync {
     }
 
     /// Why the settings cannot be read.
-    pub(super) fn unread(&self) -> Option<Unread> {
+    pub(super) fn unread(&self) -> Option<FilerReadError> {
         let lasting = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
-        lasting.or_else(|| self.config()?.file_error.clone().map(Unread::Rules))
+        lasting.or_else(|| self.config()?.file_error.clone().map(FilerReadError::Rules))
     }
 
     pub(super) fn track_servers(&mut self, living: &Topology, now: Moment, effects: &mut Effects) {
@@ -161,11 +161,11 @@ impl PolicySync {
         }
         let policies = in_force(&merged, cx.record.spec.default_policy, Some(config), &view.living);
         let follow = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
-            Follow::Edits
+            RuleAdjustment::Edits
         } else if self.is_stable(&policies, cx.now) {
-            Follow::Fully
+            RuleAdjustment::Fully
         } else {
-            Follow::Down
+            RuleAdjustment::Down
         };
         let rules = rule_changes(&view.living, &policies, config, &edited, follow);
         audit_rules(&policies, &rules).ok()?;

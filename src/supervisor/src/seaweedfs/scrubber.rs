@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::seaweedfs::{Damage, VolumeId};
 use quorate_model::{Moment, UnixMillis};
-use quorate_planner::seaweedfs::{Check, Depth, Memory, Scrub};
+use quorate_planner::seaweedfs::{Check, Depth, Scrub, VolumeInventory};
 
 use super::effects::{Effects, Purpose};
 use super::members::age;
@@ -60,7 +60,13 @@ impl Scrubber {
                 .any(|id| effects.is_running(Purpose::Verify(*id)))
     }
 
-    pub(super) fn plan(&mut self, cx: &Context<'_>, view: &ClusterView, memory: &Memory, effects: &mut Effects) {
+    pub(super) fn plan(
+        &mut self,
+        cx: &Context<'_>,
+        view: &ClusterView,
+        memory: &VolumeInventory,
+        effects: &mut Effects,
+    ) {
         let due = |depth| {
             let mut due = self.scrub.due(&view.all, depth, cx.now);
             due.retain(|check| {
@@ -156,7 +162,7 @@ impl Scrubber {
             };
             queue.retain(|queued| queued.at != check.at || result.is_ok() && queued.volume != check.volume);
             match result {
-                Ok(damage) => self.scrub.note(check, damage, now),
+                Ok(damage) => self.scrub.record(check, damage, now),
                 Err(_) => self.scrub.postpone(check, now),
             }
         }

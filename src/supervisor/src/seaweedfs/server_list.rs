@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_api::rest::{NodeStateView, ServerRole, ServerView};
 use quorate_model::seaweedfs::{KnownAgent, Roster};
-use quorate_planner::seaweedfs::Memory;
+use quorate_planner::seaweedfs::VolumeInventory;
 use quorate_seaweedfs::{grpc_address, http_address};
 
 use super::frontends::{FrontendHealth, Group};
@@ -15,7 +15,7 @@ pub(super) fn list(
     view: Option<&ClusterView>,
     roster: &Roster,
     health: &FrontendHealth,
-    memory: &Memory,
+    memory: &VolumeInventory,
 ) -> Vec<ServerView> {
     let mut servers = Vec::new();
     for (master, answers) in health.masters.answers.iter().flatten() {

@@ -10,7 +10,9 @@ use std::time::Duration;
 use quorate_model::cluster::Shared;
 use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, Topology, Trouble};
 use quorate_model::{Finding, Moment, Severity};
-use quorate_planner::seaweedfs::{History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unheard};
+use quorate_planner::seaweedfs::{
+    History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unregistered_finding,
+};
 
 use super::{Context, Survey, jobs};
 
@@ -75,7 +77,7 @@ impl ClusterView {
     /// findings stay, so that an election does not end their alerts.
     pub(super) fn carry_over(&mut self, previous: Option<&Self>, unregistered: &BTreeSet<String>) {
         self.is_partial = true;
-        self.findings = vec![unheard(unregistered)];
+        self.findings = vec![unregistered_finding(unregistered)];
         let Some(before) = previous.map(|it| &it.plan.found) else {
             return;
         };

@@ -10,7 +10,8 @@ use quorate_model::UnixMillis;
 use quorate_model::agent::Hold;
 use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Policy, Role, Sights, Step, View};
 use quorate_planner::redis::{
-    AofExtent, Gate, Offsets, Standstill, gate, has_stalled_replica, is_replaced, replicas_of, standstill, successor,
+    AofExtent, FrozenAction, Gate, Offsets, frozen_action, gate, has_stalled_replica, is_replaced, replicas_of,
+    successor,
 };
 
 use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
@@ -62,18 +63,20 @@ impl Rules<'_> {
     #[must_use]
     pub fn while_frozen(self, own: &NodeLine, files: &Files, sights: &Sights) -> WhileFrozen {
         let kill = |why| WhileFrozen::Kill { why };
-        match (standstill(&own.id, &self.with_exclusions(sights)), self.hold()) {
-            (Standstill::Wait, _) => WhileFrozen::Wait,
+        match (frozen_action(&own.id, &self.with_exclusions(sights)), self.hold()) {
+            (FrozenAction::Wait, _) => WhileFrozen::Wait,
             // Killing a replaced master is a fence, which no order suspends.
-            (Standstill::Kill { why }, Some(_)) if is_replaced(own, sights) => kill(why),
+            (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, sights) => kill(why),
             (_, Some(hold)) => WhileFrozen::Held(hold),
-            (Standstill::Kill { why }, None) => kill(why),
+            (FrozenAction::Kill { why }, None) => kill(why),
             // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
-            (Standstill::Replace(_), None) if !own.importing.is_empty() => kill("it is the target of a slot migration"),
-            (Standstill::Replace(_), None) if self.gap(&own.id, files, sights).is_some() => {
+            (FrozenAction::Replace(_), None) if !own.importing.is_empty() => {
+                kill("it is the target of a slot migration")
+            }
+            (FrozenAction::Replace(_), None) if self.gap(&own.id, files, sights).is_some() => {
                 kill("its AOF has writes that its replicas lack")
             }
-            (Standstill::Replace(step), None) => WhileFrozen::TakeOver(step),
+            (FrozenAction::Replace(step), None) => WhileFrozen::TakeOver(step),
         }
     }
 
@@ -133,7 +136,7 @@ impl Rules<'_> {
         self.start(master, true, &Files::default(), sights)
     }
 
-    /// The takeover after a failed [`Restart`]. `history` is the master's replication ID at the crash.
+    /// The takeover after a failed [`Restart`]. `replication_id` is the master's replication ID at the crash.
     #[must_use]
     pub fn fall_back(self, own: &NodeId, fallback: &NodeId, history: &str, sights: &Sights) -> Option<Step> {
         let is_unchanged = replicas_of(own, sights).any(|it| it.id == *fallback && it.replication.history == history);
@@ -213,6 +216,6 @@ fn covers(files: &Files, replica: &View) -> Option<bool> {
     let aof = files
         .aof
         .as_ref()
-        .filter(|aof| files.has_all_data && aof.history == replica.replication.history)?;
+        .filter(|aof| files.has_all_data && aof.replication_id == replica.replication.history)?;
     Some(aof.covered >= replica.replication.offset)
 }

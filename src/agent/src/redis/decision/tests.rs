@@ -98,7 +98,7 @@ impl Scene {
     /// The master is down, its AOF ends at [`OFFSET`], and its agent has just started.
     fn new(replica_offset: u64) -> Self {
         let aof = AofExtent {
-            history: "h".to_owned(),
+            replication_id: "h".to_owned(),
             seen: OFFSET,
             covered: OFFSET,
             has_unobserved: false,

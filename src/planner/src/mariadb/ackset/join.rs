@@ -9,7 +9,7 @@ use quorate_model::mariadb::{AgentReport, Evidence};
 use quorate_model::{Change, Incarnation, NodeId};
 
 use crate::mariadb::draft::Draft;
-use crate::mariadb::stream::{needed, streams};
+use crate::mariadb::stream::{is_only_acknowledger, streams};
 use crate::mariadb::versions::outdated;
 use crate::mariadb::view::{View, facts};
 
@@ -17,7 +17,7 @@ use crate::mariadb::view::{View, facts};
 const JOIN_MISSING_MAX: u64 = 100;
 
 /// Returns why the replica may join the ack set, or the condition that it must meet first.
-pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> Result<String, String> {
+pub(crate) fn check_join(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> Result<String, String> {
     let node = &report.node;
     if view.state.rebuilds.contains_key(node) {
         return Err("the end of its rebuild".to_owned());
@@ -36,8 +36,8 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
     }
     // Joining is stricter than staying, so that a member does not flap. The check is skipped if commits wait and no
     // member is streaming.
-    let spared = !view.state.unprotected && !view.state.ack_set.keys().any(|member| streams(view, member));
-    if !spared && !steady(view, node) {
+    let is_urgent = !view.state.unprotected && !view.state.ack_set.keys().any(|member| streams(view, member));
+    if !is_urgent && !is_stream_steady(view, node) {
         return Err(format!("its stream from {primary} to be steady"));
     }
     if !report.vouch {
@@ -46,8 +46,8 @@ pub(crate) fn joins(view: &View<'_>, primary: &NodeId, report: &AgentReport) -> 
     let Some(theirs) = facts(report).filter(|facts| view.errant(facts).is_empty()) else {
         return Err("a history without errant transactions".to_owned());
     };
-    if let Some(strayed) = theirs.strayed.as_ref().filter(|_| !needed(view, node)) {
-        return Err(format!("its rebuild: only this node {strayed}"));
+    if let Some(local_change) = theirs.strayed.as_ref().filter(|_| !is_only_acknowledger(view, node)) {
+        return Err(format!("its rebuild: only this node {local_change}"));
     }
     if let Some(why) = outdated(view, node) {
         return Err(format!("its upgrade: {why}"));
@@ -76,8 +76,8 @@ pub(crate) fn propose(
 }
 
 /// Whether the replica's stream is active, and has not been idle within the last `replica_patience`.
-fn steady(view: &View<'_>, node: &NodeId) -> bool {
-    let wavered = view.seen.wavered.get(node);
-    let lately = wavered.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);
-    !lately && !view.seen.quiet.contains_key(node)
+fn is_stream_steady(view: &View<'_>, node: &NodeId) -> bool {
+    let last_idle_at = view.seen.wavered.get(node);
+    let was_recently_idle = last_idle_at.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);
+    !was_recently_idle && !view.seen.quiet.contains_key(node)
 }

@@ -7,7 +7,7 @@
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Change, NodeId};
 
-use super::join::{joins, propose};
+use super::join::{check_join, propose};
 use crate::mariadb::draft::Draft;
 use crate::mariadb::view::{View, facts};
 
@@ -15,13 +15,13 @@ use crate::mariadb::view::{View, facts};
 pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let mut ready = None;
     for report in view.others().filter_map(|node| view.fresh(node)) {
-        match joins(view, primary, report) {
+        match check_join(view, primary, report) {
             Ok(why) => ready = ready.or(Some((report, why))),
             Err(waiting) => draft.hold(format!("{} in the ack set", report.node), waiting, None),
         }
     }
     let Some((replica, why)) = ready else {
-        if !view.state.unprotected && view.degrades() {
+        if !view.state.unprotected && view.allows_unprotected() {
             protect(
                 view,
                 primary,
@@ -37,12 +37,12 @@ pub(super) fn restore(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
         protect(view, node, true, format!("can acknowledge soon: {why}"), draft);
         return;
     }
-    let waits = view
+    let armed_primary = view
         .fresh(primary)
         .filter(|report| report.order_index >= view.state.protected_from)
         .and_then(facts)
         .filter(|facts| facts.semi_sync_armed);
-    match waits {
+    match armed_primary {
         Some(end) if facts(replica).is_some_and(|theirs| theirs.received.covers(&end.binlog_pos)) => {
             let why = format!("joins the ack set: it has received everything up to {}", end.binlog_pos);
             propose(

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quorate_model::mariadb::{Admission, HISTORY_DOMAIN, Order, Phase, Progress, ReadFence, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation, NodeId, RouterId};
 
-use super::findings::{Case, Findings, report};
+use super::findings::{AuditInput, Violations, report};
 use super::{rebuilds, safety, seed};
 
-pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
+pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
     let moves = case.plan.changes.iter().filter(|change| {
         matches!(
             change,
@@ -26,7 +26,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
         match change {
             Change::Begin { epoch, cause, evidence } => {
                 begin(case, *epoch, cause, findings);
-                explained(evidence.len(), "Begin", findings);
+                require_evidence(evidence.len(), "Begin", findings);
             }
             Change::Elect { epoch, evidence, .. } => {
                 findings.require(
@@ -39,7 +39,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
                         )
                     },
                 );
-                explained(evidence.len(), "Elect", findings);
+                require_evidence(evidence.len(), "Elect", findings);
                 safety::elect(case, change, findings);
             }
             Change::Open { epoch, evidence, .. } => {
@@ -53,7 +53,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
                         )
                     },
                 );
-                explained(evidence.len(), "Open", findings);
+                require_evidence(evidence.len(), "Open", findings);
                 open(case, findings);
             }
             Change::AckSetChanged { epoch, ack_set, .. } => ack_set_changed(case, *epoch, ack_set, findings),
@@ -63,7 +63,7 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             Change::RebuildBegan {
                 node, incarnation, why, ..
             } => rebuilds::begun(case, node, incarnation, why, findings),
-            Change::RebuildCancelled { node, .. } => rebuilds::called_off(case, node, findings),
+            Change::RebuildCancelled { node, .. } => rebuilds::cancelled(case, node, findings),
             Change::PolicyChanged { .. }
             | Change::FormatRaised { .. }
             | Change::RouterAdmitted { .. }
@@ -76,29 +76,29 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
             | Change::Redis { .. }
             | Change::Seaweedfs { .. }
             | Change::Backup { .. }
-            | Change::Noted { .. } => not_its_own(findings),
+            | Change::Noted { .. } => reject_foreign_change(findings),
         }
     }
 }
 
-fn not_its_own(findings: &mut Findings) {
+fn reject_foreign_change(findings: &mut Violations) {
     findings.require(false, "I20", || {
         "the planner proposes a change outside its authority".to_owned()
     });
 }
 
-fn explained(evidence: usize, what: &str, findings: &mut Findings) {
+fn require_evidence(evidence: usize, what: &str, findings: &mut Violations) {
     findings.require(evidence > 0, "I17", || format!("{what} without evidence"));
 }
 
-fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) {
+fn begin(case: &AuditInput<'_>, epoch: Epoch, cause: &Cause, findings: &mut Violations) {
     let state = case.state;
     findings.require(
         epoch.0 == state.epoch.0 + 1 && state.phase != Phase::Revoking,
         "I1",
         || format!("epoch {epoch} would begin while {} is {:?}", state.epoch, state.phase),
     );
-    findings.require(state.paused.is_none() || came_back(case, cause), "I19", || {
+    findings.require(state.paused.is_none() || primary_recovered(case, cause), "I19", || {
         "an epoch would begin while paused".to_owned()
     });
     let fits = match cause {
@@ -126,7 +126,7 @@ fn begin(case: &Case<'_>, epoch: Epoch, cause: &Cause, findings: &mut Findings) 
 
 /// The only exception to a pause: the primary restarted without a deliberate stop, and has everything that the ack set
 /// received.
-fn came_back(case: &Case<'_>, cause: &Cause) -> bool {
+fn primary_recovered(case: &AuditInput<'_>, cause: &Cause) -> bool {
     let state = case.state;
     let running = |node: &NodeId, incarnation: Option<&Incarnation>| {
         let report = report(case, node).filter(|report| Some(&report.incarnation) == incarnation && report.vouch)?;
@@ -149,7 +149,7 @@ fn came_back(case: &Case<'_>, cause: &Cause) -> bool {
         })
 }
 
-fn open(case: &Case<'_>, findings: &mut Findings) {
+fn open(case: &AuditInput<'_>, findings: &mut Violations) {
     let state = case.state;
     let ready = state
         .primary
@@ -166,12 +166,12 @@ fn open(case: &Case<'_>, findings: &mut Findings) {
         .spec
         .as_ref()
         .is_some_and(|spec| spec.policy.read_fence == ReadFence::Strict);
-    findings.require(!strict || readers_gone(case), "I9", || {
+    findings.require(!strict || reads_are_fenced(case), "I9", || {
         "open while readers of the old primary may be left".to_owned()
     });
 }
 
-fn row_is_held(case: &Case<'_>) -> bool {
+fn row_is_held(case: &AuditInput<'_>) -> bool {
     let state = case.state;
     let row = state
         .primary
@@ -193,7 +193,7 @@ fn row_is_held(case: &Case<'_>) -> bool {
 }
 
 /// The read fence: the old primary is fenced, every router has confirmed the epoch, or the last lease has expired.
-fn readers_gone(case: &Case<'_>) -> bool {
+fn reads_are_fenced(case: &AuditInput<'_>) -> bool {
     let state = case.state;
     let Some(old) = state.deposed.as_ref() else {
         return true;
@@ -221,7 +221,12 @@ fn readers_gone(case: &Case<'_>) -> bool {
     case.now >= last.after(wait)
 }
 
-fn ack_set_changed(case: &Case<'_>, epoch: Epoch, ack_set: &BTreeMap<NodeId, Incarnation>, findings: &mut Findings) {
+fn ack_set_changed(
+    case: &AuditInput<'_>,
+    epoch: Epoch,
+    ack_set: &BTreeMap<NodeId, Incarnation>,
+    findings: &mut Violations,
+) {
     let state = case.state;
     findings.require(
         epoch == state.epoch && matches!(state.phase, Phase::Elected | Phase::Open),
@@ -258,7 +263,7 @@ fn ack_set_changed(case: &Case<'_>, epoch: Epoch, ack_set: &BTreeMap<NodeId, Inc
     }
 }
 
-fn protection(case: &Case<'_>, epoch: Epoch, on: bool, findings: &mut Findings) {
+fn protection(case: &AuditInput<'_>, epoch: Epoch, on: bool, findings: &mut Violations) {
     let state = case.state;
     let fits = epoch == state.epoch && state.phase == Phase::Open && state.ack_set.is_empty() && state.paused.is_none();
     findings.require(fits && state.unprotected == on, "I6", || {
@@ -267,7 +272,7 @@ fn protection(case: &Case<'_>, epoch: Epoch, on: bool, findings: &mut Findings) 
 }
 
 /// The first member of an empty ack set must have every write that was committed unprotected.
-fn first_member(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
+fn first_member(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
     let running = |node: &NodeId| match &report(case, node)?.server {
         ServerState::Running { facts, .. } => Some(facts),
         ServerState::Starting | ServerState::Down { .. } => None,
@@ -286,14 +291,14 @@ fn first_member(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
 }
 
 /// Whether every member's data directory was replaced since it joined.
-pub(super) fn all_replaced(case: &Case<'_>) -> bool {
+pub(super) fn all_replaced(case: &AuditInput<'_>) -> bool {
     let gone = |(node, incarnation): (&NodeId, &Incarnation)| {
         report(case, node).is_some_and(|report| report.incarnation != *incarnation)
     };
     case.state.ack_set.iter().all(gone)
 }
 
-fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>, findings: &mut Findings) {
+fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>, findings: &mut Violations) {
     // The supervisor proposes a removal only after the primary accepts an order without the member. Without that order
     // it would wait forever.
     let order = case
@@ -332,13 +337,13 @@ fn removal(case: &Case<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarnation>,
                 && matches!(&report.server, ServerState::Running { facts, .. } if facts.received.covers(&end.binlog_pos))
         })
     });
-    let alone = rest.is_empty() && case.state.degrades();
-    findings.require(held || alone || all_replaced(case), "I5", || {
+    let is_unprotected = rest.is_empty() && case.state.degrades();
+    findings.require(held || is_unprotected || all_replaced(case), "I5", || {
         format!("{node} would leave the ack set though it may hold the only copy of an acknowledged write")
     });
 }
 
-fn registered(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, findings: &mut Findings) {
+fn registered(case: &AuditInput<'_>, node: &NodeId, incarnation: &Incarnation, findings: &mut Violations) {
     let state = case.state;
     let replaced = state
         .nodes
@@ -352,15 +357,15 @@ fn registered(case: &Case<'_>, node: &NodeId, incarnation: &Incarnation, finding
     });
 }
 
-fn routers_admitted(case: &Case<'_>, routers: &Admission, findings: &mut Findings) {
-    let shut = case
+fn routers_admitted(case: &AuditInput<'_>, routers: &Admission, findings: &mut Violations) {
+    let is_enforced = case
         .state
         .primary
         .as_ref()
         .filter(|_| case.state.phase == Phase::Open)
         .and_then(|primary| report(case, primary))
         .is_some_and(|report| report.admitted.is_within(routers));
-    findings.require(shut || case.state.routers.is_within(routers), "I9", || {
+    findings.require(is_enforced || case.state.routers.is_within(routers), "I9", || {
         format!("only {routers} would be waited for while an agent may admit others")
     });
 }

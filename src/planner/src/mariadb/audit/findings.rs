@@ -14,7 +14,7 @@ pub struct Violation {
 
 /// The plan under audit with its inputs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Case<'a> {
+pub(super) struct AuditInput<'a> {
     pub(super) plan: &'a Plan,
     pub(super) state: &'a State,
     pub(super) seen: &'a Observations,
@@ -23,9 +23,9 @@ pub(super) struct Case<'a> {
 
 /// The violations found so far.
 #[derive(Debug, Default)]
-pub(super) struct Findings(pub(super) Vec<Violation>);
+pub(super) struct Violations(pub(super) Vec<Violation>);
 
-impl Findings {
+impl Violations {
     pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
         if !holds {
             self.0.push(Violation {
@@ -36,6 +36,6 @@ impl Findings {
     }
 }
 
-pub(super) fn report<'a>(case: &Case<'a>, node: &NodeId) -> Option<&'a AgentReport> {
+pub(super) fn report<'a>(case: &AuditInput<'a>, node: &NodeId) -> Option<&'a AgentReport> {
     case.seen.agents.get(node).map(|seen| &seen.value)
 }

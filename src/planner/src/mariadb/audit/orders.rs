@@ -4,10 +4,10 @@ use quorate_model::NodeId;
 use quorate_model::mariadb::{Phase, Progress, Task};
 
 use super::changes::all_replaced;
-use super::findings::{Case, Findings};
+use super::findings::{AuditInput, Violations};
 use super::rebuilds;
 
-pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
+pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
     for (node, order) in &case.plan.orders {
         findings.require(
             order.epoch == case.state.epoch && order.index == case.state.index,
@@ -26,11 +26,11 @@ pub(super) fn check(case: &Case<'_>, findings: &mut Findings) {
     lease_and_routes(case, findings);
 }
 
-fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
+fn task(case: &AuditInput<'_>, node: &NodeId, task: &Task, findings: &mut Violations) {
     let state = case.state;
-    let leads = state.primary.as_ref() == Some(node);
+    let is_primary = state.primary.as_ref() == Some(node);
     match task {
-        Task::Revoke => findings.require(!leads, "I8", || {
+        Task::Revoke => findings.require(!is_primary, "I8", || {
             format!("{node} is the primary and is ordered to revoke")
         }),
         Task::Freeze { .. } => findings.require(
@@ -40,14 +40,14 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
         ),
         Task::Follow { source, .. } => {
             findings.require(
-                !leads && state.primary.as_ref() == Some(source) && source != node,
+                !is_primary && state.primary.as_ref() == Some(source) && source != node,
                 "I8",
                 || format!("{node} is ordered to follow {source}, which is not elected"),
             );
             follow(case, node, findings);
         }
         Task::Promote { ack_set, required, .. } => {
-            findings.require(leads && state.phase == Phase::Elected, "I8", || {
+            findings.require(is_primary && state.phase == Phase::Elected, "I8", || {
                 format!("{node} is ordered to take a role that it was not elected for")
             });
             findings.require(
@@ -60,7 +60,7 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
             });
         }
         Task::Serve { ack_set, routers } => {
-            findings.require(leads && state.phase == Phase::Open, "I8", || {
+            findings.require(is_primary && state.phase == Phase::Open, "I8", || {
                 format!(
                     "{node} is ordered to serve, but epoch {} is not open on it",
                     state.epoch
@@ -86,7 +86,7 @@ fn task(case: &Case<'_>, node: &NodeId, task: &Task, findings: &mut Findings) {
 
 /// Following must not discard the only copy of a write. The node must have no errant transaction, and be fenced or
 /// already a replica.
-fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
+fn follow(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
     let Some(report) = case.seen.agents.get(node).map(|seen| &seen.value) else {
         return;
     };
@@ -101,13 +101,13 @@ fn follow(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
         "I12",
         || format!("{node} has diverged and is ordered to follow"),
     );
-    let harmless = report.fenced >= case.state.epoch || matches!(report.progress, Progress::Following { .. });
-    findings.require(harmless, "I11", || {
+    let is_fenced = report.fenced >= case.state.epoch || matches!(report.progress, Progress::Following { .. });
+    findings.require(is_fenced, "I11", || {
         format!("{node} may still be a primary of a lower epoch and is ordered to follow without the gate")
     });
 }
 
-fn lease_and_routes(case: &Case<'_>, findings: &mut Findings) {
+fn lease_and_routes(case: &AuditInput<'_>, findings: &mut Violations) {
     let state = case.state;
     if let Some((node, epoch)) = &case.plan.lease {
         findings.require(

@@ -6,10 +6,10 @@
 use quorate_model::mariadb::{AgentReport, DoorState, GtidSet, Progress, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};
 
-use super::findings::{Case, Findings, report};
+use super::findings::{AuditInput, Violations, report};
 use super::seed;
 
-pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
+pub(super) fn elect(case: &AuditInput<'_>, change: &Change, findings: &mut Violations) {
     let Change::Elect {
         candidate,
         required,
@@ -37,7 +37,7 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
     findings.require(registered == Some(&report.incarnation), "I4", || {
         format!("{candidate} is elected with a data directory that is not registered")
     });
-    if let Some(acknowledged) = leads_on(case, candidate, report, facts) {
+    if let Some(acknowledged) = aborted_switchover_bound(case, candidate, report, facts) {
         let kept = case
             .state
             .ack_set
@@ -53,9 +53,9 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
         );
         return;
     }
-    let given_up = others_given_up(case, candidate, facts);
+    let loss_accepted = others_declared_lost(case, candidate, facts);
     findings.require(
-        (given_up || facts.received.covers(&case.state.required)) && facts.received.covers(required),
+        (loss_accepted || facts.received.covers(&case.state.required)) && facts.received.covers(required),
         "I14",
         || format!("{candidate} does not hold what is required of the epoch"),
     );
@@ -68,23 +68,23 @@ pub(super) fn elect(case: &Case<'_>, change: &Change, findings: &mut Findings) {
     let safe = ack_set_revoked(case, candidate, report, facts)
         || old_primary_dead(case, report, facts)
         || old_primary_frozen(case, candidate, facts)
-        || nobody_wrote(case, report)
+        || cluster_is_pristine(case, report)
         || seed::justifies_election(case, candidate)
-        || given_up;
+        || loss_accepted;
     findings.require(safe, "I4", || {
         format!("nothing proves that {candidate} holds every acknowledged write")
     });
 }
 
 /// An operator declared lost every node without a final position, and no other node has more than the candidate.
-fn others_given_up(case: &Case<'_>, candidate: &NodeId, facts: &ServerFacts) -> bool {
+fn others_declared_lost(case: &AuditInput<'_>, candidate: &NodeId, facts: &ServerFacts) -> bool {
     let state = case.state;
     let consent = |node: &NodeId| state.rebuilds.get(node).is_some_and(|rebuild| rebuild.accept_loss);
     let has_no_more = |node: &NodeId| {
         let report = report(case, node).filter(|report| is_revoked(case, report));
         report.and_then(running).is_some_and(|theirs| {
-            let strayed = !state.timeline.errant(&theirs.received).is_empty();
-            strayed || facts.received.covers(&theirs.received)
+            let is_errant = !state.timeline.errant(&theirs.received).is_empty();
+            is_errant || facts.received.covers(&theirs.received)
         })
     };
     let mut nodes = state.spec.iter().flat_map(|spec| spec.nodes.keys());
@@ -98,7 +98,7 @@ fn running(report: &AgentReport) -> Option<&ServerFacts> {
     }
 }
 
-fn is_revoked(case: &Case<'_>, report: &AgentReport) -> bool {
+fn is_revoked(case: &AuditInput<'_>, report: &AgentReport) -> bool {
     report.promised == case.state.epoch
         && report.progress
             == (Progress::Revoked {
@@ -107,7 +107,7 @@ fn is_revoked(case: &Case<'_>, report: &AgentReport) -> bool {
 }
 
 /// Every member of the old ack set is revoked, vouches for its relay log, and has received no more than the candidate.
-fn ack_set_revoked(case: &Case<'_>, candidate: &NodeId, own: &AgentReport, facts: &ServerFacts) -> bool {
+fn ack_set_revoked(case: &AuditInput<'_>, candidate: &NodeId, own: &AgentReport, facts: &ServerFacts) -> bool {
     let members = &case.state.ack_set;
     let every = members.iter().all(|(node, incarnation)| {
         report(case, node).is_some_and(|report| {
@@ -115,8 +115,8 @@ fn ack_set_revoked(case: &Case<'_>, candidate: &NodeId, own: &AgentReport, facts
                 && report.incarnation == *incarnation
                 && report.vouch
                 && running(report).is_some_and(|theirs| {
-                    let strayed = !case.state.timeline.errant(&theirs.received).is_empty();
-                    strayed || facts.received.covers(&theirs.received)
+                    let is_errant = !case.state.timeline.errant(&theirs.received).is_empty();
+                    is_errant || facts.received.covers(&theirs.received)
                 })
         })
     });
@@ -124,7 +124,7 @@ fn ack_set_revoked(case: &Case<'_>, candidate: &NodeId, own: &AgentReport, facts
     !members.is_empty() && every && (is_revoked(case, own) || members.contains_key(candidate))
 }
 
-fn old_primary_dead(case: &Case<'_>, own: &AgentReport, facts: &ServerFacts) -> bool {
+fn old_primary_dead(case: &AuditInput<'_>, own: &AgentReport, facts: &ServerFacts) -> bool {
     let Some(old) = case.state.deposed.as_ref().and_then(|old| report(case, old)) else {
         return false;
     };
@@ -146,7 +146,7 @@ fn old_primary_dead(case: &Case<'_>, own: &AgentReport, facts: &ServerFacts) -> 
     gone && same && whole && is_revoked(case, own)
 }
 
-fn old_primary_frozen(case: &Case<'_>, candidate: &NodeId, facts: &ServerFacts) -> bool {
+fn old_primary_frozen(case: &AuditInput<'_>, candidate: &NodeId, facts: &ServerFacts) -> bool {
     let planned = case
         .state
         .operation
@@ -169,7 +169,7 @@ fn old_primary_frozen(case: &Case<'_>, candidate: &NodeId, facts: &ServerFacts) 
     planned && position.is_some_and(|position| facts.received.covers(position))
 }
 
-fn nobody_wrote(case: &Case<'_>, own: &AgentReport) -> bool {
+fn cluster_is_pristine(case: &AuditInput<'_>, own: &AgentReport) -> bool {
     let first = case.state.timeline.terms().is_empty() && case.state.ack_set.is_empty();
     let touched = case
         .state
@@ -183,8 +183,8 @@ fn nobody_wrote(case: &Case<'_>, own: &AgentReport) -> bool {
 
 /// For the old primary of an aborted switchover that never left its role: a position that covers all its acknowledged
 /// writes.
-fn leads_on<'a>(
-    case: &Case<'_>,
+fn aborted_switchover_bound<'a>(
+    case: &AuditInput<'_>,
     candidate: &NodeId,
     report: &'a AgentReport,
     facts: &'a ServerFacts,
@@ -200,13 +200,13 @@ fn leads_on<'a>(
     match &report.progress {
         Progress::Frozen { epoch, position } if *epoch == case.state.epoch => Some(position),
         Progress::Stuck { epoch, .. } if *epoch == case.state.epoch => {
-            let shut = !matches!(report.door, DoorState::Open { .. });
-            let elsewhere = case.state.ack_set.keys().any(|member| {
+            let is_closed_to_clients = !matches!(report.door, DoorState::Open { .. });
+            let is_replicated = case.state.ack_set.keys().any(|member| {
                 self::report(case, member)
                     .and_then(running)
                     .is_some_and(|theirs| theirs.received.covers(&facts.binlog_pos))
             });
-            (facts.semi_sync_armed && shut && elsewhere).then_some(&facts.binlog_pos)
+            (facts.semi_sync_armed && is_closed_to_clients && is_replicated).then_some(&facts.binlog_pos)
         }
         _ => None,
     }

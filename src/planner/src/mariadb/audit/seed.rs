@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 use quorate_model::mariadb::{Gtid, ServerState};
 use quorate_model::{Epoch, NodeId};
 
-use super::findings::{Case, Findings, report};
+use super::findings::{AuditInput, Violations, report};
 
-pub(super) fn held_by(case: &Case<'_>, node: &NodeId) -> Option<Gtid> {
+pub(super) fn held_by(case: &AuditInput<'_>, node: &NodeId) -> Option<Gtid> {
     match &report(case, node)?.server {
         ServerState::Running { facts, .. } => facts.binlog_state.only_seed(),
         ServerState::Down { .. } | ServerState::Starting => None,
     }
 }
 
-fn declared<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeId> {
+fn declared<'a>(case: &'a AuditInput<'_>) -> impl Iterator<Item = &'a NodeId> {
     case.state.spec.iter().flat_map(|spec| spec.nodes.keys())
 }
 
-fn count(case: &Case<'_>) -> usize {
+fn count(case: &AuditInput<'_>) -> usize {
     declared(case)
         .filter_map(|node| held_by(case, node))
         .collect::<BTreeSet<_>>()
@@ -26,7 +26,7 @@ fn count(case: &Case<'_>) -> usize {
 }
 
 /// The first epoch needs equal data on all nodes: none, or one seed.
-pub(super) fn bootstrap(case: &Case<'_>, findings: &mut Findings) {
+pub(super) fn bootstrap(case: &AuditInput<'_>, findings: &mut Violations) {
     for node in declared(case) {
         let unused = report(case, node).filter(|report| report.promised == Epoch::ZERO);
         let is_ready = unused.is_some_and(|report| match count(case) {
@@ -41,7 +41,7 @@ pub(super) fn bootstrap(case: &Case<'_>, findings: &mut Findings) {
 }
 
 /// Before the first epoch, only an empty directory is replaced.
-pub(super) fn copy(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
+pub(super) fn copy(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
     let is_empty = report(case, node).is_some_and(|report| report.pristine);
     findings.require(is_empty && count(case) == 1, "I12", || {
         format!("{node} would be rebuilt before the first epoch, but it is not empty or there is no single seed")
@@ -49,7 +49,7 @@ pub(super) fn copy(case: &Case<'_>, node: &NodeId, findings: &mut Findings) {
 }
 
 /// Whether this is the first election, and no running node holds anything but the candidate's seed.
-pub(super) fn justifies_election(case: &Case<'_>, candidate: &NodeId) -> bool {
+pub(super) fn justifies_election(case: &AuditInput<'_>, candidate: &NodeId) -> bool {
     let seed = held_by(case, candidate);
     let mut with_data = declared(case).filter(|node| {
         report(case, node)

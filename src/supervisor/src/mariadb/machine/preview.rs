@@ -77,7 +77,7 @@ impl Machine {
             node: node.clone(),
             bytes: self.data_bytes(&loss.leader),
             from: loss.leader,
-            lost: Some(loss.known),
+            lost: Some(loss.known_lost),
         })
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::redis::{Admission, Examination, NodeId, Policy, Sight, Sights, Step, View};
 use quorate_planner::redis::{
-    answers, dismiss, follow, invite, is_still_there, outsider, rebalance, replaced_by, vacate,
+    follow, is_at_address, non_member_keys, plan_join, plan_removal, reachable_views, rebalance, replaced_by, vacate,
 };
 use quorate_redis::AskError;
 
@@ -34,7 +34,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Ex
     session.seeds.insert(address.clone());
     let (mut sights, _) = session.check(Policy::Store).await?;
     if new.erase.as_ref() == Some(&server_at(&sights, address)?.id) {
-        let keys = outsider(&sights, address).map_err(OperationError::refused)?;
+        let keys = non_member_keys(&sights, address).map_err(OperationError::refused)?;
         session.checkpoint().await?;
         session.client.peer(address).await?.empty().await?;
         session
@@ -43,9 +43,9 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Ex
         (sights, _) = session.check(Policy::Store).await?;
     }
     let server = server_at(&sights, address)?;
-    let has_joined = session.is_resumed() && outsider(&sights, address).is_err();
+    let has_joined = session.is_resumed() && non_member_keys(&sights, address).is_err();
     if !has_joined {
-        let mut steps = invite(&sights, address).map_err(OperationError::refused)?;
+        let mut steps = plan_join(&sights, address).map_err(OperationError::refused)?;
         // Last, so that a server that has joined needs none of the other steps.
         steps.sort_by_key(|step| matches!(step, Step::Meet { .. }));
         Box::pin(copy_users(session, address, &sights)).await;
@@ -66,7 +66,7 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Ex
 /// Whether slots must be migrated before `node` leaves. A dead node has nothing that could move.
 pub(super) fn needs_vacating(sights: &Sights, node: &NodeId) -> bool {
     vacate(sights, node).map_or_else(
-        |_| answers(sights).any(|view| view.id == *node),
+        |_| reachable_views(sights).any(|view| view.id == *node),
         |shifts| !shifts.is_empty(),
     )
 }
@@ -98,14 +98,14 @@ pub(super) async fn remove(
         let remedy = format!("run `quorate redis remove {successor}`, then repeat this command");
         return Err(OperationError::new(ErrorKind::Refused, what, remedy));
     }
-    let steps = dismiss(&sights, node).map_err(OperationError::refused)?;
+    let steps = plan_removal(&sights, node).map_err(OperationError::refused)?;
     if let Some(warning) = last_replica_warning(&found, node) {
         session.host.warn(warning);
     }
     session.execute(&steps, &sights).await?;
     session
         .seeds
-        .retain(|address| sights.get(address).is_none_or(|sight| !is_still_there(node, sight)));
+        .retain(|address| sights.get(address).is_none_or(|sight| !is_at_address(node, sight)));
     let name = quorate_model::redis::name_of(&found.members.unwrap_or_default(), node);
     session
         .host

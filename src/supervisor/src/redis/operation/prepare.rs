@@ -11,7 +11,7 @@ use quorate_dns::Freshness;
 use quorate_model::redis::{
     Admission, Examination, Members, NodeId, Policy, Shift, Sights, SlotSet, Step, Task, name_of,
 };
-use quorate_planner::redis::{self as planner, Wanted, answers};
+use quorate_planner::redis::{self as planner, SlotSelection, reachable_views};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -168,9 +168,9 @@ impl Snapshot<'_> {
         let invalid = |what: String| OperationError::new(ErrorKind::Invalid, what, remedy);
         let wanted = match (&request.range, request.slots) {
             (Some(range), None) if request.from.is_empty() => {
-                Wanted::Slots(range.parse::<SlotSet>().map_err(|error| invalid(error.to_string()))?)
+                SlotSelection::Slots(range.parse::<SlotSet>().map_err(|error| invalid(error.to_string()))?)
             }
-            (None, Some(number)) => Wanted::Number(number, self.nodes(&request.from).await?),
+            (None, Some(number)) => SlotSelection::Number(number, self.nodes(&request.from).await?),
             _ => {
                 return Err(invalid(
                     "the request does not specify which slots to migrate".to_owned(),
@@ -201,7 +201,7 @@ impl Snapshot<'_> {
             weights.insert(self.node(name).await?, *weight);
         }
         let shifts = planner::rebalance(&self.sights, &weights).map_err(OperationError::refused)?;
-        let masters = answers(&self.sights)
+        let masters = reachable_views(&self.sights)
             .filter(|view| view.master().is_none())
             .map(|view| view.id.clone())
             .collect();
@@ -221,13 +221,13 @@ impl Snapshot<'_> {
         let node = &server_at(&self.sights, &address)?.id;
         let (mut sights, mut loss) = (self.sights.clone(), None);
         if request.delete_its_data {
-            let keys = planner::outsider(&sights, &address).map_err(OperationError::refused)?;
+            let keys = planner::non_member_keys(&sights, &address).map_err(OperationError::refused)?;
             loss = Some(format!(
                 "{address} loses its {keys} keys, and then joins as an empty server does"
             ));
             sights = planner::emptied(&sights, &address);
         }
-        let mut steps = planner::invite(&sights, &address).map_err(OperationError::refused)?;
+        let mut steps = planner::plan_join(&sights, &address).map_err(OperationError::refused)?;
         if !request.master {
             steps.push(planner::follow(&sights, node, replica_of.as_ref()).map_err(OperationError::refused)?);
         }
@@ -254,7 +254,7 @@ impl Snapshot<'_> {
     async fn remove(&self, request: &RedisRemoveRequest) -> Result<Preview, OperationError> {
         let node = self.node(&request.node).await?;
         if !needs_vacating(&self.sights, &node) {
-            let steps = planner::dismiss(&self.sights, &node).map_err(OperationError::refused)?;
+            let steps = planner::plan_removal(&self.sights, &node).map_err(OperationError::refused)?;
             let warning = last_replica_warning(&self.found, &node);
             let mut preview = self.steps(
                 Task::Remove {

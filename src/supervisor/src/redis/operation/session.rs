@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use quorate_api::chain;
 use quorate_model::redis::{Eligibility, Examination, Policy, Sights, Step};
-use quorate_planner::redis::{Offsets, answers, examine_declared, respect_maintenance};
+use quorate_planner::redis::{Offsets, examine_declared, reachable_views, respect_maintenance};
 use quorate_redis::Client;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -97,7 +97,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn examine(&self, mut sights: Sights, policy: Policy) -> Result<(Sights, Examination), OperationError> {
-        if answers(&sights).next().is_none() {
+        if reachable_views(&sights).next().is_none() {
             let errors: Vec<String> = sights
                 .iter()
                 .map(|(address, sight)| format!("{address}: {sight}"))

@@ -18,16 +18,16 @@ use quorate_model::{Moment, Opinion, UnixMillis};
 
 use super::coverage::allocations;
 use super::locations::StaleLocations;
-use super::withheld::{are_few, withheld};
+use super::withheld::{is_minority, withheld};
 
 /// A server that hangs for longer counts as lost.
 const LOST_AFTER: Duration = Duration::from_millis(1500);
 /// Agents close their connections to a hung server after about this time.
-const HOPELESS_AFTER: Duration = Duration::from_secs(8);
+const ABORT_AFTER: Duration = Duration::from_secs(8);
 /// A silent server that the masters still list after this time is hung. They drop a dead one sooner.
 const HANGS_AFTER: Duration = Duration::from_secs(4);
 /// Writes that a hung server has delayed resume within this time after it was last listed.
-const HELD_UP: Duration = Duration::from_secs(30);
+const DELAYED_WRITES_WINDOW: Duration = Duration::from_secs(30);
 /// A new volume appears in a poll within this time.
 const SHOWN_WITHIN: Duration = Duration::from_secs(10);
 /// The most volumes that are created between two rounds of pings.
@@ -35,7 +35,7 @@ const ALLOCATIONS_MAX: usize = 16;
 
 /// One supervisor's state of the failure detector.
 #[derive(Debug, Clone, Default)]
-pub struct Silence {
+pub struct HangDetector {
     /// Servers that have missed the last ping.
     missed: BTreeSet<String>,
     /// Servers that have also missed a second ping and the masters' pings, and since when.
@@ -51,7 +51,7 @@ pub struct Silence {
     allocated: BTreeMap<(String, Placement), Moment>,
 }
 
-impl Silence {
+impl HangDetector {
     /// The servers that the masters should ping, at the same time as this supervisor's next ping.
     #[must_use]
     pub fn suspects(&self) -> Vec<String> {
@@ -75,7 +75,7 @@ impl Silence {
 
     /// Records the current locations of the copies.
     pub fn observe(&mut self, topology: &Topology, now: Moment) {
-        let hangs = self.hung.is_some_and(|then| now.since(then) < HELD_UP);
+        let hangs = self.hung.is_some_and(|then| now.since(then) < DELAYED_WRITES_WINDOW);
         self.stale.observe(topology, hangs, now);
     }
 
@@ -131,7 +131,7 @@ impl Silence {
 
     /// This supervisor's vote, which is sent to the others.
     #[must_use]
-    pub fn opinion(&self) -> Vec<Fence> {
+    pub fn vote(&self) -> Vec<Fence> {
         self.missed.iter().cloned().map(|server| Fence { server }).collect()
     }
 
@@ -153,8 +153,8 @@ impl Silence {
     /// Servers whose running repairs are aborted. The timeout is long because a copy must then start over, and its own
     /// load may be delaying the pings.
     #[must_use]
-    pub fn hopeless(&self, now: Moment) -> BTreeSet<String> {
-        self.silent_for(HOPELESS_AFTER, now)
+    pub fn abort_targets(&self, now: Moment) -> BTreeSet<String> {
+        self.silent_for(ABORT_AFTER, now)
     }
 
     fn silent_for(&self, time: Duration, now: Moment) -> BTreeSet<String> {
@@ -168,7 +168,7 @@ impl Silence {
     }
 
     /// Records an attempted step, after which the volume's copies may be on different servers.
-    pub fn tried(&mut self, step: &Step, now: Moment) {
+    pub fn step_attempted(&mut self, step: &Step, now: Moment) {
         match step {
             Step::Copy { volume, .. } | Step::Raise { volume, .. } => self.stale.add(*volume, now),
             Step::Reconcile { .. } | Step::PutAside { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
@@ -183,23 +183,23 @@ impl Silence {
 
     /// Whether the masters still list a fenced server, unless more than half of all servers are fenced.
     #[must_use]
-    pub fn misleads(&self, topology: &Topology) -> bool {
-        self.fenced.iter().any(|server| topology.servers.contains_key(server)) && are_few(topology, &self.fenced)
+    pub fn is_fenced_server_listed(&self, topology: &Topology) -> bool {
+        self.fenced.iter().any(|server| topology.servers.contains_key(server)) && is_minority(topology, &self.fenced)
     }
 
     /// The volumes to create now, for buckets that a fence leaves without a writable one
     /// (docs/decisions/seaweedfs-hangs.md). Each is returned once.
     pub fn allocate(&mut self, topology: &Topology, policies: &Policies, now: Moment) -> Vec<Allocation> {
         self.allocated.retain(|_, then| now.since(*then) < SHOWN_WITHIN);
-        if !self.misleads(topology) {
+        if !self.is_fenced_server_listed(topology) {
             return Vec::new();
         }
         let fenced = self.fenced.iter().filter_map(|server| topology.servers.get(server));
         let reserved = fenced.map(|server| server.volumes.len() as u64).sum();
-        let (lost, mut living) = (self.lost(now), topology.clone());
-        living.servers.retain(|server, _| !lost.contains(server));
+        let (lost, mut responsive) = (self.lost(now), topology.clone());
+        responsive.servers.retain(|server, _| !lost.contains(server));
         let unusable = (&(&self.fenced | &self.exhausted), &self.stale.volumes(now));
-        let mut due = allocations(&living, policies, unusable, reserved);
+        let mut due = allocations(&responsive, policies, unusable, reserved);
         let key = |it: &Allocation| (it.collection.clone(), it.placement);
         due.retain(|it| !self.allocated.contains_key(&key(it)));
         due.truncate(ALLOCATIONS_MAX);

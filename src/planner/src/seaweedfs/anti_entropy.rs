@@ -19,16 +19,16 @@ use super::irregular::Irregular;
 use super::volumes_have;
 
 /// How long volume servers cache the locations of copies, plus a margin.
-const REMEMBERED: Duration = Duration::from_secs(610);
+const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
 /// How long the counters of recently moved copies may differ. Servers report them every five seconds at different
 /// times, so they always differ slightly during writes.
-const TOLD: Duration = Duration::from_secs(10);
+const MISMATCH_TIMEOUT_AFTER_MOVE: Duration = Duration::from_secs(10);
 /// The same for a volume whose copies have not moved recently.
-const RARELY: Duration = Duration::from_hours(1);
+const MISMATCH_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Tracks which servers' copies are known to have the same objects.
 #[derive(Debug, Clone, Default)]
-pub struct Compared {
+pub struct AntiEntropyState {
     groups: VolumeMap<Vec<Group>>,
 }
 
@@ -38,29 +38,29 @@ pub struct Compared {
 struct Group {
     servers: BTreeSet<String>,
     /// Whether they also have everything that was acknowledged earlier.
-    whole: bool,
+    is_complete: bool,
     /// When a copy of the volume was last added or removed.
     moved: Moment,
     /// Whether they were compared after all cached locations from before that move had expired.
     settled: bool,
     /// Since when their servers have reported different counters.
-    unlike: Option<Moment>,
+    mismatch: Option<Moment>,
     /// Their counters at the last comparison. These are differences that no repair removes, such as a deletion that one
     /// copy missed.
-    told: Vec<Numbers>,
+    compared_counters: Vec<Counters>,
 }
 
 /// The size and write counters that a server reports for a copy.
-type Numbers = (u64, Written);
+type Counters = (u64, Written);
 
-impl Compared {
+impl AntiEntropyState {
     /// Updates the groups from `topology`, and returns comparisons for the copies that are not known to be equal.
     pub fn due(&mut self, topology: &Topology, now: Moment) -> Vec<Step> {
         let volumes = topology.volumes();
-        let away = |server: &String| !topology.servers.contains_key(server);
+        let is_down = |server: &String| !topology.servers.contains_key(server);
         // A volume that is gone although one of its servers is up was deleted.
         self.groups.retain(|id, groups| {
-            topology.volume(*id).is_some() || groups.iter().flat_map(|group| &group.servers).all(away)
+            topology.volume(*id).is_some() || groups.iter().flat_map(|group| &group.servers).all(is_down)
         });
         volumes
             .into_iter()
@@ -71,20 +71,24 @@ impl Compared {
     /// Low-priority comparisons of copies that should be equal: their counters have differed for a while, or the
     /// location caches have expired since they moved.
     #[must_use]
-    pub fn doubtful(&self, topology: &Topology, now: Moment) -> Vec<Step> {
-        let is_doubtful = |group: &&Group| {
-            let recent = now.since(group.moved) < REMEMBERED;
-            let patience = if recent { TOLD } else { RARELY };
-            let differs = group.unlike.is_some_and(|since| now.since(since) >= patience);
-            group.whole && (differs || !recent && !group.settled)
+    pub fn routine_comparisons(&self, topology: &Topology, now: Moment) -> Vec<Step> {
+        let needs_comparison = |group: &&Group| {
+            let recent = now.since(group.moved) < LOCATION_CACHE_TTL;
+            let timeout = if recent {
+                MISMATCH_TIMEOUT_AFTER_MOVE
+            } else {
+                MISMATCH_TIMEOUT
+            };
+            let differs = group.mismatch.is_some_and(|since| now.since(since) >= timeout);
+            group.is_complete && (differs || !recent && !group.settled)
         };
         let groups = self.groups.iter();
-        let found = groups.filter_map(|(volume, groups)| Some((*volume, groups.iter().find(is_doubtful)?)));
+        let found = groups.filter_map(|(volume, groups)| Some((*volume, groups.iter().find(needs_comparison)?)));
         let mut found: Vec<_> = found.collect();
         // Skip groups with a member that is currently down.
         found.retain(|(volume, group)| topology.copies(*volume).map(|(server, _, _)| server).eq(&group.servers));
-        found.retain(|(volume, _)| !is_left_alone(topology, *volume));
-        found.sort_by_key(|(_, group)| group.unlike);
+        found.retain(|(volume, _)| !is_unrepairable(topology, *volume));
+        found.sort_by_key(|(_, group)| group.mismatch);
         let steps = found.into_iter().map(|(volume, group)| Step::Reconcile {
             volume,
             holders: group.servers.iter().cloned().collect(),
@@ -97,54 +101,56 @@ impl Compared {
         let (_, _, first) = copies.first()?;
         // A volume with the wrong number of copies takes no writes. Quarantining a surplus copy compares the copies
         // too.
-        if copies.len() != first.placement.copies() || is_left_alone(topology, volume) {
+        if copies.len() != first.placement.copies() || is_unrepairable(topology, volume) {
             return None;
         }
         let servers: BTreeSet<String> = copies.iter().map(|(address, _, _)| (*address).clone()).collect();
         let holders = servers.iter().cloned().collect();
         let is_new = !self.groups.contains_key(&volume);
         let groups = self.groups.get_or_insert_with(volume, Vec::new);
-        let alike = looks_alike(&copies);
-        let whole = match groups.iter_mut().find(|group| servers.is_subset(&group.servers)) {
+        let is_equal = counters_match(&copies);
+        let is_complete = match groups.iter_mut().find(|group| servers.is_subset(&group.servers)) {
             Some(group) => {
                 // The servers that left the group miss all further writes.
                 if group.servers != servers {
                     (group.servers, group.moved, group.settled) = (servers, now, false);
                 }
-                let alike = alike || numbers(&copies) == group.told;
-                group.unlike = (!alike).then(|| group.unlike.unwrap_or(now));
-                group.whole
+                let is_equal = is_equal || counters(&copies) == group.compared_counters;
+                group.mismatch = (!is_equal).then(|| group.mismatch.unwrap_or(now));
+                group.is_complete
             }
             None => {
-                let whole = copies.len() == 1 || is_new && alike;
+                let is_complete = copies.len() == 1 || is_new && is_equal;
                 // The other groups miss all further writes. Only the supervisor that created a new copy knows its
                 // source.
-                groups.iter_mut().for_each(|other| other.whole &= copies.len() == 1);
+                groups
+                    .iter_mut()
+                    .for_each(|other| other.is_complete &= copies.len() == 1);
                 groups.push(Group {
                     settled: is_new,
-                    ..Group::new(servers, whole, now)
+                    ..Group::new(servers, is_complete, now)
                 });
-                whole
+                is_complete
             }
         };
-        (!whole).then_some(Step::Reconcile { volume, holders })
+        (!is_complete).then_some(Step::Reconcile { volume, holders })
     }
 
     /// Makes the comparison of all copies due whose servers report different numbers.
     pub(super) fn expedite(&mut self) {
         for group in self.groups.values_mut().flatten() {
-            group.whole &= group.unlike.is_none();
+            group.is_complete &= group.mismatch.is_none();
         }
     }
 
     /// The servers whose copies may have objects that currently exist nowhere else.
-    pub(super) fn valued(&self, volume: VolumeId) -> BTreeSet<&String> {
+    pub(super) fn protected_servers(&self, volume: VolumeId) -> BTreeSet<&String> {
         let groups = self.groups.get(&volume).into_iter().flatten();
         groups.flat_map(|group| &group.servers).collect()
     }
 
     /// Records a completed step. `topology` is the one from when the step began.
-    pub fn note(&mut self, step: &Step, topology: &Topology, now: Moment) {
+    pub fn record(&mut self, step: &Step, topology: &Topology, now: Moment) {
         let volume = step.volume();
         let groups = self.groups.get_or_insert_with(volume, Vec::new);
         let has_it = |server: &String| {
@@ -166,11 +172,11 @@ impl Compared {
                 let known = groups.iter().filter(|group| group.servers == servers);
                 let moved = known.map(|group| group.moved).max().unwrap_or(now);
                 groups.retain(|group| group.servers.is_disjoint(&servers));
-                let told = topology.copies(volume).collect::<Vec<_>>();
+                let compared_counters = topology.copies(volume).collect::<Vec<_>>();
                 let group = Group::new(servers, true, moved);
                 groups.push(Group {
-                    told: numbers(&told),
-                    settled: now.since(moved) >= REMEMBERED,
+                    compared_counters: counters(&compared_counters),
+                    settled: now.since(moved) >= LOCATION_CACHE_TTL,
                     ..group
                 });
             }
@@ -184,50 +190,50 @@ impl Compared {
 }
 
 impl Group {
-    const fn new(servers: BTreeSet<String>, whole: bool, moved: Moment) -> Self {
+    const fn new(servers: BTreeSet<String>, is_complete: bool, moved: Moment) -> Self {
         Self {
             servers,
-            whole,
+            is_complete,
             moved,
             settled: false,
-            unlike: None,
-            told: Vec::new(),
+            mismatch: None,
+            compared_counters: Vec::new(),
         }
     }
 }
 
-fn numbers(copies: &[(&String, &VolumeServer, &Volume)]) -> Vec<Numbers> {
+fn counters(copies: &[(&String, &VolumeServer, &Volume)]) -> Vec<Counters> {
     let copies = copies.iter();
     copies.map(|(_, _, volume)| (volume.size, volume.written)).collect()
 }
 
 /// Whether the copies have equal counters. Copies that receive no writes do, until one of them is compacted.
-fn looks_alike(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
-    let numbers = numbers(copies);
+fn counters_match(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
+    let numbers = counters(copies);
     numbers.windows(2).all(|pair| pair.first() == pair.last())
 }
 
 /// The finding for volumes whose copies differ. Each step comes with the number of missing objects.
 #[must_use]
-pub fn differ(unlike: Vec<(Step, usize)>) -> Option<Trouble> {
-    let objects: usize = unlike.iter().map(|(_, objects)| objects).sum();
+pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<Trouble> {
+    let objects: usize = mismatch.iter().map(|(_, objects)| objects).sum();
     (objects > 0).then(|| Trouble {
 finding: Finding::new(
 "volumes.differ",
 Severity::Critical,
 format!(
             "{} copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",
-            volumes_have(unlike.len())
+            volumes_have(mismatch.len())
         ),
 String::new(),
 ),
-steps: unlike.into_iter().map(|(step, _)| step).collect(),
+steps: mismatch.into_iter().map(|(step, _)| step).collect(),
 })
 }
 
 /// Whether repairs must skip a volume: merging its copies would mix two buckets' objects, or modify a volume that is
 /// being erasure-coded.
-pub(super) fn is_left_alone(topology: &Topology, volume: VolumeId) -> bool {
+pub(super) fn is_unrepairable(topology: &Topology, volume: VolumeId) -> bool {
     matches!(
         Irregular::of(topology, volume),
         Some(Irregular::Duplicate | Irregular::Encoded)

@@ -10,7 +10,7 @@ use quorate_model::mariadb::Evidence;
 use super::view::{View, facts, ms};
 
 /// Returns the evidence that the last primary may reopen, or why it may not.
-pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
+pub(crate) fn check_recovered(view: &View<'_>) -> Result<Vec<Evidence>, String> {
     let Some(primary) = view.state.primary.as_ref() else {
         return Err("an election is in progress".to_owned());
     };
@@ -56,7 +56,7 @@ pub(crate) fn returned(view: &View<'_>) -> Result<Vec<Evidence>, String> {
 }
 
 /// The only node that may be elected, if the epoch began during a pause that is still in force.
-pub(crate) fn only<'a>(view: &View<'a>) -> Option<&'a NodeId> {
+pub(crate) fn sole_candidate_in_pause<'a>(view: &View<'a>) -> Option<&'a NodeId> {
     let operation = view.state.operation.as_ref()?;
     let last = view.state.timeline.terms().last()?;
     (operation.in_pause && view.state.paused.is_some()).then_some(&last.node)

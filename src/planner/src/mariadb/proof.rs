@@ -7,8 +7,8 @@ use super::view::{View, facts, ms, revoked};
 
 /// A proof that a node that covers all `floors` may be elected.
 #[derive(Debug, Clone)]
-pub(crate) struct Ground {
-    pub(crate) kind: Kind,
+pub(crate) struct SafetyProof {
+    pub(crate) kind: ProofKind,
     /// The positions that the candidate must cover, each with the node that reported it.
     pub(crate) floors: Vec<(NodeId, GtidSet)>,
     pub(crate) evidence: Vec<Evidence>,
@@ -16,19 +16,19 @@ pub(crate) struct Ground {
 
 /// The kinds of proof, as described in the `safe` module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ProofKind {
     Revoked,
     Dead,
     Frozen,
-    GivenUp,
+    LossAccepted,
     Pristine,
     Seeded,
 }
 
 /// The proofs that hold now, and the conditions that the others still lack.
 #[derive(Debug, Default)]
-pub(crate) struct Grounds {
-    pub(crate) holding: Vec<Ground>,
+pub(crate) struct SafetyProofs {
+    pub(crate) holding: Vec<SafetyProof>,
     pub(crate) missing: Vec<String>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
             "{member}, which may hold acknowledged writes and has not reported yet"
         ));
     };
-    let heard = format!("last report {} ago", ms(view.silence(member)));
+    let report_age = format!("last report {} ago", ms(view.silence(member)));
     if view.state.ack_set.get(member) != Some(&report.incarnation) {
         return Err(format!(
             "an operator: {member} may have held acknowledged writes, but its data directory was replaced"
@@ -53,15 +53,15 @@ pub(crate) fn member_position<'a>(view: &View<'a>, member: &NodeId) -> Result<&'
             (ServerState::Running { .. }, _) => "has not confirmed yet".to_owned(),
         };
         return Err(format!(
-            "{member}, which must be revoked for epoch {epoch} and {state} ({heard})"
+            "{member}, which must be revoked for epoch {epoch} and {state} ({report_age})"
         ));
     }
     if !report.vouch {
         return Err(format!(
-            "{member}, which cannot confirm its received position ({heard})"
+            "{member}, which cannot confirm its received position ({report_age})"
         ));
     }
     facts(report).map(|facts| &facts.received).ok_or_else(|| {
-        format!("{member} is revoked, but its server does not run, so its position is not known ({heard})")
+        format!("{member} is revoked, but its server does not run, so its position is not known ({report_age})")
     })
 }

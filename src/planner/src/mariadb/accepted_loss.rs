@@ -7,23 +7,23 @@
 use quorate_model::NodeId;
 use quorate_model::mariadb::{Evidence, GtidSet, Rebuild};
 
-use super::ground::{Ground, Grounds, Kind, member_position};
+use super::proof::{ProofKind, SafetyProof, SafetyProofs, member_position};
+use super::remediation::{accept_loss_advice, loss_consent};
 use super::view::{View, facts, ms, revoked};
-use super::way_out::{consent, remedy};
 
 /// Adds the proof if an operator accepted data loss and all nodes are accounted for; otherwise records the nodes still
 /// missing.
-pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
+pub(crate) fn prove_with_accepted_loss(view: &View<'_>, proofs: &mut SafetyProofs) {
     if !view.state.accepts_loss() {
         return;
     }
     let (mut floors, mut evidence, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     for node in view.spec.nodes.keys() {
-        let consent = consent(view, node);
+        let consent = loss_consent(view, node);
         match position(view, node) {
             // Its reported position is still valid, but that data is lost with the node.
             Ok(_) if consent.is_some() && view.fresh(node).is_none() => {
-                evidence.extend(consent.map(|it| told(node, it)));
+                evidence.extend(consent.map(|it| consent_evidence(node, it)));
             }
             Ok(received) if !view.state.timeline.errant(received).is_empty() => {}
             Ok(received) => {
@@ -31,23 +31,23 @@ pub(crate) fn given_up(view: &View<'_>, grounds: &mut Grounds) {
                 floors.push((node.clone(), received.clone()));
             }
             Err(why) => match consent {
-                Some(consent) => evidence.push(told(node, consent)),
-                None => missing.push(format!("{why}. {}", remedy(&[node]))),
+                Some(consent) => evidence.push(consent_evidence(node, consent)),
+                None => missing.push(format!("{why}. {}", accept_loss_advice(&[node]))),
             },
         }
     }
     if missing.is_empty() {
-        grounds.holding.push(Ground {
-            kind: Kind::GivenUp,
+        proofs.holding.push(SafetyProof {
+            kind: ProofKind::LossAccepted,
             floors,
             evidence,
         });
     } else {
-        grounds.missing = missing;
+        proofs.missing = missing;
     }
 }
 
-fn told(node: &NodeId, consent: &Rebuild) -> Evidence {
+fn consent_evidence(node: &NodeId, consent: &Rebuild) -> Evidence {
     let fact = format!(
         "declared lost by {}, with the writes that only it had: {}",
         consent.by, consent.why

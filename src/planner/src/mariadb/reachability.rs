@@ -12,51 +12,53 @@ use quorate_model::{Moment, NodeId, RouterId};
 use super::view::View;
 
 /// The number of routers whose reports are sampled; there may be thousands.
-const ROUTERS_ASKED: usize = 16;
+const ROUTER_SAMPLE_SIZE: usize = 16;
 /// Every agent has retried a returning node's proxy port within this time; one round takes up to three seconds. A real
 /// partition is hidden for as long, even if only the link to this supervisor is new.
-const TRIED_WITHIN: Duration = Duration::from_secs(5);
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 /// Routers report a node after three seconds of failed connections, and clear it eight seconds after the last failure.
 /// Reports that last this long cannot come from a single stall.
-pub(crate) const UNREACHED_FOR: Duration = Duration::from_secs(10);
+pub(crate) const UNREACHABLE_GRACE: Duration = Duration::from_secs(10);
 
 /// Describes why `from` cannot connect to `to`, if both are reporting.
-pub(crate) fn cut(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
+pub(crate) fn partition_between(view: &View<'_>, from: &NodeId, to: &NodeId) -> Option<String> {
     let why = view.fresh(from)?.unreachable.get(to)?;
     let link = view.fresh(to).and_then(|_| view.seen.links.get(to))?;
-    (view.now.since(link.since) > TRIED_WITHIN).then(|| format!("{from} cannot connect to {to} at {why}"))
+    (view.now.since(link.since) > RECONNECT_GRACE).then(|| format!("{from} cannot connect to {to} at {why}"))
 }
 
 /// The fresh reports of the sampled routers.
-fn asked<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
+fn sampled_reports<'a>(view: &View<'a>) -> impl Iterator<Item = &'a RouterReport> {
     let (routers, now) = (view.seen.routers.values(), view.now);
-    let heard = routers.filter(move |seen| now.since(seen.at) <= RouterReport::AGE_MAX);
-    heard.take(ROUTERS_ASKED).map(|seen| &seen.value)
+    let reporting = routers.filter(move |seen| now.since(seen.at) <= RouterReport::AGE_MAX);
+    reporting.take(ROUTER_SAMPLE_SIZE).map(|seen| &seen.value)
 }
 
 /// How many routers cannot reach the node.
-pub(crate) fn missed_by(view: &View<'_>, node: &NodeId) -> usize {
-    asked(view).filter(|it| it.unreachable.contains_key(node)).count()
+pub(crate) fn failing_router_count(view: &View<'_>, node: &NodeId) -> usize {
+    sampled_reports(view)
+        .filter(|it| it.unreachable.contains_key(node))
+        .count()
 }
 
 /// Why most routers cannot reach the node, if so.
 pub(crate) fn unreachable<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
-    let why = asked(view).find_map(|it| it.unreachable.get(node))?;
-    (missed_by(view, node) * 2 > asked(view).count()).then_some(why)
+    let why = sampled_reports(view).find_map(|it| it.unreachable.get(node))?;
+    (failing_router_count(view, node) * 2 > sampled_reports(view).count()).then_some(why)
 }
 
 /// Whether at least half of the routers have connected to the node while the primary is unreachable.
 ///
 /// The absence of a failure is no evidence, since a router may not have dialled the node. It counts only for routers too old to probe.
-pub(crate) fn is_alternative(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_reachable_alternative(view: &View<'_>, node: &NodeId) -> bool {
     let reaches = |report: &&RouterReport| {
         !report.unreachable.contains_key(node) && report.alternatives.as_ref().is_none_or(|nodes| nodes.contains(node))
     };
-    asked(view).filter(reaches).count() * 2 >= asked(view).count()
+    sampled_reports(view).filter(reaches).count() * 2 >= sampled_reports(view).count()
 }
 
 /// Whether there is at least one router, and every router has a fresh report that lists the node as unreachable.
-pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
+pub(crate) fn is_unreachable_for_all_routers(view: &View<'_>, node: &NodeId) -> bool {
     let mut routers = view.seen.routers.values();
     !view.seen.routers.is_empty()
         && routers
@@ -64,29 +66,33 @@ pub(crate) fn is_beyond_all_routers(view: &View<'_>, node: &NodeId) -> bool {
 }
 
 /// Since when, in this phase, no router has been able to connect to the node.
-pub(crate) fn unreached_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
+pub(crate) fn unreachable_since(view: &View<'_>, node: &NodeId) -> Option<Moment> {
     // A router that has not reported to this leader may still be writing.
-    let all_heard = match &view.state.routers {
+    let all_reported = match &view.state.routers {
         Admission::Named(names) => names.iter().all(|name| view.seen.routers.contains_key(name)),
         Admission::Any => true,
     };
     let since = view.seen.unreachable.get(node)?;
-    (all_heard && is_beyond_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
+    (all_reported && is_unreachable_for_all_routers(view, node)).then(|| view.seen.phase_since.max(*since))
 }
 
 /// A silent router, if all reporting ones cannot connect to the node. It may still be writing there.
-pub(crate) fn unheard_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
-    let routers = view.seen.routers.iter().take(ROUTERS_ASKED);
-    let (heard, silent): (Vec<_>, Vec<_>) =
+pub(crate) fn silent_router<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a RouterId> {
+    let routers = view.seen.routers.iter().take(ROUTER_SAMPLE_SIZE);
+    let (reporting, silent): (Vec<_>, Vec<_>) =
         routers.partition(|(_, seen)| view.now.since(seen.at) <= RouterReport::AGE_MAX);
-    if heard.is_empty() || !heard.iter().all(|(_, seen)| seen.value.unreachable.contains_key(node)) {
+    if reporting.is_empty()
+        || !reporting
+            .iter()
+            .all(|(_, seen)| seen.value.unreachable.contains_key(node))
+    {
         return None;
     }
-    let never_heard = match &view.state.routers {
+    let never_reported = match &view.state.routers {
         Admission::Named(names) => names.iter().find(|name| !view.seen.routers.contains_key(*name)),
         Admission::Any => None,
     };
-    silent.first().map(|(router, _)| *router).or(never_heard)
+    silent.first().map(|(router, _)| *router).or(never_reported)
 }
 
 /// How often the node was elected and then abandoned as unreachable by replicas, since an epoch was last open.

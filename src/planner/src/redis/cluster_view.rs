@@ -11,7 +11,7 @@ use quorate_model::redis::{Exclusion, Failing, NodeId, NodeLine, Role, SLOTS, Sh
 
 /// After a machine loses power, the other nodes' connections to it stay open. It counts as dead once none of them has
 /// received a pong for this long.
-const UNHEARD_MIN_MS: u64 = 3000;
+const NO_PONG_MIN_MS: u64 = 3000;
 /// The shorter limit that applies once a ping is outstanding, because the silence is then not due to a lack of pings.
 const UNANSWERED_MIN_MS: u64 = 1000;
 /// Replicas acknowledge every second, and the count is in whole seconds.
@@ -19,77 +19,79 @@ const UNACKNOWLEDGED_MAX_S: u64 = 4;
 
 /// The combined view of all reachable nodes.
 #[derive(Debug)]
-pub(super) struct Picture<'a> {
+pub(super) struct ClusterView<'a> {
     /// The views of the reachable members.
     pub(super) views: BTreeMap<&'a NodeId, &'a View>,
     /// The addresses at which they answered.
-    pub(super) places: BTreeMap<&'a NodeId, &'a str>,
+    pub(super) addresses: BTreeMap<&'a NodeId, &'a str>,
     /// Reachable non-members by address: they lost their `nodes.conf` or belong to another cluster.
     pub(super) strays: BTreeMap<&'a str, &'a View>,
-    sights: &'a Sights,
+    observations: &'a Sights,
     /// For each node, the lines that describe it, each with the reporting node.
-    said: BTreeMap<&'a NodeId, Vec<(&'a NodeId, &'a NodeLine)>>,
+    reports: BTreeMap<&'a NodeId, Vec<(&'a NodeId, &'a NodeLine)>>,
     /// Slot ownership, in slot order.
-    owned: Vec<Owned<'a>>,
+    owned: Vec<OwnedRange<'a>>,
 }
 
 /// A range of slots with the same owner, or with none.
 #[derive(Debug)]
-struct Owned<'a> {
+struct OwnedRange<'a> {
     range: RangeInclusive<u16>,
     owner: Option<&'a NodeId>,
 }
 
-impl<'a> Picture<'a> {
-    pub(super) fn new(sights: &'a Sights) -> Self {
-        let answers = sights.iter().filter_map(|(address, sight)| match sight {
-            Sight::Answers(view) => Some((address.as_str(), view.as_ref())),
-            _ => None,
-        });
-        let (mut views, mut places) = (BTreeMap::new(), BTreeMap::new());
+impl<'a> ClusterView<'a> {
+    pub(super) fn new(observations: &'a Sights) -> Self {
+        let answers = observations
+            .iter()
+            .filter_map(|(address, observation)| match observation {
+                Sight::Answers(view) => Some((address.as_str(), view.as_ref())),
+                _ => None,
+            });
+        let (mut views, mut addresses) = (BTreeMap::new(), BTreeMap::new());
         for (address, view) in answers {
             views.insert(&view.id, view);
-            places.insert(&view.id, address);
+            addresses.insert(&view.id, address);
         }
         let mut strays = BTreeMap::new();
         for id in outsiders(&views) {
-            if let (Some(view), Some(place)) = (views.remove(id), places.remove(id)) {
+            if let (Some(view), Some(place)) = (views.remove(id), addresses.remove(id)) {
                 strays.insert(place, view);
             }
         }
-        let mut said: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (speaker, view) in &views {
-            let is_its_word = |line: &&NodeLine| !line.handshake && (line.myself || !view.brief);
-            for line in view.nodes.values().filter(is_its_word) {
-                said.entry(&line.id).or_default().push((*speaker, line));
+        let mut reports: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (reporter, view) in &views {
+            let is_first_hand = |line: &&NodeLine| !line.handshake && (line.myself || !view.brief);
+            for line in view.nodes.values().filter(is_first_hand) {
+                reports.entry(&line.id).or_default().push((*reporter, line));
             }
         }
-        let mut picture = Self {
+        let mut cluster = Self {
             views,
-            places,
+            addresses,
             strays,
-            sights,
-            said,
+            observations,
+            reports,
             owned: Vec::new(),
         };
-        picture.owned = picture.count_owners();
-        picture
+        cluster.owned = cluster.count_owners();
+        cluster
     }
 
     /// The views that include a complete `CLUSTER NODES`.
-    fn witnesses(&self) -> impl Iterator<Item = &'a View> + '_ {
+    fn complete_views(&self) -> impl Iterator<Item = &'a View> + '_ {
         self.views.values().copied().filter(|view| !view.brief)
     }
 
     /// Every node that appears in any view.
     pub(super) fn known(&self) -> impl Iterator<Item = &'a NodeId> + '_ {
-        self.said.keys().copied()
+        self.reports.keys().copied()
     }
 
     /// The lines that other reachable nodes report for `node`, each with the reporting node.
     pub(super) fn others(&self, node: &NodeId) -> impl Iterator<Item = (&'a NodeId, &'a NodeLine)> + '_ {
-        let said = self.said.get(node).into_iter().flatten().copied();
-        said.filter(|(_, line)| !line.myself)
+        let reports = self.reports.get(node).into_iter().flatten().copied();
+        reports.filter(|(_, line)| !line.myself)
     }
 
     /// The owner of a slot, according to most views.
@@ -108,11 +110,11 @@ impl<'a> Picture<'a> {
 
     /// The address at which a node answered, or else the one that most views list for it.
     pub(super) fn address(&self, node: &NodeId) -> Option<&'a str> {
-        if let Some(place) = self.places.get(node) {
+        if let Some(place) = self.addresses.get(node) {
             return Some(place);
         }
-        let addresses = self.others(node).filter_map(|(_, line)| line.address.as_deref());
-        most(addresses)
+        let reported_addresses = self.others(node).filter_map(|(_, line)| line.address.as_deref());
+        most_frequent(reported_addresses)
     }
 
     /// Whether two nodes are on one machine, judging by their addresses and announced host names.
@@ -130,14 +132,14 @@ impl<'a> Picture<'a> {
     }
 
     /// The observation at a node's address, which shows why the node did not answer.
-    pub(super) fn sight(&self, node: &NodeId) -> Option<&'a Sight> {
-        self.sights.get(self.address(node)?)
+    pub(super) fn observation(&self, node: &NodeId) -> Option<&'a Sight> {
+        self.observations.get(self.address(node)?)
     }
 
     /// Whether the predicate holds for the line of `node` in a majority of the other complete views.
-    pub(super) fn most_say(&self, node: &NodeId, what: impl Fn(&NodeLine) -> bool) -> bool {
-        let others = self.witnesses().filter(|view| view.id != *node).count();
-        let agree = self.others(node).filter(|(_, line)| what(line)).count();
+    pub(super) fn majority_reports(&self, node: &NodeId, predicate: impl Fn(&NodeLine) -> bool) -> bool {
+        let others = self.complete_views().filter(|view| view.id != *node).count();
+        let agree = self.others(node).filter(|(_, line)| predicate(line)).count();
         others > 0 && agree * 2 > others
     }
 
@@ -146,29 +148,29 @@ impl<'a> Picture<'a> {
         if self.views.contains_key(node) {
             return false;
         }
-        match self.sight(node) {
+        match self.observation(node) {
             // It replied, so it is alive: it is running a script, loading data or rejecting this client.
             Some(Sight::Busy { .. } | Sight::Denies { .. }) => false,
             // It is frozen or running one long command, whose writes a takeover would lose. Wait until Redis flags it
             // after the node timeout.
-            Some(Sight::Silent) => self.most_say(node, |line| line.failing != Failing::No),
+            Some(Sight::Silent) => self.majority_reports(node, |line| line.failing != Failing::No),
             // It has no address (`noaddr`), or another node answers there.
             None | Some(Sight::Answers(_)) => true,
-            Some(Sight::Refuses) => self.most_say(node, |line| !line.connected || line.failing != Failing::No),
+            Some(Sight::Refuses) => self.majority_reports(node, |line| !line.connected || line.failing != Failing::No),
             // Either its machine is down, or only this observer's route to it.
             Some(Sight::Unreachable { .. }) => {
-                self.most_say(node, |line| !line.connected || line.failing != Failing::No)
-                    || self.is_unheard(node, UNHEARD_MIN_MS)
-                    || (self.is_unheard(node, UNANSWERED_MIN_MS) && self.owes_pong(node))
+                self.majority_reports(node, |line| !line.connected || line.failing != Failing::No)
+                    || self.has_no_pong_for(node, NO_PONG_MIN_MS)
+                    || (self.has_no_pong_for(node, UNANSWERED_MIN_MS) && self.has_unanswered_ping(node))
             }
         }
     }
 
     /// Whether no other node has received a pong from it for `ms`. Together, the nodes ping each node about once a
     /// second.
-    pub(super) fn is_unheard(&self, node: &NodeId, ms: u64) -> bool {
-        let ages = self.others(node).filter_map(|(speaker, line)| {
-            let now = self.views.get(speaker)?.at_unix_ms;
+    pub(super) fn has_no_pong_for(&self, node: &NodeId, ms: u64) -> bool {
+        let ages = self.others(node).filter_map(|(reporter, line)| {
+            let now = self.views.get(reporter)?.at_unix_ms;
             Some(now.saturating_sub(line.heard_unix_ms))
         });
         ages.min().is_some_and(|age| age > ms)
@@ -183,14 +185,19 @@ impl<'a> Picture<'a> {
     /// The seconds since the master's last acknowledgement from this replica; 0 if the master does not report it.
     pub(super) fn unacknowledged_s(&self, replica: &View) -> u64 {
         let master = replica.master().and_then(|master| self.views.get(master));
-        let seconds = master.and_then(|master| master.replication.unacknowledged_s.get(*self.places.get(&replica.id)?));
+        let seconds = master.and_then(|master| {
+            master
+                .replication
+                .unacknowledged_s
+                .get(*self.addresses.get(&replica.id)?)
+        });
         seconds.copied().unwrap_or(0)
     }
 
-    fn owes_pong(&self, node: &NodeId) -> bool {
+    fn has_unanswered_ping(&self, node: &NodeId) -> bool {
         let mut pings = self.others(node).filter(|(_, line)| line.pinged_unix_ms > 0);
-        pings.any(|(speaker, line)| {
-            let now = self.views.get(speaker).map_or(0, |view| view.at_unix_ms);
+        pings.any(|(reporter, line)| {
+            let now = self.views.get(reporter).map_or(0, |view| view.at_unix_ms);
             now.saturating_sub(line.pinged_unix_ms) > UNANSWERED_MIN_MS
         })
     }
@@ -211,7 +218,7 @@ impl<'a> Picture<'a> {
         }
         let of = |master: &NodeId| followers.get(master).into_iter().flatten();
         let replicas = |master| {
-            let place = |view: &&View| (view.id.clone(), self.places[&view.id].to_owned());
+            let place = |view: &&View| (view.id.clone(), self.addresses[&view.id].to_owned());
             of(master).map(place).collect()
         };
         let successor = |master| {
@@ -235,9 +242,9 @@ impl<'a> Picture<'a> {
     }
 
     /// Finds the owner of each slot: the master that most views name, or in a tie the one with the higher config epoch.
-    fn count_owners(&self) -> Vec<Owned<'a>> {
+    fn count_owners(&self) -> Vec<OwnedRange<'a>> {
         let masters = || {
-            let lines = self.witnesses().flat_map(|view| view.nodes.values());
+            let lines = self.complete_views().flat_map(|view| view.nodes.values());
             lines.filter(|line| line.role == Role::Master)
         };
         // No view changes between two adjacent bounds, so those slots are counted together.
@@ -258,7 +265,7 @@ impl<'a> Picture<'a> {
             }
         }
         let ranges = bounds.iter().zip(bounds.iter().skip(1));
-        let owned = ranges.zip(votes).map(|((first, next), votes)| Owned {
+        let owned = ranges.zip(votes).map(|((first, next), votes)| OwnedRange {
             range: *first..=next - 1,
             owner: votes.into_iter().max_by_key(|(_, vote)| *vote).map(|(owner, _)| owner),
         });
@@ -266,46 +273,48 @@ impl<'a> Picture<'a> {
     }
 
     /// The addresses of two nodes that belong to different clusters, if there are any.
-    pub(super) fn apart(&self) -> Option<(&'a str, &'a str)> {
-        let [one, other, ..] = &families(&self.views)[..] else {
+    pub(super) fn separate_clusters(&self) -> Option<(&'a str, &'a str)> {
+        let [one, other, ..] = &components(&self.views)[..] else {
             return None;
         };
-        let place = |family: &BTreeSet<&NodeId>| self.places.get(family.first()?).copied();
+        let place = |component: &BTreeSet<&NodeId>| self.addresses.get(component.first()?).copied();
         Some((place(one)?, place(other)?))
     }
 
     /// Node IDs that are reported at two addresses, each with one of those addresses.
-    pub(super) fn twins(&self) -> impl Iterator<Item = (&'a NodeId, &'a str)> + '_ {
-        self.sights.iter().filter_map(|(address, sight)| match sight {
-            Sight::Answers(view) => {
-                let place = self.places.get(&view.id)?;
-                (*place != address.as_str()).then_some((&view.id, address.as_str()))
-            }
-            _ => None,
-        })
+    pub(super) fn duplicate_ids(&self) -> impl Iterator<Item = (&'a NodeId, &'a str)> + '_ {
+        self.observations
+            .iter()
+            .filter_map(|(address, observation)| match observation {
+                Sight::Answers(view) => {
+                    let place = self.addresses.get(&view.id)?;
+                    (*place != address.as_str()).then_some((&view.id, address.as_str()))
+                }
+                _ => None,
+            })
     }
 
     /// Reachable nodes of the same cluster that this node does not know, or lists at a wrong address.
     ///
     /// Two nodes count as the same cluster only if one still knows the other. Two clusters that met would merge, and
     /// half of the data would be deleted.
-    pub(super) fn strangers_to(&self, speaker: &NodeId) -> BTreeSet<&'a NodeId> {
-        let Some(view) = self.views.get(speaker).filter(|view| !view.brief) else {
+    pub(super) fn disconnected_from(&self, reporter: &NodeId) -> BTreeSet<&'a NodeId> {
+        let Some(view) = self.views.get(reporter).filter(|view| !view.brief) else {
             return BTreeSet::new();
         };
         let reaches = |id: &NodeId| {
             let line = view.nodes.get(id);
-            line.is_some_and(|line| line.connected || line.address.as_deref() == self.places.get(id).copied())
+            line.is_some_and(|line| line.connected || line.address.as_deref() == self.addresses.get(id).copied())
         };
-        let related = |(id, other): (&NodeId, &View)| view.nodes.contains_key(id) || other.nodes.contains_key(speaker);
-        let others = self.views.iter().filter(|(id, _)| **id != speaker);
+        let related = |(id, other): (&NodeId, &View)| view.nodes.contains_key(id) || other.nodes.contains_key(reporter);
+        let others = self.views.iter().filter(|(id, _)| **id != reporter);
         let others = others.filter(|(id, other)| related((id, other)) && !reaches(id));
         others.map(|(id, _)| *id).collect()
     }
 }
 
 /// The connected components of the graph of which nodes know each other, largest first.
-fn families<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a NodeId>> {
+fn components<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a NodeId>> {
     // A removed node knows no other node and owns no slots, so it is not a cluster.
     let belongs = |view: &View| view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty());
     let mut rest: BTreeSet<&NodeId> = views
@@ -314,26 +323,26 @@ fn families<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<BTreeSet<&'a Node
         .map(|(id, _)| *id)
         .collect();
     let knows = |one: &NodeId, other: &NodeId| views.get(one).is_some_and(|view| view.nodes.contains_key(other));
-    let mut families = Vec::new();
+    let mut components = Vec::new();
     while let Some(first) = rest.pop_first() {
-        let mut family = BTreeSet::from([first]);
+        let mut component = BTreeSet::from([first]);
         let mut reached = vec![first];
         while let Some(next) = reached.pop() {
             let related = rest.extract_if(.., |id| knows(next, id) || knows(id, next));
             let related: Vec<&NodeId> = related.collect();
-            family.extend(&related);
+            component.extend(&related);
             reached.extend(related);
         }
-        families.push(family);
+        components.push(component);
     }
-    families.sort_by_key(|family| std::cmp::Reverse(family.len()));
-    families
+    components.sort_by_key(|component| std::cmp::Reverse(component.len()));
+    components
 }
 
 /// The nodes outside the component that holds a majority. Empty if no component does, because the cluster is then
 /// ambiguous.
 fn outsiders<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<&'a NodeId> {
-    let families = families(views);
+    let families = components(views);
     let all: usize = families.iter().map(BTreeSet::len).sum();
     match families.split_first() {
         Some((largest, others)) if largest.len() * 2 > all => others.iter().flatten().copied().collect(),
@@ -342,7 +351,7 @@ fn outsiders<'a>(views: &BTreeMap<&'a NodeId, &'a View>) -> Vec<&'a NodeId> {
 }
 
 /// The most frequent value.
-fn most<'a>(values: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+fn most_frequent<'a>(values: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for value in values {
         *counts.entry(value).or_default() += 1;

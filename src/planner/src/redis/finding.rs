@@ -3,20 +3,20 @@
 use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Repair, Trouble};
 
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 
-pub(super) fn trouble(code: &str, severity: Severity, problem: String, repair: Repair) -> Trouble {
+pub(super) fn new_finding(code: &str, severity: Severity, problem: String, repair: Repair) -> Trouble {
     Trouble::new(code, severity, problem, repair)
 }
 
 /// A node's name in messages: its address and short ID.
-pub(super) fn named(picture: &Picture<'_>, node: &NodeId) -> String {
-    let address = picture.address(node);
+pub(super) fn named(cluster: &ClusterView<'_>, node: &NodeId) -> String {
+    let address = cluster.address(node);
     address.map_or_else(|| node.to_string(), |address| format!("{address} ({node})"))
 }
 
 /// Lists the first few names and the number of remaining ones.
-pub(super) fn few(all: &[&str]) -> String {
+pub(super) fn abridged(all: &[&str]) -> String {
     const NAMED_MAX: usize = 3;
     let names = all.get(..NAMED_MAX).unwrap_or(all).join(", ");
     match all.len().saturating_sub(NAMED_MAX) {
