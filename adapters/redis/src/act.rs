@@ -11,8 +11,8 @@ use redis::cmd;
 use tokio::time::sleep;
 
 use crate::bar::Bar;
-use crate::client::ANSWER_MAX;
-use crate::line::{Line, find};
+use crate::client::REPLY_TIMEOUT;
+use crate::node_connection::{NodeConnection, find};
 use crate::parse::{Info, replication};
 use crate::{Client, StepError};
 
@@ -21,69 +21,71 @@ pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
 /// The longest that a handover pauses writes at a time. It must outlast the takeover.
 pub const PAUSE_MAX: Duration = STEP_MAX;
 /// The polling interval while waiting for a replica to catch up or take over.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(10);
+pub(crate) const POLL_EVERY: Duration = Duration::from_millis(10);
 /// The most polls in one wait, which add up to half of `PAUSE_MAX`.
-pub(crate) const LOOKS_MAX: u32 = 250;
+pub(crate) const POLLS_MAX: u32 = 250;
 
 /// Whether a replica without a complete copy may take over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lacking {
+enum IncompleteCopy {
     Refused,
     Allowed,
 }
 
 impl Client {
-    /// Executes one step of a repair. `sights` is the poll that the step was planned on.
+    /// Executes one step of a repair. `observations` is the poll that the step was planned on.
     ///
     /// # Errors
     /// A node refuses a command or is unreachable, or a precondition of the step no longer holds.
-    pub async fn carry_out(&self, step: &Step, sights: &Sights) -> Result<(), StepError> {
+    pub async fn execute(&self, step: &Step, observations: &Sights) -> Result<(), StepError> {
         match step {
-            Step::TakeOver { node, from } => self.take_over(node, from, Lacking::Refused, sights).await,
-            Step::TakeOverLossy { node, from } => self.take_over(node, from, Lacking::Allowed, sights).await,
-            Step::Reassign { node, from, slots } => self.reassign(node, from, slots, sights).await,
-            Step::Withdraw { node, owner, slots } => self.withdraw(node, owner, slots, sights).await,
-            Step::HandOver { node, from } => self.hand_over(node, from, sights).await,
-            Step::Bar { node, barred } => self.bar(node, *barred, sights).await,
-            Step::Meet { on, node, address } => self.meet(on, node, address, sights).await,
+            Step::TakeOver { node, from } => self.take_over(node, from, IncompleteCopy::Refused, observations).await,
+            Step::TakeOverLossy { node, from } => {
+                self.take_over(node, from, IncompleteCopy::Allowed, observations).await
+            }
+            Step::Reassign { node, from, slots } => self.reassign(node, from, slots, observations).await,
+            Step::Withdraw { node, owner, slots } => self.withdraw(node, owner, slots, observations).await,
+            Step::HandOver { node, from } => self.hand_over(node, from, observations).await,
+            Step::Bar { node, barred } => self.bar(node, *barred, observations).await,
+            Step::Meet { on, node, address } => self.meet(on, node, address, observations).await,
             Step::Forget { on, node } => {
-                let mut line = self.line(on, sights, ANSWER_MAX).await?;
-                match line.cluster(&["FORGET", node.as_str()]).await {
+                let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
+                match connection.cluster(&["FORGET", node.as_str()]).await {
                     // The node has already forgotten it.
                     Err(StepError::Refused { source, .. }) if source.to_string().contains("Unknown node") => Ok(()),
-                    told => told.map(drop),
+                    outcome => outcome.map(drop),
                 }
             }
             Step::Replicate { node, master } => {
-                let mut line = self.line(node, sights, STEP_MAX).await?;
-                line.cluster(&["REPLICATE", master.as_str()]).await.map(drop)
+                let mut connection = self.connection(node, observations, STEP_MAX).await?;
+                connection.cluster(&["REPLICATE", master.as_str()]).await.map(drop)
             }
-            Step::Settle { node, slot } => self.settle(node, *slot, sights).await,
+            Step::Settle { node, slot } => self.set_stable(node, *slot, observations).await,
             Step::Finish { slot, from, to, winner } => {
-                let mut mover = self.mover(from, to, sights).await?;
+                let mut mover = self.mover(from, to, observations).await?;
                 // After a failover either side may have lost its migration flag. The source would then accept writes
                 // that the end of the migration deletes.
-                self.reopen(*slot, from, to, sights).await?;
+                self.reopen(*slot, from, to, observations).await?;
                 mover.finish(&[*slot], *winner).await.map(drop)
             }
-            Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, sights).await,
+            Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, observations).await,
             Step::Return { slot, from, to } => {
                 // The node may still list a former master as the owner, and would then refuse.
-                self.expect(from, *slot, to, sights).await?;
-                self.mover(from, to, sights)
+                self.set_importing(from, *slot, to, observations).await?;
+                self.mover(from, to, observations)
                     .await?
                     .keys(*slot, Winner::Receiver)
                     .await?;
-                self.settle(from, *slot, sights).await
+                self.set_stable(from, *slot, observations).await
             }
             Step::Reset { node } => {
-                let mut line = self.line(node, sights, STEP_MAX).await?;
-                line.cluster(&["RESET", "HARD"]).await?;
+                let mut connection = self.connection(node, observations, STEP_MAX).await?;
+                connection.cluster(&["RESET", "HARD"]).await?;
                 // A reset empties only a replica's memory. Its next start would load the old keys from the AOF.
-                line.tell(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
+                connection.execute(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
             }
-            Step::Functions { node, from } => self.functions(node, from, sights).await,
-            Step::Claim { node, slots } => self.claim(node, slots, sights).await,
+            Step::Functions { node, from } => self.copy_functions(node, from, observations).await,
+            Step::Claim { node, slots } => self.claim(node, slots, observations).await,
         }
     }
 
@@ -91,28 +93,30 @@ impl Client {
         &self,
         node: &NodeId,
         from: &NodeId,
-        lacking: Lacking,
-        sights: &Sights,
+        incomplete_copy: IncompleteCopy,
+        observations: &Sights,
     ) -> Result<(), StepError> {
-        let mut line = self.line(node, sights, STEP_MAX).await?;
-        check_candidate(&mut line, node, from, lacking, sights).await?;
-        let promotion = self.prepare_promotion(&mut line, node, from, sights).await?;
+        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        check_candidate(&mut connection, node, from, incomplete_copy, observations).await?;
+        let promotion = self
+            .prepare_promotion(&mut connection, node, from, observations)
+            .await?;
         // Check again, because the preparation may have taken seconds.
-        check_candidate(&mut line, node, from, lacking, sights).await?;
-        promotion.send(&mut line).await?;
-        Box::pin(self.finish_promotion(&mut line, promotion, sights)).await;
+        check_candidate(&mut connection, node, from, incomplete_copy, observations).await?;
+        promotion.send(&mut connection).await?;
+        Box::pin(self.finish_promotion(&mut connection, promotion, observations)).await;
         Ok(())
     }
 
     /// Performs the equivalent of Redis's manual failover without its election, in which masters refuse to vote for up
     /// to twice the node timeout after another failover. Writes are paused until the replica has caught up and become
     /// the master.
-    async fn hand_over(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
-        let mut master = self.line(from, sights, STEP_MAX).await?;
-        let mut replica = self.line(node, sights, STEP_MAX).await?;
+    async fn hand_over(&self, node: &NodeId, from: &NodeId, observations: &Sights) -> Result<(), StepError> {
+        let mut master = self.connection(from, observations, STEP_MAX).await?;
+        let mut replica = self.connection(node, observations, STEP_MAX).await?;
         let promoted = async {
             pause_writes(&mut master, &mut replica).await?;
-            let promotion = self.prepare_promotion(&mut replica, node, from, sights).await?;
+            let promotion = self.prepare_promotion(&mut replica, node, from, observations).await?;
             // Pause again: slow nodes may have delayed the preparation beyond the first pause.
             pause_writes(&mut master, &mut replica).await?;
             promotion.send(&mut replica).await.map(|()| promotion)
@@ -124,17 +128,18 @@ impl Client {
                 return Err(error);
             }
         };
-        let resumed = async { follows(&mut master).await.and(resume_writes(&mut master).await) };
+        let resumed = async { await_demotion(&mut master).await.and(resume_writes(&mut master).await) };
         tokio::join!(
             resumed,
-            Box::pin(self.finish_promotion(&mut replica, promotion, sights))
+            Box::pin(self.finish_promotion(&mut replica, promotion, observations))
         )
         .0
     }
 
-    async fn bar(&self, node: &NodeId, barred: bool, sights: &Sights) -> Result<(), StepError> {
+    async fn bar(&self, node: &NodeId, barred: bool, observations: &Sights) -> Result<(), StepError> {
         let bar = if barred { Bar::Set } else { Bar::Lifted };
-        bar.apply(&mut self.line(node, sights, ANSWER_MAX).await?).await
+        bar.apply(&mut self.connection(node, observations, REPLY_TIMEOUT).await?)
+            .await
     }
 
     pub(crate) async fn meet(
@@ -142,75 +147,84 @@ impl Client {
         on: &NodeId,
         node: &NodeId,
         address: &str,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<(), StepError> {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
         let ip = resolve(host).await?.to_string();
-        let (_, view) = find(node, sights)?;
+        let (_, view) = find(node, observations)?;
         let bus = view.own().map_or(0, |own| own.bus_port).to_string();
-        let mut line = self.line(on, sights, ANSWER_MAX).await?;
-        line.cluster(&["MEET", &ip, port, &bus]).await.map(drop)
+        let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
+        connection.cluster(&["MEET", &ip, port, &bus]).await.map(drop)
     }
 
-    async fn reopen(&self, slot: u16, from: &NodeId, to: &NodeId, sights: &Sights) -> Result<(), StepError> {
-        self.expect(to, slot, from, sights).await?;
-        let mut source = self.line(from, sights, STEP_MAX).await?;
+    async fn reopen(&self, slot: u16, from: &NodeId, to: &NodeId, observations: &Sights) -> Result<(), StepError> {
+        self.set_importing(to, slot, from, observations).await?;
+        let mut source = self.connection(from, observations, STEP_MAX).await?;
         source.set_slots(&[slot], "MIGRATING", to).await
     }
 
     /// Marks a slot as importing on `node`, so that it serves the clients that `owner` redirects to it.
-    async fn expect(&self, node: &NodeId, slot: u16, owner: &NodeId, sights: &Sights) -> Result<(), StepError> {
+    async fn set_importing(
+        &self,
+        node: &NodeId,
+        slot: u16,
+        owner: &NodeId,
+        observations: &Sights,
+    ) -> Result<(), StepError> {
         // If the slot has moved to `node` since the poll, `node` would give it up and neither would own it.
-        if !self.claimed_by(owner, sights).await?.contains(slot) {
+        if !self.claimed_by(owner, observations).await?.contains(slot) {
             return Err(StepError::Changed(format!("{owner} no longer owns slot {slot}")));
         }
-        let mut line = self.line(node, sights, STEP_MAX).await?;
-        line.set_slots(&[slot], "NODE", owner).await?;
-        line.set_slots(&[slot], "IMPORTING", owner).await
+        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        connection.set_slots(&[slot], "NODE", owner).await?;
+        connection.set_slots(&[slot], "IMPORTING", owner).await
     }
 
-    async fn settle(&self, node: &NodeId, slot: u16, sights: &Sights) -> Result<(), StepError> {
-        let mut line = self.line(node, sights, STEP_MAX).await?;
-        line.cluster(&["SETSLOT", &slot.to_string(), "STABLE"]).await.map(drop)
+    async fn set_stable(&self, node: &NodeId, slot: u16, observations: &Sights) -> Result<(), StepError> {
+        let mut connection = self.connection(node, observations, STEP_MAX).await?;
+        connection
+            .cluster(&["SETSLOT", &slot.to_string(), "STABLE"])
+            .await
+            .map(drop)
     }
 
-    async fn functions(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<(), StepError> {
-        let mut source = self.line(from, sights, STEP_MAX).await?;
-        let functions: Vec<u8> = source.ask(cmd("FUNCTION").arg("DUMP"), "FUNCTION DUMP").await?;
-        let mut target = self.line(node, sights, STEP_MAX).await?;
+    async fn copy_functions(&self, node: &NodeId, from: &NodeId, observations: &Sights) -> Result<(), StepError> {
+        let mut source = self.connection(from, observations, STEP_MAX).await?;
+        let copy_functions: Vec<u8> = source.query(cmd("FUNCTION").arg("DUMP"), "FUNCTION DUMP").await?;
+        let mut target = self.connection(node, observations, STEP_MAX).await?;
         let mut restore = cmd("FUNCTION");
-        restore.arg("RESTORE").arg(functions).arg("REPLACE");
-        target.tell(&restore, "FUNCTION RESTORE").await.map(drop)
+        restore.arg("RESTORE").arg(copy_functions).arg("REPLACE");
+        target.execute(&restore, "FUNCTION RESTORE").await.map(drop)
     }
 }
 
 /// Pauses writes on the master and waits until the replica has caught up.
-async fn pause_writes(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+async fn pause_writes(master: &mut NodeConnection, replica: &mut NodeConnection) -> Result<(), StepError> {
     let pause = PAUSE_MAX.as_millis().to_string();
     master
-        .tell(cmd("CLIENT").arg(&["PAUSE", &pause, "WRITE"]), "CLIENT PAUSE")
+        .execute(cmd("CLIENT").arg(&["PAUSE", &pause, "WRITE"]), "CLIENT PAUSE")
         .await?;
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..POLLS_MAX {
         let (from, to) = (master.replication().await?, replica.replication().await?);
         let (from, to) = (Info::of(&from), Info::of(&to));
         let has_all = from.number("master_repl_offset") == to.number("slave_repl_offset");
         if has_all && replication(&to).link_up {
             return Ok(());
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
-    Err(behind(master, replica))
+    Err(catch_up_timed_out(master, replica))
 }
 
 /// Ends the write pause. Waiting clients are redirected to the new master, or continue here if there is none.
-async fn resume_writes(master: &mut Line) -> Result<(), StepError> {
+async fn resume_writes(master: &mut NodeConnection) -> Result<(), StepError> {
     master
-        .tell(cmd("CLIENT").arg("UNPAUSE"), "CLIENT UNPAUSE")
+        .execute(cmd("CLIENT").arg("UNPAUSE"), "CLIENT UNPAUSE")
         .await
         .map(drop)
 }
 
-pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {
+pub(crate) fn catch_up_timed_out(master: &NodeConnection, replica: &NodeConnection) -> StepError {
     StepError::Changed(format!(
         "{} did not catch up with {} in time",
         replica.address(),
@@ -219,12 +233,12 @@ pub(crate) fn behind(master: &Line, replica: &Line) -> StepError {
 }
 
 /// Waits until a former master has become a replica.
-async fn follows(master: &mut Line) -> Result<(), StepError> {
-    for _ in 0..LOOKS_MAX {
+async fn await_demotion(master: &mut NodeConnection) -> Result<(), StepError> {
+    for _ in 0..POLLS_MAX {
         if Info::of(&master.replication().await?).text("role") == Some("slave") {
             return Ok(());
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
     Err(StepError::Changed(format!(
         "{} did not learn of the new master in time",
@@ -244,23 +258,23 @@ async fn resolve(host: &str) -> Result<IpAddr, StepError> {
 
 /// Checks the candidate again. Redis would promote even an empty replica, which then wipes the other copies.
 async fn check_candidate(
-    line: &mut Line,
+    connection: &mut NodeConnection,
     node: &NodeId,
     from: &NodeId,
-    lacking: Lacking,
-    sights: &Sights,
+    incomplete_copy: IncompleteCopy,
+    observations: &Sights,
 ) -> Result<(), StepError> {
-    let text = line.replication().await?;
+    let text = connection.replication().await?;
     let info = Info::of(&text);
     let now = replication(&info);
-    let (_, planned) = find(node, sights)?;
+    let (_, planned) = find(node, observations)?;
     if now.link_up && !planned.replication.link_up {
         return Err(StepError::Changed(format!(
             "{node} is replicating again: {from} is back"
         )));
     }
     let lacks = now.syncing || (!now.link_up && now.down_ms.is_none());
-    if info.text("role") != Some("slave") || (lacks && lacking == Lacking::Refused) {
+    if info.text("role") != Some("slave") || (lacks && incomplete_copy == IncompleteCopy::Refused) {
         return Err(StepError::Changed(format!(
             "{node} is no longer a fully synced replica of {from}"
         )));

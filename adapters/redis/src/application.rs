@@ -5,7 +5,7 @@ use std::time::Duration;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncCommands as _, cmd};
 
-use crate::{AskError, Client};
+use crate::{Client, NodeQueryError};
 
 /// A client that writes and reads numbers.
 #[derive(Debug, Clone)]
@@ -14,12 +14,12 @@ pub struct Application {
 }
 
 impl Client {
-    /// Connects as an application, with `answer_max` as the reply timeout.
+    /// Connects as an application, with `reply_timeout` as the reply timeout.
     ///
     /// # Errors
     /// The connection or the login fails.
-    pub async fn application(&self, address: &str, answer_max: Duration) -> Result<Application, AskError> {
-        let connection = self.open(address, answer_max).await?;
+    pub async fn application(&self, address: &str, reply_timeout: Duration) -> Result<Application, NodeQueryError> {
+        let connection = self.open(address, reply_timeout).await?;
         Ok(Application { connection })
     }
 }
@@ -29,7 +29,7 @@ impl Application {
     ///
     /// # Errors
     /// The write was not acknowledged, and may or may not have been applied.
-    pub async fn write(&mut self, key: &str, value: u64) -> Result<(), AskError> {
+    pub async fn write(&mut self, key: &str, value: u64) -> Result<(), NodeQueryError> {
         Ok(self.connection.set(key, value).await?)
     }
 
@@ -37,7 +37,7 @@ impl Application {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn replicas(&mut self, wait_ms: u32) -> Result<u32, AskError> {
+    pub async fn replicas(&mut self, wait_ms: u32) -> Result<u32, NodeQueryError> {
         Ok(cmd("WAIT")
             .arg(1)
             .arg(wait_ms)
@@ -49,7 +49,7 @@ impl Application {
     ///
     /// # Errors
     /// The request fails, or the value is not a number.
-    pub async fn read(&mut self, key: &str) -> Result<Option<u64>, AskError> {
+    pub async fn read(&mut self, key: &str) -> Result<Option<u64>, NodeQueryError> {
         Ok(self.connection.get(key).await?)
     }
 }

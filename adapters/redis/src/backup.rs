@@ -7,7 +7,7 @@ use quorate_model::redis::{Sights, key_slot};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
-use crate::line::{Line, views};
+use crate::node_connection::{NodeConnection, views};
 use crate::{Client, StepError};
 
 /// The largest key that is backed up, in bytes of server memory. Backups are held in this process.
@@ -52,14 +52,16 @@ impl Backup {
     }
 }
 
-impl Line {
+impl NodeConnection {
     pub(crate) async fn back_up(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Backup>, StepError> {
-        let sizes: Vec<Option<usize>> = self.ask_each(cmd("MEMORY").arg("USAGE"), keys, "MEMORY USAGE").await?;
-        let expiries: Vec<Option<i64>> = self.ask_each(&cmd("PEXPIRETIME"), keys, "PEXPIRETIME").await?;
+        let sizes: Vec<Option<usize>> = self
+            .query_each(cmd("MEMORY").arg("USAGE"), keys, "MEMORY USAGE")
+            .await?;
+        let expiries: Vec<Option<i64>> = self.query_each(&cmd("PEXPIRETIME"), keys, "PEXPIRETIME").await?;
         let fits = |size: &Option<usize>| size.is_some_and(|size| size <= VALUE_MAX);
         let small = keys.iter().zip(&sizes).filter(|(_, size)| fits(size));
         let small: Vec<Vec<u8>> = small.map(|(key, _)| key.clone()).collect();
-        let mut dumps = self.ask_each(&cmd("DUMP"), &small, "DUMP").await?.into_iter();
+        let mut dumps = self.query_each(&cmd("DUMP"), &small, "DUMP").await?.into_iter();
         let backups = keys
             .iter()
             .zip(&sizes)
@@ -76,15 +78,15 @@ impl Line {
 impl Client {
     /// For each key, whether the owner of its slot has it; `None` if the owner does not reply or redirects to another
     /// master.
-    pub async fn exist(&self, backups: &[Backup], sights: &Sights) -> Vec<Option<bool>> {
+    pub async fn exist(&self, backups: &[Backup], observations: &Sights) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
-        for owner in views(sights).filter_map(|view| view.own()) {
+        for owner in views(observations).filter_map(|view| view.own()) {
             let all = backups.iter().zip(&mut found);
             let owned = all.filter(|(backup, _)| owner.slots.contains(key_slot(&backup.key)));
             let (keys, places): (Vec<_>, Vec<_>) = owned.map(|(backup, place)| (backup.key.clone(), place)).unzip();
             if !keys.is_empty()
-                && let Ok(mut line) = self.line(&owner.id, sights, STEP_MAX).await
-                && let Ok(answers) = line.ask_each(&cmd("EXISTS"), &keys, "EXISTS").await
+                && let Ok(mut connection) = self.connection(&owner.id, observations, STEP_MAX).await
+                && let Ok(answers) = connection.query_each(&cmd("EXISTS"), &keys, "EXISTS").await
             {
                 places
                     .into_iter()

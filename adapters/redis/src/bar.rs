@@ -8,7 +8,7 @@ use quorate_model::redis::{NodeId, Sights};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
-use crate::line::Line;
+use crate::node_connection::NodeConnection;
 use crate::{Client, StepError};
 
 /// Redis's default.
@@ -31,18 +31,24 @@ impl Client {
     ///
     /// # Errors
     /// The replica is unreachable or refuses the command.
-    pub async fn bar_until(&self, replica: &NodeId, offset: Option<u64>, sights: &Sights) -> Result<(), StepError> {
+    pub async fn bar_until(
+        &self,
+        replica: &NodeId,
+        offset: Option<u64>,
+        observations: &Sights,
+    ) -> Result<(), StepError> {
         let bar = offset.map_or(Bar::Lifted, Bar::Until);
-        bar.apply(&mut self.line(replica, sights, STEP_MAX).await?).await
+        bar.apply(&mut self.connection(replica, observations, STEP_MAX).await?)
+            .await
     }
 }
 
 impl Bar {
-    pub(crate) async fn apply(self, replica: &mut Line) -> Result<(), StepError> {
+    pub(crate) async fn apply(self, replica: &mut NodeConnection) -> Result<(), StepError> {
         let refrains = if self == Self::Lifted { "no" } else { "yes" };
         let mut set = cmd("CONFIG");
         set.arg(&["SET", "cluster-replica-no-failover", refrains, "replica-priority"]);
-        replica.tell(set.arg(self.priority()), "CONFIG SET").await.map(drop)
+        replica.execute(set.arg(self.priority()), "CONFIG SET").await.map(drop)
     }
 
     const fn priority(self) -> u64 {

@@ -4,7 +4,7 @@ use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
-use crate::line::{Line, find, views};
+use crate::node_connection::{NodeConnection, find, views};
 use crate::{Client, StepError};
 
 impl Client {
@@ -14,15 +14,15 @@ impl Client {
         node: &NodeId,
         from: &NodeId,
         slots: &SlotSet,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<(), StepError> {
-        let mut line = self.line(node, sights, STEP_MAX).await?;
+        let mut line = self.connection(node, observations, STEP_MAX).await?;
         let known = line.nodes().await?;
         let Some(dead) = known.get(from).filter(|dead| dead.slots == *slots) else {
             return Err(StepError::Changed(format!("the slots of {from} have changed")));
         };
         if let Some(address) = &dead.address
-            && matches!(self.look_at(address).await, Sight::Answers(view) if view.id == *from)
+            && matches!(self.poll_address(address).await, Sight::Answers(view) if view.id == *from)
         {
             return Err(StepError::Changed(format!("{from} is back")));
         }
@@ -33,10 +33,11 @@ impl Client {
         all.cmd("CLUSTER").arg("DELSLOTSRANGE").arg(bounds(slots));
         all.cmd("CLUSTER").arg("ADDSLOTSRANGE").arg(bounds(slots));
         all.cmd("CLUSTER").arg("BUMPEPOCH");
-        line.together(&all, "CLUSTER ADDSLOTSRANGE").await?;
+        line.execute_pipeline(&all, "CLUSTER ADDSLOTSRANGE").await?;
         // `CLUSTER MEET` announces the claim immediately, whereas the next ping may be seconds away.
-        for other in views(sights).filter(|other| other.id != *node && known.contains_key(&other.id)) {
-            self.meet(node, &other.id, find(&other.id, sights)?.0, sights).await?;
+        for other in views(observations).filter(|other| other.id != *node && known.contains_key(&other.id)) {
+            self.meet(node, &other.id, find(&other.id, observations)?.0, observations)
+                .await?;
         }
         Ok(())
     }
@@ -48,11 +49,11 @@ impl Client {
         node: &NodeId,
         owner: &NodeId,
         slots: &SlotSet,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<(), StepError> {
         let slots: Vec<u16> = slots.iter().collect();
-        let mut claimant = self.line(node, sights, STEP_MAX).await?;
-        let mut holder = self.line(owner, sights, STEP_MAX).await?;
+        let mut claimant = self.connection(node, observations, STEP_MAX).await?;
+        let mut holder = self.connection(owner, observations, STEP_MAX).await?;
         if claimant.keys_in(&slots).await? > 0 || holder.keys_in(&slots).await? == 0 {
             return Err(StepError::Changed(format!(
                 "nodes other than {owner} have keys of these slots"
@@ -60,29 +61,29 @@ impl Client {
         }
         claimant.set_slots(&slots, "NODE", owner).await?;
         // Gossip does not announce the end of a claim, so update each master directly.
-        let others = views(sights).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
+        let others = views(observations).filter(|view| view.master().is_none() && view.nodes.contains_key(owner));
         let others = others.filter(|view| ![node, owner].contains(&&view.id));
         for other in others {
-            let mut line = self.line(&other.id, sights, STEP_MAX).await?;
+            let mut line = self.connection(&other.id, observations, STEP_MAX).await?;
             line.set_slots(&slots, "NODE", owner).await?;
         }
         holder.cluster(&["BUMPEPOCH"]).await.map(drop)
     }
 
     /// The slots that a node currently reports as its own.
-    pub(crate) async fn claimed_by(&self, node: &NodeId, sights: &Sights) -> Result<SlotSet, StepError> {
-        let mut known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
+    pub(crate) async fn claimed_by(&self, node: &NodeId, observations: &Sights) -> Result<SlotSet, StepError> {
+        let mut known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
         Ok(known.remove(node).map(|own| own.slots).unwrap_or_default())
     }
 
     /// Fails if another node now owns one of the slots. A poll is not atomic: it may have seen a migration's target
     /// before the move and its source after it. A claim would then delete the migrated keys.
-    async fn ensure_unclaimed(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
+    async fn ensure_unclaimed(&self, node: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
-        let known = self.line(node, sights, STEP_MAX).await?.nodes().await?;
+        let known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
         let receivers = known.values().filter(|line| !line.myself && overlaps(&line.slots));
-        for receiver in receivers.filter(|line| find(&line.id, sights).is_ok()) {
-            if overlaps(&self.claimed_by(&receiver.id, sights).await?) {
+        for receiver in receivers.filter(|line| find(&line.id, observations).is_ok()) {
+            if overlaps(&self.claimed_by(&receiver.id, observations).await?) {
                 return Err(StepError::Changed(format!(
                     "{} now owns some of these slots",
                     receiver.id
@@ -97,13 +98,16 @@ impl Client {
     /// Redis up to 7.0 remembers indefinitely that a master once did not claim a slot. A replica that takes over would
     /// then give the slot to any claimant, most likely the former master, and delete its keys. The replicas therefore
     /// unassign these slots first and learn them again from the claim.
-    pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
-        self.ensure_unclaimed(node, slots, sights).await?;
-        let views = || views(sights).filter(|view| !view.valkey);
+    pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
+        self.ensure_unclaimed(node, slots, observations).await?;
+        let views = || views(observations).filter(|view| !view.valkey);
         for replica in views().filter(|view| view.master() == Some(node)) {
-            self.line(&replica.id, sights, STEP_MAX).await?.forget(slots).await?;
+            self.connection(&replica.id, observations, STEP_MAX)
+                .await?
+                .unassign(slots)
+                .await?;
         }
-        let mut line = self.line(node, sights, STEP_MAX).await?;
+        let mut line = self.connection(node, observations, STEP_MAX).await?;
         // A node that finishes importing a slot broadcasts its slots immediately, so claim the last one that way.
         let is_peer = |view: &&View| view.id != *node && view.nodes.contains_key(node);
         let other = views().filter(is_peer).find(|view| view.master().is_none());
@@ -121,7 +125,7 @@ impl Client {
     }
 }
 
-impl Line {
+impl NodeConnection {
     /// Assigns the slots to this server, even if its node table lists another owner.
     async fn add_slots(&mut self, slots: &SlotSet, own: &NodeId) -> Result<(), StepError> {
         if slots.is_empty() {
@@ -129,7 +133,7 @@ impl Line {
         }
         let mut add = cmd("CLUSTER");
         add.arg("ADDSLOTSRANGE").arg(bounds(slots));
-        match self.tell(&add, "CLUSTER ADDSLOTSRANGE").await {
+        match self.execute(&add, "CLUSTER ADDSLOTSRANGE").await {
             // Its node table assigns some of them to another node.
             Err(StepError::Refused { source, .. }) if source.to_string().contains("already busy") => {
                 let slots: Vec<u16> = slots.iter().collect();
@@ -143,7 +147,7 @@ impl Line {
         let mut keys = 0_u64;
         for slot in slots {
             let counted = self
-                .ask(
+                .query(
                     cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot),
                     "CLUSTER COUNTKEYSINSLOT",
                 )
@@ -154,11 +158,11 @@ impl Line {
     }
 
     /// Unassigns these slots with `CLUSTER DELSLOTS`.
-    async fn forget(&mut self, slots: &SlotSet) -> Result<(), StepError> {
+    async fn unassign(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         for slot in slots.iter() {
             match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
                 Err(StepError::Refused { source, .. }) if source.to_string().contains("already unassigned") => {}
-                told => drop(told?),
+                outcome => drop(outcome?),
             }
         }
         Ok(())

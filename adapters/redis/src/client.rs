@@ -28,7 +28,7 @@ pub(crate) const CONNECT_MAX: Duration = Duration::from_millis(500);
 const RECONNECT_MAX: Duration = Duration::from_millis(100);
 /// The reply timeout. A server that is running a script returns `BUSY` within half a second, if it is configured
 /// accordingly.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_millis(600);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The credentials for logging in.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl fmt::Debug for Account {
 
 /// A connection that signals when it is closed.
 #[derive(Debug, Clone)]
-pub(crate) struct Watched {
+pub(crate) struct WatchedConnection {
     pub(crate) connection: MultiplexedConnection,
     /// The duration of the last poll on this connection.
     pub(crate) took: Duration,
@@ -67,7 +67,7 @@ pub struct Client {
     drivers: TaskTracker,
     /// The connections of the last polls, by address; `None` unless the client is [persistent](Self::persistent) or
     /// [polling](Self::polling).
-    kept: Option<Arc<Mutex<BTreeMap<String, Watched>>>>,
+    kept: Option<Arc<Mutex<BTreeMap<String, WatchedConnection>>>>,
     /// Addresses at which the last poll of a persistent client timed out.
     unreachable: Arc<Mutex<BTreeSet<String>>>,
     is_persistent: bool,
@@ -116,7 +116,7 @@ impl Client {
         self.tls.is_some()
     }
 
-    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, Watched>>> {
+    pub(crate) fn kept(&self) -> Option<MutexGuard<'_, BTreeMap<String, WatchedConnection>>> {
         Some(self.kept.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Opens a TCP connection for a poll.
-    pub(crate) async fn dial_for_look(&self, address: &str) -> io::Result<TcpStream> {
+    pub(crate) async fn dial_for_poll(&self, address: &str) -> io::Result<TcpStream> {
         let unreachable = || self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
         let limit = if unreachable().remove(address) {
             RECONNECT_MAX
@@ -162,7 +162,7 @@ impl Client {
 
     async fn dial_within(&self, address: &str, limit: Duration) -> io::Result<TcpStream> {
         let dialled = timeout(limit, quorate_dns::connect(address, Freshness::CURRENT)).await;
-        let stream = dialled.map_err(late).flatten().inspect_err(|_| {
+        let stream = dialled.map_err(timed_out).flatten().inspect_err(|_| {
             if let Some(tls) = &self.tls {
                 tls.stalled().forget(address);
             }
@@ -171,43 +171,52 @@ impl Client {
         Ok(stream)
     }
 
-    pub(crate) async fn open(&self, address: &str, answer_max: Duration) -> RedisResult<MultiplexedConnection> {
-        let opened = self.open_on(self.dial(address).await?, address, answer_max).await?;
+    pub(crate) async fn open(&self, address: &str, reply_timeout: Duration) -> RedisResult<MultiplexedConnection> {
+        let opened = self.open_on(self.dial(address).await?, address, reply_timeout).await?;
         Ok(opened.connection)
     }
 
     /// Performs the TLS handshake, if TLS is configured, and logs in.
-    pub(crate) async fn open_on(&self, stream: TcpStream, address: &str, answer_max: Duration) -> RedisResult<Watched> {
+    pub(crate) async fn open_on(
+        &self,
+        stream: TcpStream,
+        address: &str,
+        reply_timeout: Duration,
+    ) -> RedisResult<WatchedConnection> {
         match &self.tls {
-            None => self.log_in(stream, answer_max).await,
-            Some(tls) => Box::pin(self.open_encrypted(tls, stream, address, answer_max)).await,
+            None => self.log_in(stream, reply_timeout).await,
+            Some(tls) => Box::pin(self.open_encrypted(tls, stream, address, reply_timeout)).await,
         }
     }
 
     /// Logs in with a timeout. The library's own timeouts start only after the login, which a frozen server never
     /// answers.
-    pub(crate) async fn log_in<S>(&self, stream: S, answer_max: Duration) -> RedisResult<Watched>
+    pub(crate) async fn log_in<S>(&self, stream: S, reply_timeout: Duration) -> RedisResult<WatchedConnection>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        timeout(answer_max, self.begin_login(stream, answer_max))
+        timeout(reply_timeout, self.begin_login(stream, reply_timeout))
             .await
-            .map_err(late)?
+            .map_err(timed_out)?
     }
 
     /// A login without a timeout, which may outlive its caller.
-    pub(crate) fn begin_login<S>(&self, stream: S, answer_max: Duration) -> BoxFuture<'static, RedisResult<Watched>>
+    pub(crate) fn begin_login<S>(
+        &self,
+        stream: S,
+        reply_timeout: Duration,
+    ) -> BoxFuture<'static, RedisResult<WatchedConnection>>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let config = AsyncConnectionConfig::new().set_response_timeout(Some(answer_max));
+        let config = AsyncConnectionConfig::new().set_response_timeout(Some(reply_timeout));
         let (login, drivers) = (self.login(), self.drivers.clone());
         Box::pin(async move {
             let (connection, driver) = MultiplexedConnection::new_with_config(&login, stream, config).await?;
             let closed = CancellationToken::new();
-            let tell = closed.clone();
-            drivers.spawn(driver.map(move |()| tell.cancel()));
-            Ok(Watched {
+            let on_close = closed.clone();
+            drivers.spawn(driver.map(move |()| on_close.cancel()));
+            Ok(WatchedConnection {
                 connection,
                 took: Duration::ZERO,
                 origin: None,
@@ -228,6 +237,6 @@ impl Client {
     }
 }
 
-pub(crate) fn late(_: Elapsed) -> io::Error {
+pub(crate) fn timed_out(_: Elapsed) -> io::Error {
     io::ErrorKind::TimedOut.into()
 }

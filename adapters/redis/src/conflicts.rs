@@ -8,7 +8,7 @@ use std::sync::{MutexGuard, PoisonError};
 use quorate_model::redis::{Winner, key_slot};
 use redis::{FromRedisValue, cmd};
 
-use crate::line::Line;
+use crate::node_connection::NodeConnection;
 use crate::{Client, StepError};
 
 const PREFIX: &str = "quorate:conflict:";
@@ -62,7 +62,7 @@ impl Client {
     /// source and the target.
     pub(crate) async fn keep_conflict(
         &self,
-        masters: [&mut Line; 2],
+        masters: [&mut NodeConnection; 2],
         key: &[u8],
         winner: Winner,
     ) -> Result<(), StepError> {
@@ -91,7 +91,7 @@ enum Copied {
     TooLarge,
 }
 
-async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> Result<Copied, StepError> {
+async fn copy([source, target]: [&mut NodeConnection; 2], key: &[u8], winner: Winner) -> Result<Copied, StepError> {
     let (winning, losing) = match winner {
         Winner::Sender => (&mut *source, &mut *target),
         Winner::Receiver => (&mut *target, &mut *source),
@@ -113,23 +113,27 @@ async fn copy([source, target]: [&mut Line; 2], key: &[u8], winner: Winner) -> R
     // `MIGRATE` sends this command too, so the account is allowed to run it.
     let mut restore = cmd("RESTORE-ASKING");
     restore.arg(name(key, &value)).arg(ttl_ms).arg(value).arg("REPLACE");
-    target.tell(&restore, "RESTORE-ASKING").await.map(|_| Copied::Kept)
+    target.execute(&restore, "RESTORE-ASKING").await.map(|_| Copied::Kept)
 }
 
-async fn is_too_large(line: &mut Line, key: &[u8]) -> Result<bool, StepError> {
-    line.tell(&cmd("ASKING"), "ASKING").await?;
-    let size = line
-        .ask_each(cmd("MEMORY").arg("USAGE"), &[key.to_vec()], "MEMORY USAGE")
+async fn is_too_large(connection: &mut NodeConnection, key: &[u8]) -> Result<bool, StepError> {
+    connection.execute(&cmd("ASKING"), "ASKING").await?;
+    let size = connection
+        .query_each(cmd("MEMORY").arg("USAGE"), &[key.to_vec()], "MEMORY USAGE")
         .await?;
     Ok(size.iter().any(|size| *size > Some(VALUE_MAX)))
 }
 
 /// Reads a key on either side of a migration. The source returns `ASK` for a key that it no longer has.
-async fn read<T: FromRedisValue>(line: &mut Line, command: &str, key: &[u8]) -> Result<Option<T>, StepError> {
-    line.tell(&cmd("ASKING"), "ASKING").await?;
-    match line.ask(cmd(command).arg(key), command).await {
+async fn read<T: FromRedisValue>(
+    connection: &mut NodeConnection,
+    command: &str,
+    key: &[u8],
+) -> Result<Option<T>, StepError> {
+    connection.execute(&cmd("ASKING"), "ASKING").await?;
+    match connection.query(cmd(command).arg(key), command).await {
         Err(StepError::Refused { source, .. }) if source.code() == Some("ASK") => Ok(None),
-        answer => answer,
+        reply => reply,
     }
 }
 

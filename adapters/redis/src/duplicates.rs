@@ -8,8 +8,8 @@ use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, cmd};
 use tokio::time::{Instant, timeout_at};
 
-use crate::line::Line;
-use crate::mover::UNCOPIED_MAX;
+use crate::mover::UNREPLICATED_KEYS_MAX;
+use crate::node_connection::NodeConnection;
 use crate::{Client, StepError};
 
 /// The most keys of one slot that are compared. The takeover waits for the comparison.
@@ -17,7 +17,7 @@ const LISTED_MAX: usize = 10_000;
 /// The most slots that are compared. A migration moves the keys of one slot at a time.
 const SLOTS_MAX: usize = 4;
 /// The longest that a new master may block in `MIGRATE` on a target that has just replied.
-const PATIENCE_MAX: Duration = Duration::from_millis(500);
+const RESEND_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 /// The time limit for comparing values, which also delays the takeover.
 const COMPARISON_MAX: Duration = Duration::from_secs(2);
 /// The reply timeout for the other side of a migration during a takeover. Without its reply keys would appear to be
@@ -30,14 +30,14 @@ impl Client {
         &self,
         receiver: &NodeId,
         arriving: &BTreeMap<u16, NodeId>,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<(), StepError> {
         for from in arriving.values().collect::<BTreeSet<_>>() {
             let slots = arriving.iter().filter(|(_, other)| *other == from);
             let open = slots.map(|(slot, _)| (*slot, receiver.clone())).collect();
-            let mut sender = self.line(from, sights, PARTNER_MAX).await?;
-            for resend in self.resends(&mut sender, &open, sights).await? {
-                sender.tell(&resend, "MIGRATE").await?;
+            let mut sender = self.connection(from, observations, PARTNER_MAX).await?;
+            for resend in self.resends(&mut sender, &open, observations).await? {
+                sender.execute(&resend, "MIGRATE").await?;
             }
         }
         Ok(())
@@ -50,24 +50,28 @@ impl Client {
     /// overwrite is saved now.
     pub(crate) async fn resends(
         &self,
-        sender: &mut Line,
+        sender: &mut NodeConnection,
         open: &BTreeMap<u16, NodeId>,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<Vec<Cmd>, StepError> {
         let (mut commands, deadline) = (Vec::new(), Instant::now() + COMPARISON_MAX);
         for to in open.values().collect::<BTreeSet<_>>() {
             let slots = open.iter().filter_map(|(slot, other)| (other == to).then_some(*slot));
-            let left: Vec<u16> = sender.filled(&slots.collect::<Vec<_>>()).await?.iter().collect();
-            let mut receiver = self.line(to, sights, PARTNER_MAX).await?;
-            for slot in receiver.filled(&left).await?.iter().take(SLOTS_MAX) {
+            let left: Vec<u16> = sender
+                .non_empty_slots(&slots.collect::<Vec<_>>())
+                .await?
+                .iter()
+                .collect();
+            let mut receiver = self.connection(to, observations, PARTNER_MAX).await?;
+            for slot in receiver.non_empty_slots(&left).await?.iter().take(SLOTS_MAX) {
                 let arrived: BTreeSet<Vec<u8>> = receiver.keys(slot, LISTED_MAX).await?.into_iter().collect();
                 let mut both = sender.keys(slot, LISTED_MAX).await?;
                 both.retain(|key| arrived.contains(key));
-                both.truncate(UNCOPIED_MAX);
+                both.truncate(UNREPLICATED_KEYS_MAX);
                 both.truncate(self.keep_conflicts([sender, &mut receiver], &both, deadline).await);
                 if !both.is_empty() {
-                    let patience = sender.patience().await.min(PATIENCE_MAX);
-                    commands.push(self.migrate(receiver.address(), (0, &both), Winner::Sender, patience));
+                    let migrate_timeout = sender.migrate_timeout().await.min(RESEND_TIMEOUT_MAX);
+                    commands.push(self.migrate(receiver.address(), (0, &both), Winner::Sender, migrate_timeout));
                 }
             }
         }
@@ -76,9 +80,14 @@ impl Client {
 
     /// Saves the target's value of each of `keys` that differs from the source's. Returns how many leading keys were
     /// processed; the rest are compared when the migration is finished.
-    async fn keep_conflicts(&self, [sender, receiver]: [&mut Line; 2], keys: &[Vec<u8>], deadline: Instant) -> usize {
+    async fn keep_conflicts(
+        &self,
+        [sender, receiver]: [&mut NodeConnection; 2],
+        keys: &[Vec<u8>],
+        deadline: Instant,
+    ) -> usize {
         if !keys.is_empty() {
-            let _only_a_replica_needs_it = sender.tell(&cmd("READONLY"), "READONLY").await;
+            let _only_a_replica_needs_it = sender.execute(&cmd("READONLY"), "READONLY").await;
         }
         for (done, key) in keys.iter().enumerate() {
             let kept = self.keep_conflict([sender, receiver], key, Winner::Sender);

@@ -17,7 +17,7 @@ pub struct ParseError {
 
 /// A failed query to a node.
 #[derive(Debug, Error)]
-pub enum AskError {
+pub enum NodeQueryError {
     /// The node returned an error or is unreachable.
     #[error("it does not answer")]
     Server(#[from] RedisError),
@@ -26,7 +26,7 @@ pub enum AskError {
     Parse(#[from] ParseError),
 }
 
-impl AskError {
+impl NodeQueryError {
     /// The code of the server's error reply, such as `NOPERM`.
     #[must_use]
     pub fn code(&self) -> Option<&str> {

@@ -23,10 +23,10 @@ use quorate_model::redis::{NodeId, Sights, Winner};
 use redis::{Cmd, RedisError, cmd};
 use tokio::time::sleep;
 
-use crate::act::{LOOK_EVERY, LOOKS_MAX, STEP_MAX, behind};
+use crate::act::{POLL_EVERY, POLLS_MAX, STEP_MAX, catch_up_timed_out};
 use crate::backup::{Backup, VALUE_MAX};
 use crate::bar::Bar;
-use crate::line::{Line, MOVER, find, views};
+use crate::node_connection::{MOVER_PREFIX, NodeConnection, find, views};
 use crate::parse::{Info, replication};
 use crate::{Client, StepError};
 
@@ -40,33 +40,33 @@ const NODE_TIMEOUT_MS: u64 = 5000;
 const BATCH: usize = 10;
 /// The keys that may move before the migration waits for the target's replica. The source and its replica have already
 /// deleted them.
-pub(crate) const UNCOPIED_MAX: usize = 100;
+pub(crate) const UNREPLICATED_KEYS_MAX: usize = 100;
 /// A replica that still lacks migrated keys after this many polls, a tenth of a second, is barred.
-const LOOKS_BEFORE_BAR: u32 = 10;
+const POLLS_BEFORE_BAR: u32 = 10;
 
 /// Moves slots between two masters.
 #[derive(Debug)]
 pub struct Mover<'a> {
     client: &'a Client,
-    source: Line,
-    target: Line,
+    source: NodeConnection,
+    target: NodeConnection,
     /// A replica of the target that was in sync at the start. The next field counts the keys moved since it last caught
     /// up.
-    replica: Option<Line>,
-    uncopied: usize,
+    replica: Option<NodeConnection>,
+    unreplicated_keys: usize,
     /// Backups of those keys. Only [`Mover::slots`] makes them, because a repair has no operator to give them to.
     backups: Option<Vec<Backup>>,
     /// The address of a replica of the source that was in sync, for a rollback.
     source_replica: Option<String>,
     has_valkey: bool,
     /// All other masters, which are informed of each slot's new owner.
-    others: Vec<Line>,
+    others: Vec<NodeConnection>,
     from: &'a NodeId,
     to: &'a NodeId,
     /// The databases that have keys. Valkey can have several.
     databases: BTreeSet<u32>,
     /// The timeout of `MIGRATE`.
-    patience: Duration,
+    migrate_timeout: Duration,
 }
 
 impl Client {
@@ -74,15 +74,18 @@ impl Client {
     ///
     /// # Errors
     /// A master is no longer reachable.
-    pub async fn disconnect_movers(&self, sights: &Sights) -> Result<(), StepError> {
-        let masters: Vec<_> = views(sights).filter(|view| view.master().is_none()).collect();
+    pub async fn disconnect_movers(&self, observations: &Sights) -> Result<(), StepError> {
+        let masters: Vec<_> = views(observations).filter(|view| view.master().is_none()).collect();
         for master in masters {
-            self.line(&master.id, sights, STEP_MAX).await?.stop_movers().await?;
+            self.connection(&master.id, observations, STEP_MAX)
+                .await?
+                .stop_movers()
+                .await?;
         }
         Ok(())
     }
 
-    /// Connects a mover to all masters and takes the migration lock. `sights` is the poll that the migration was
+    /// Connects a mover to all masters and takes the migration lock. `observations` is the poll that the migration was
     /// planned on.
     ///
     /// # Errors
@@ -91,40 +94,40 @@ impl Client {
         &'a self,
         from: &'a NodeId,
         to: &'a NodeId,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<Mover<'a>, StepError> {
         // A removed server may still be reachable, but knows no other node.
         let masters =
-            views(sights).filter(|view| view.master().is_none() && (view.brief || view.nodes.contains_key(to)));
+            views(observations).filter(|view| view.master().is_none() && (view.brief || view.nodes.contains_key(to)));
         let masters = masters.map(|view| &view.id);
         let mut others = Vec::new();
         for node in masters.filter(|id| *id != from && *id != to) {
-            others.push(self.line(node, sights, MIGRATE_MAX).await?);
+            others.push(self.connection(node, observations, MIGRATE_MAX).await?);
         }
-        let mut source = self.line(from, sights, MIGRATE_MAX).await?;
-        let (databases, patience) = (source.databases().await?, source.patience().await);
+        let mut source = self.connection(from, observations, MIGRATE_MAX).await?;
+        let (databases, migrate_timeout) = (source.databases().await?, source.migrate_timeout().await);
         let in_sync =
-            |master| views(sights).find(|view| view.master() == Some(master) && view.replication.is_in_sync());
+            |master| views(observations).find(|view| view.master() == Some(master) && view.replication.is_in_sync());
         let replica = match in_sync(to) {
-            Some(view) => Some(self.line(&view.id, sights, STEP_MAX).await?),
+            Some(view) => Some(self.connection(&view.id, observations, STEP_MAX).await?),
             None => None,
         };
         let mut mover = Mover {
             client: self,
             replica,
-            uncopied: 0,
+            unreplicated_keys: 0,
             backups: None,
-            source_replica: in_sync(from).and_then(|view| Some(find(&view.id, sights).ok()?.0.to_owned())),
-            has_valkey: views(sights).any(|view| view.valkey),
+            source_replica: in_sync(from).and_then(|view| Some(find(&view.id, observations).ok()?.0.to_owned())),
+            has_valkey: views(observations).any(|view| view.valkey),
             source,
-            target: self.line(to, sights, MIGRATE_MAX).await?,
+            target: self.connection(to, observations, MIGRATE_MAX).await?,
             others,
             from,
             to,
             databases,
-            patience,
+            migrate_timeout,
         };
-        mover.be_alone().await?;
+        mover.acquire_lock().await?;
         Ok(mover)
     }
 }
@@ -133,14 +136,15 @@ impl Mover<'_> {
     /// Takes the migration lock. Two movers that sent one slot to different masters would delete each other's keys.
     /// Each names its connections first and then checks for other names, so at least one of two concurrent movers sees
     /// the other.
-    async fn be_alone(&mut self) -> Result<(), StepError> {
-        let name = format!("{MOVER}{:016x}", RandomState::new().build_hasher().finish());
-        for line in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
-            line.tell(cmd("CLIENT").arg(&["SETNAME", &name]), "CLIENT SETNAME")
+    async fn acquire_lock(&mut self) -> Result<(), StepError> {
+        let name = format!("{MOVER_PREFIX}{:016x}", RandomState::new().build_hasher().finish());
+        for connection in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
+            connection
+                .execute(cmd("CLIENT").arg(&["SETNAME", &name]), "CLIENT SETNAME")
                 .await?;
         }
-        for line in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
-            if line.movers().await?.iter().any(|other| *other != name) {
+        for connection in [&mut self.source, &mut self.target].into_iter().chain(&mut self.others) {
+            if connection.movers().await?.iter().any(|other| *other != name) {
                 let why = "another command or a supervisor is already migrating slots";
                 return Err(StepError::Busy(why));
             }
@@ -181,17 +185,17 @@ impl Mover<'_> {
         self.source.sync_slots().await?;
         let keys = self.keys_durably(slots, winner).await?;
         // While the slots are open, a replica that lacks their keys is not promoted.
-        if self.uncopied > 0 {
-            self.await_copy().await?;
+        if self.unreplicated_keys > 0 {
+            self.await_replication().await?;
         }
         self.target.set_slots(slots, "NODE", self.to).await?;
         self.target.sync_slots().await?;
         let rest = std::iter::once(&mut self.source).chain(&mut self.others);
-        for told in join_all(rest.map(|line| line.set_slots(slots, "NODE", self.to))).await {
-            match told {
+        for outcome in join_all(rest.map(|connection| connection.set_slots(slots, "NODE", self.to))).await {
+            match outcome {
                 // The node has lost its last slot and has already become a replica.
                 Err(StepError::Refused { source, .. }) if source.to_string().contains("only with masters") => {}
-                told => told?,
+                outcome => outcome?,
             }
         }
         Ok(keys)
@@ -232,8 +236,8 @@ impl Mover<'_> {
 
     async fn keys_of(&mut self, slot: u16, database: u32, winner: Winner) -> Result<usize, StepError> {
         if self.databases.len() > 1 {
-            for line in [&mut self.source, &mut self.target] {
-                line.tell(cmd("SELECT").arg(database), "SELECT").await?;
+            for connection in [&mut self.source, &mut self.target] {
+                connection.execute(cmd("SELECT").arg(database), "SELECT").await?;
             }
         }
         let (mut before, mut moved) = (Vec::new(), 0);
@@ -251,32 +255,32 @@ impl Mover<'_> {
             if let Some(backups) = self.backups.as_mut().filter(|_| database == 0) {
                 backups.extend(self.source.back_up(&keys).await?);
             }
-            self.uncopied += keys.len();
+            self.unreplicated_keys += keys.len();
             // The first attempt never uses `REPLACE`: the target may have keys left by an earlier, forgotten migration.
             match self
                 .source
-                .tell(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
+                .execute(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
                 .await
             {
-                Err(StepError::Refused { source, .. }) if has_key(&source) => {
+                Err(StepError::Refused { source, .. }) if is_busy_key(&source) => {
                     self.one_by_one(database, &keys, winner).await?;
                 }
-                told => drop(told?),
+                outcome => drop(outcome?),
             }
             moved += keys.len();
             let held: usize = self.backups.iter().flatten().map(Backup::size).sum();
-            if self.uncopied >= UNCOPIED_MAX || held >= VALUE_MAX {
-                self.await_copy().await?;
+            if self.unreplicated_keys >= UNREPLICATED_KEYS_MAX || held >= VALUE_MAX {
+                self.await_replication().await?;
             }
             before = keys;
         }
     }
 
-    async fn await_copy(&mut self) -> Result<(), StepError> {
+    async fn await_replication(&mut self) -> Result<(), StepError> {
         if let Some(replica) = &mut self.replica {
             catch_up(&mut self.target, replica).await?;
         }
-        self.uncopied = 0;
+        self.unreplicated_keys = 0;
         self.backups.iter_mut().for_each(Vec::clear);
         Ok(())
     }
@@ -292,10 +296,10 @@ impl Mover<'_> {
         for key in keys {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, Winner::Receiver);
-            match self.source.tell(&migrate, "MIGRATE").await {
-                Err(StepError::Refused { source, .. }) if has_key(&source) => {}
-                told => {
-                    told?;
+            match self.source.execute(&migrate, "MIGRATE").await {
+                Err(StepError::Refused { source, .. }) if is_busy_key(&source) => {}
+                outcome => {
+                    outcome?;
                     continue;
                 }
             }
@@ -304,11 +308,11 @@ impl Mover<'_> {
                 .await?;
             if winner == Winner::Sender {
                 self.source
-                    .tell(&self.migrate(database, one, winner), "MIGRATE")
+                    .execute(&self.migrate(database, one, winner), "MIGRATE")
                     .await?;
             } else {
-                self.source.tell(&cmd("ASKING"), "ASKING").await?;
-                self.source.tell(cmd("DEL").arg(key), "DEL").await?;
+                self.source.execute(&cmd("ASKING"), "ASKING").await?;
+                self.source.execute(cmd("DEL").arg(key), "DEL").await?;
             }
         }
         Ok(())
@@ -316,21 +320,21 @@ impl Mover<'_> {
 
     fn migrate(&self, database: u32, keys: &[Vec<u8>], winner: Winner) -> Cmd {
         self.client
-            .migrate(self.target.address(), (database, keys), winner, self.patience)
+            .migrate(self.target.address(), (database, keys), winner, self.migrate_timeout)
     }
 }
 
 impl Client {
-    /// The `MIGRATE` command that sends keys of a database to `target`, with `patience` as its timeout.
+    /// The `MIGRATE` command that sends keys of a database to `target`, with `migrate_timeout` as its timeout.
     pub(crate) fn migrate(
         &self,
         target: &str,
         (database, keys): (u32, &[Vec<u8>]),
         winner: Winner,
-        patience: Duration,
+        migrate_timeout: Duration,
     ) -> Cmd {
         let (host, port) = target.rsplit_once(':').unwrap_or((target, "6379"));
-        let limit = patience.as_millis().to_string();
+        let limit = migrate_timeout.as_millis().to_string();
         let mut command = cmd("MIGRATE");
         command.arg(&[host, port, "", &database.to_string(), &limit]);
         if winner == Winner::Sender {
@@ -349,12 +353,12 @@ impl Client {
 
 /// Waits until a replica has reached its master's current offset, while the master continues to accept writes. A slow
 /// replica is barred until then, because no other component knows yet that it lacks old keys.
-async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError> {
+async fn catch_up(master: &mut NodeConnection, replica: &mut NodeConnection) -> Result<(), StepError> {
     let written = replication(&Info::of(&master.replication().await?));
-    for look in 0..LOOKS_MAX {
+    for attempt in 0..POLLS_MAX {
         let stream = replication(&Info::of(&replica.replication().await?));
         let has_all = !stream.syncing && stream.history == written.history && stream.offset >= written.offset;
-        let is_late = stream.barred || !stream.link_up || look >= LOOKS_BEFORE_BAR;
+        let is_late = stream.barred || !stream.link_up || attempt >= POLLS_BEFORE_BAR;
         let barred = stream.source.is_some() && !has_all && is_late;
         if barred || stream.barred {
             let bar = if barred {
@@ -367,13 +371,13 @@ async fn catch_up(master: &mut Line, replica: &mut Line) -> Result<(), StepError
         if has_all && stream.link_up {
             return Ok(());
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
-    Err(behind(master, replica))
+    Err(catch_up_timed_out(master, replica))
 }
 
 /// Whether `MIGRATE` failed because the target has the key. The source reports this only in the text of its own error.
-fn has_key(error: &RedisError) -> bool {
+fn is_busy_key(error: &RedisError) -> bool {
     error.to_string().contains("BUSYKEY")
 }
 
@@ -384,26 +388,26 @@ fn is_target_full(error: &RedisError) -> bool {
         .is_some_and(|detail| detail.split(' ').any(|word| word == "OOM"))
 }
 
-impl Line {
+impl NodeConnection {
     pub(crate) async fn keys(&mut self, slot: u16, most: usize) -> Result<Vec<Vec<u8>>, StepError> {
         let mut listed = cmd("CLUSTER");
         listed.arg(&["GETKEYSINSLOT", &slot.to_string(), &most.to_string()]);
-        self.ask(&listed, "CLUSTER GETKEYSINSLOT").await
+        self.query(&listed, "CLUSTER GETKEYSINSLOT").await
     }
 
     /// The timeout for `MIGRATE`, below the node timeout. A frozen target is replaced after the node timeout; when it
     /// resumes, it acknowledges the keys in its socket buffer and then loses them. The source must have given up by
     /// then, and so kept the keys.
-    pub(crate) async fn patience(&mut self) -> Duration {
-        let said = self
-            .ask(cmd("CONFIG").arg(&["GET", "cluster-node-timeout"]), "CONFIG GET")
+    pub(crate) async fn migrate_timeout(&mut self) -> Duration {
+        let reply = self
+            .query(cmd("CONFIG").arg(&["GET", "cluster-node-timeout"]), "CONFIG GET")
             .await;
-        let (_, ms): (String, u64) = said.unwrap_or((String::new(), NODE_TIMEOUT_MS));
+        let (_, ms): (String, u64) = reply.unwrap_or((String::new(), NODE_TIMEOUT_MS));
         MIGRATE_MAX.min(Duration::from_millis(ms / 5 * 4))
     }
 
     async fn databases(&mut self) -> Result<BTreeSet<u32>, StepError> {
-        let text: String = self.ask(cmd("INFO").arg("keyspace"), "INFO keyspace").await?;
+        let text: String = self.query(cmd("INFO").arg("keyspace"), "INFO keyspace").await?;
         let info = Info::of(&text);
         let found = info.names().filter_map(|name| name.strip_prefix("db")?.parse().ok());
         Ok(found.chain([0]).collect())

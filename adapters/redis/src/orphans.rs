@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, Nodes, Role, SLOTS, Sight, Sights, SlotSet};
 
-use crate::client::ANSWER_MAX;
-use crate::line::{Line, views};
+use crate::client::REPLY_TIMEOUT;
+use crate::node_connection::{NodeConnection, views};
 use crate::{Client, StepError};
 
 /// The slots in one pipeline, which must finish within one reply timeout. A thousand took longer on a busy machine.
@@ -15,22 +15,22 @@ const SLOTS_AT_ONCE: usize = 256;
 impl Client {
     /// Adds to each master's `orphans` the slots of [interrupted migrations](broken) in which it has keys. A master
     /// that does not reply gets none.
-    pub(crate) async fn find_orphans(&self, sights: &mut Sights) {
-        let slots = broken(sights);
+    pub(crate) async fn find_orphans(&self, observations: &mut Sights) {
+        let slots = interrupted_slots(observations);
         if slots.is_empty() {
             return;
         }
-        let seen = &*sights;
+        let seen = &*observations;
         let masters = views(seen).filter(|view| view.master().is_none());
-        let asked = masters.map(async |view| {
+        let queries = masters.map(async |view| {
             let own = &view.own()?.slots;
             let slots: Vec<u16> = slots.iter().filter(|slot| !own.contains(*slot)).collect();
-            let mut line = self.line(&view.id, seen, ANSWER_MAX).await.ok()?;
-            Some((view.id.clone(), line.filled(&slots).await.ok()?))
+            let mut line = self.connection(&view.id, seen, REPLY_TIMEOUT).await.ok()?;
+            Some((view.id.clone(), line.non_empty_slots(&slots).await.ok()?))
         });
-        for (id, found) in join_all(asked).await.into_iter().flatten() {
-            for sight in sights.values_mut() {
-                if let Sight::Answers(view) = sight
+        for (id, found) in join_all(queries).await.into_iter().flatten() {
+            for observation in observations.values_mut() {
+                if let Sight::Answers(view) = observation
                     && view.id == id
                 {
                     found.ranges().for_each(|range| view.orphans.insert(range));
@@ -44,8 +44,11 @@ impl Client {
     ///
     /// # Errors
     /// The master refuses a command or is unreachable.
-    pub async fn mark_orphans(&self, master: &NodeId, slots: &SlotSet, sights: &Sights) -> Result<(), StepError> {
-        self.line(master, sights, ANSWER_MAX).await?.mark_orphans(slots).await
+    pub async fn mark_orphans(&self, master: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
+        self.connection(master, observations, REPLY_TIMEOUT)
+            .await?
+            .mark_orphans(slots)
+            .await
     }
 
     /// Finds the `slots` of the dead master `from` that were migrating to a master that has died too, each with that
@@ -56,28 +59,29 @@ impl Client {
         &self,
         (from, slots): (&NodeId, &SlotSet),
         known: &Nodes,
-        sights: &Sights,
+        observations: &Sights,
     ) -> BTreeMap<u16, NodeId> {
         let is_master = |id: &NodeId| known.get(id).is_some_and(|line| line.role == Role::Master);
-        let is_gone = |id: &NodeId| id != from && is_master(id) && views(sights).all(|view| view.id != *id);
+        let is_gone = |id: &NodeId| id != from && is_master(id) && views(observations).all(|view| view.id != *id);
         if !known.keys().any(is_gone) {
             return BTreeMap::new();
         }
-        let replicas = views(sights).filter_map(|view| Some((&view.id, view.master().filter(|id| is_gone(id))?)));
+        let replicas = views(observations).filter_map(|view| Some((&view.id, view.master().filter(|id| is_gone(id))?)));
         // The master with the highest epoch may have just taken over from the target, and not be marked yet.
-        let masters = views(sights).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
+        let masters =
+            views(observations).filter(|view| view.master().is_none() && view.id != *from && is_master(&view.id));
         let latest = masters.max_by_key(|view| view.own().map(|own| own.config_epoch));
         let slots: Vec<u16> = slots.iter().collect();
-        let mut asked = Vec::new();
+        let mut queries = Vec::new();
         for (holder, receiver) in replicas.chain(latest.map(|view| (&view.id, &view.id))) {
             let slots = &slots;
-            asked.push(async move {
-                let mut line = self.line(holder, sights, ANSWER_MAX).await.ok()?;
-                Some((line.filled(slots).await.ok()?, receiver))
+            queries.push(async move {
+                let mut line = self.connection(holder, observations, REPLY_TIMEOUT).await.ok()?;
+                Some((line.non_empty_slots(slots).await.ok()?, receiver))
             });
         }
         let mut moves = BTreeMap::new();
-        for (filled, receiver) in join_all(asked).await.into_iter().flatten() {
+        for (filled, receiver) in join_all(queries).await.into_iter().flatten() {
             moves.extend(filled.iter().map(|slot| (slot, receiver.clone())));
         }
         moves
@@ -86,20 +90,20 @@ impl Client {
 
 /// The slots of interrupted migrations: those migrating to an unreachable node, and those importing without a migrating
 /// source.
-fn broken(sights: &Sights) -> SlotSet {
-    if views(sights).any(|view| view.moving) {
+fn interrupted_slots(observations: &Sights) -> SlotSet {
+    if views(observations).any(|view| view.moving) {
         return SlotSet::default();
     }
-    let masters = || views(sights).filter_map(|view| view.own().filter(|own| own.role == Role::Master));
-    let answers = |node: &NodeId| views(sights).any(|view| view.id == *node);
+    let masters = || views(observations).filter_map(|view| view.own().filter(|own| own.role == Role::Master));
+    let is_reachable = |node: &NodeId| views(observations).any(|view| view.id == *node);
     let leaving = masters().flat_map(|own| &own.migrating);
-    let leaving = leaving.filter(|(_, to)| !answers(to)).map(|(slot, _)| slot);
+    let leaving = leaving.filter(|(_, to)| !is_reachable(to)).map(|(slot, _)| slot);
     let expected = masters().flat_map(|own| own.importing.keys());
     let expected = expected.filter(|slot| masters().all(|own| !own.migrating.contains_key(slot)));
     leaving.chain(expected).copied().collect()
 }
 
-impl Line {
+impl NodeConnection {
     /// Marks as importing the slots of other masters in which a new master has keys, as Redis does at a start. `slots`
     /// are its own.
     ///
@@ -108,7 +112,10 @@ impl Line {
         let others: Vec<u16> = (0..SLOTS).filter(|slot| !slots.contains(*slot)).collect();
         let mut found = SlotSet::default();
         for some in others.chunks(SLOTS_AT_ONCE) {
-            self.filled(some).await?.ranges().for_each(|range| found.insert(range));
+            self.non_empty_slots(some)
+                .await?
+                .ranges()
+                .for_each(|range| found.insert(range));
         }
         if found.is_empty() {
             return Ok(());

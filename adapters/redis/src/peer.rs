@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
 use redis::{RedisError, Value, cmd};
 
-use crate::client::ANSWER_MAX;
+use crate::client::REPLY_TIMEOUT;
 use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
 use crate::stalled::Tracked;
-use crate::{AskError, Client};
+use crate::{Client, NodeQueryError};
 
 /// The name of the connection that a server's agent holds.
-pub(crate) const PARENT: &str = "quorate-parent";
+pub(crate) const AGENT_CONNECTION: &str = "quorate-parent";
 /// Separates that name from the usage percentage of a filling disk. A connection name is the only place where a client
 /// can publish a note to other clients without writing a key.
 pub(crate) const DISK: &str = "-disk-";
@@ -35,13 +35,13 @@ impl Client {
     ///
     /// # Errors
     /// The node is unreachable or rejects the account.
-    pub async fn peer(&self, address: &str) -> Result<Peer, AskError> {
+    pub async fn peer(&self, address: &str) -> Result<Peer, NodeQueryError> {
         let stream = self.dial(address).await.map_err(RedisError::from)?;
         Ok(Peer {
             address: address.to_owned(),
             user: self.account.user.as_deref().unwrap_or("default").to_owned(),
             resolved: stream.peer_addr().map_err(RedisError::from)?,
-            connection: Tracked::new(self.open_on(stream, address, ANSWER_MAX).await?),
+            connection: Tracked::new(self.open_on(stream, address, REPLY_TIMEOUT).await?),
         })
     }
 }
@@ -57,7 +57,7 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails, or the reply cannot be parsed.
-    pub async fn nodes(&mut self) -> Result<BTreeMap<NodeId, NodeLine>, AskError> {
+    pub async fn nodes(&mut self) -> Result<BTreeMap<NodeId, NodeLine>, NodeQueryError> {
         let listed: String = cmd("CLUSTER").arg("NODES").query_async(&mut self.connection).await?;
         Ok(nodes(&listed, &self.address)?)
     }
@@ -66,16 +66,16 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails, or the server is older than Redis 7.0.
-    pub async fn commands(&mut self) -> Result<BTreeMap<Vec<u8>, Command>, AskError> {
-        let answer: Value = cmd("COMMAND").query_async(&mut self.connection).await?;
-        Ok(commands(&answer)?)
+    pub async fn commands(&mut self) -> Result<BTreeMap<Vec<u8>, Command>, NodeQueryError> {
+        let reply: Value = cmd("COMMAND").query_async(&mut self.connection).await?;
+        Ok(commands(&reply)?)
     }
 
     /// The number of its commands.
     ///
     /// # Errors
     /// The request fails.
-    pub async fn command_count(&mut self) -> Result<usize, AskError> {
+    pub async fn command_count(&mut self) -> Result<usize, NodeQueryError> {
         Ok(cmd("COMMAND").arg("COUNT").query_async(&mut self.connection).await?)
     }
 
@@ -83,35 +83,35 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn followers(&mut self) -> Result<Vec<String>, AskError> {
-        let answer = self.info("replication").await?;
-        Ok(followers(&Info::of(&answer)))
+    pub async fn followers(&mut self) -> Result<Vec<String>, NodeQueryError> {
+        let reply = self.info("replication").await?;
+        Ok(followers(&Info::of(&reply)))
     }
 
     /// Its replication state.
     ///
     /// # Errors
     /// The request fails.
-    pub async fn replication(&mut self) -> Result<Replication, AskError> {
-        let answer = self.info("replication").await?;
-        Ok(replication(&Info::of(&answer)))
+    pub async fn replication(&mut self) -> Result<Replication, NodeQueryError> {
+        let reply = self.info("replication").await?;
+        Ok(replication(&Info::of(&reply)))
     }
 
     /// Its replication offset and those that its replicas have acknowledged. `None` if it is not a master.
     ///
     /// # Errors
     /// The request fails.
-    pub async fn acknowledgements(&mut self) -> Result<Option<Acknowledgements>, AskError> {
-        let answer: String = cmd("INFO")
+    pub async fn acknowledgements(&mut self) -> Result<Option<Acknowledgements>, NodeQueryError> {
+        let reply: String = cmd("INFO")
             .arg(&["server", "replication"])
             .query_async(&mut self.connection)
             .await?;
-        let info = Info::of(&answer);
+        let info = Info::of(&reply);
         let written = info
             .number("master_repl_offset")
             .filter(|_| info.text("role") == Some("master"));
         Ok(written.map(|written| Acknowledgements {
-            run: info.text("run_id").unwrap_or_default().to_owned(),
+            run_id: info.text("run_id").unwrap_or_default().to_owned(),
             written,
             replicas: acknowledged(&info),
         }))
@@ -121,12 +121,12 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer.
-    pub async fn write_position(&mut self) -> Result<Option<WritePosition>, AskError> {
-        let answer: String = cmd("INFO")
+    pub async fn write_position(&mut self) -> Result<Option<WritePosition>, NodeQueryError> {
+        let reply: String = cmd("INFO")
             .arg(&["replication", "persistence"])
             .query_async(&mut self.connection)
             .await?;
-        let info = Info::of(&answer);
+        let info = Info::of(&reply);
         let required = [
             ("role", "master"),
             ("loading", "0"),
@@ -134,10 +134,14 @@ impl Peer {
             ("aof_rewrite_scheduled", "0"),
         ];
         let appends = required.iter().all(|(field, value)| info.text(field) == Some(value));
-        let Replication { history, offset, .. } = replication(&info);
+        let Replication {
+            history: replication_id,
+            offset,
+            ..
+        } = replication(&info);
         let buffered = info.number("aof_buffer_length").filter(|_| appends);
         Ok(buffered.map(|buffered_bytes| WritePosition {
-            history,
+            replication_id,
             offset,
             buffered_bytes,
         }))
@@ -147,13 +151,13 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer.
-    pub async fn is_alone(&mut self) -> Result<bool, AskError> {
+    pub async fn is_alone(&mut self) -> Result<bool, NodeQueryError> {
         match cmd("CLUSTER")
             .arg("INFO")
             .query_async::<String>(&mut self.connection)
             .await
         {
-            Ok(answer) => Ok(Info::of(&answer).number("cluster_known_nodes") == Some(1)),
+            Ok(reply) => Ok(Info::of(&reply).number("cluster_known_nodes") == Some(1)),
             Err(error) if error.code().is_some() => Ok(false),
             Err(error) => Err(error.into()),
         }
@@ -163,10 +167,10 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn introduce_parent(&mut self) -> Result<(), AskError> {
+    pub async fn announce_agent(&mut self) -> Result<(), NodeQueryError> {
         Ok(cmd("CLIENT")
             .arg("SETNAME")
-            .arg(PARENT)
+            .arg(AGENT_CONNECTION)
             .exec_async(&mut self.connection)
             .await?)
     }
@@ -175,10 +179,10 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn announce_disk(&mut self, percent: u64) -> Result<(), AskError> {
+    pub async fn announce_disk(&mut self, percent: u64) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
         let mut name = cmd("CLIENT");
-        name.arg("SETNAME").arg(format!("{PARENT}{DISK}{percent}"));
+        name.arg("SETNAME").arg(format!("{AGENT_CONNECTION}{DISK}{percent}"));
         Ok(name.exec_async(&mut self.connection).await?)
     }
 
@@ -186,9 +190,9 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn protection(&mut self) -> Result<Protection, AskError> {
-        let answer = self.info("replication").await?;
-        let info = Info::of(&answer);
+    pub async fn protection(&mut self) -> Result<Protection, NodeQueryError> {
+        let reply = self.info("replication").await?;
+        let info = Info::of(&reply);
         Ok(Protection {
             is_master: info.text("role") == Some("master"),
             has_replica: has_timely_replica(&info),
@@ -200,9 +204,9 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn is_log_off(&mut self) -> Result<bool, AskError> {
-        let answer = self.info("persistence").await?;
-        let info = Info::of(&answer);
+    pub async fn is_aof_off(&mut self) -> Result<bool, NodeQueryError> {
+        let reply = self.info("persistence").await?;
+        let info = Info::of(&reply);
         Ok(info.number("aof_enabled") == Some(0) && info.number("loading") == Some(0))
     }
 
@@ -211,9 +215,9 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn is_rewriting_log(&mut self) -> Result<bool, AskError> {
-        let answer = self.info("persistence").await?;
-        let info = Info::of(&answer);
+    pub async fn is_rewriting_aof(&mut self) -> Result<bool, NodeQueryError> {
+        let reply = self.info("persistence").await?;
+        let info = Info::of(&reply);
         let fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
         Ok(fields.into_iter().any(|field| info.number(field) == Some(1)))
     }
@@ -222,25 +226,25 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn has_log_failed(&mut self) -> Result<bool, AskError> {
-        let answer = self.info("persistence").await?;
-        Ok(Info::of(&answer).text("aof_last_write_status") == Some("err"))
+    pub async fn has_aof_failed(&mut self) -> Result<bool, NodeQueryError> {
+        let reply = self.info("persistence").await?;
+        Ok(Info::of(&reply).text("aof_last_write_status") == Some("err"))
     }
 
     /// Whether its last AOF rewrite succeeded.
     ///
     /// # Errors
     /// The request fails.
-    pub async fn has_rewritten_log(&mut self) -> Result<bool, AskError> {
-        let answer = self.info("persistence").await?;
-        Ok(Info::of(&answer).text("aof_last_bgrewrite_status") == Some("ok"))
+    pub async fn has_rewritten_aof(&mut self) -> Result<bool, NodeQueryError> {
+        let reply = self.info("persistence").await?;
+        Ok(Info::of(&reply).text("aof_last_bgrewrite_status") == Some("ok"))
     }
 
     /// Starts an AOF rewrite (`BGREWRITEAOF`).
     ///
     /// # Errors
     /// The request fails, or a rewrite is already running.
-    pub async fn rewrite_log(&mut self) -> Result<(), AskError> {
+    pub async fn rewrite_aof(&mut self) -> Result<(), NodeQueryError> {
         Ok(cmd("BGREWRITEAOF").exec_async(&mut self.connection).await?)
     }
 
@@ -248,7 +252,7 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn set(&mut self, settings: &[(&str, String)]) -> Result<(), AskError> {
+    pub async fn set(&mut self, settings: &[(&str, String)]) -> Result<(), NodeQueryError> {
         let mut command = cmd("CONFIG");
         command.arg("SET");
         for (name, value) in settings {
@@ -261,7 +265,7 @@ impl Peer {
     ///
     /// # Errors
     /// A request fails.
-    pub async fn empty(&mut self) -> Result<(), AskError> {
+    pub async fn empty(&mut self) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
         cmd("FLUSHALL").exec_async(&mut self.connection).await?;
         let mut reset = cmd("CLUSTER");
@@ -273,7 +277,7 @@ impl Peer {
     ///
     /// # Errors
     /// Either node is unreachable or refuses `ACL`.
-    pub async fn copy_users(&mut self, other: &mut Self) -> Result<Vec<String>, AskError> {
+    pub async fn copy_users(&mut self, other: &mut Self) -> Result<Vec<String>, NodeQueryError> {
         let own: Vec<Vec<u8>> = cmd("ACL").arg("USERS").query_async(&mut self.connection).await?;
         let lines: Vec<Vec<u8>> = cmd("ACL").arg("LIST").query_async(&mut other.connection).await?;
         let mut copied = Vec::new();
@@ -294,7 +298,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it has none, refuses, or does not answer.
-    pub async fn save_users(&mut self) -> Result<(), AskError> {
+    pub async fn save_users(&mut self) -> Result<(), NodeQueryError> {
         Ok(cmd("ACL").arg("SAVE").exec_async(&mut self.connection).await?)
     }
 
@@ -302,17 +306,17 @@ impl Peer {
     ///
     /// # Errors
     /// The request fails.
-    pub async fn about(&mut self) -> Result<About, AskError> {
-        let answer = self.info("server").await?;
-        let info = Info::of(&answer);
+    pub async fn server_info(&mut self) -> Result<ServerInfo, NodeQueryError> {
+        let reply = self.info("server").await?;
+        let info = Info::of(&reply);
         let text = |name: &str| info.text(name).unwrap_or_default().to_owned();
-        Ok(About {
-            run: text("run_id"),
+        Ok(ServerInfo {
+            run_id: text("run_id"),
             version: text("redis_version"),
         })
     }
 
-    async fn info(&mut self, section: &str) -> Result<String, AskError> {
+    async fn info(&mut self, section: &str) -> Result<String, NodeQueryError> {
         Ok(cmd("INFO").arg(section).query_async(&mut self.connection).await?)
     }
 }
@@ -320,7 +324,7 @@ impl Peer {
 /// A master's replication position and the size of its AOF buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WritePosition {
-    pub(crate) history: String,
+    pub(crate) replication_id: String,
     pub(crate) offset: u64,
     /// Writes up to `offset` that are not in the AOF yet.
     pub(crate) buffered_bytes: u64,
@@ -330,7 +334,7 @@ pub struct WritePosition {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledgements {
     /// The run ID of the process that the offsets belong to.
-    pub run: String,
+    pub run_id: String,
     /// The master's own offset.
     pub written: u64,
     /// The offset that each online replica has acknowledged.
@@ -339,9 +343,9 @@ pub struct Acknowledgements {
 
 /// Information about a node's process, from `INFO server`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct About {
+pub struct ServerInfo {
     /// The `run_id`, which is unique to this process.
-    pub run: String,
+    pub run_id: String,
     /// The Redis version that it has or is compatible with, such as `7.0.15`.
     pub version: String,
 }

@@ -6,9 +6,9 @@ use quorate_model::redis::{SlotSet, key_slot};
 use redis::{Value, cmd};
 
 use crate::Client;
-use crate::client::ANSWER_MAX;
-use crate::line::names;
-use crate::peer::{DISK, PARENT};
+use crate::client::REPLY_TIMEOUT;
+use crate::node_connection::names;
+use crate::peer::{AGENT_CONNECTION, DISK};
 
 /// A test write that takes longer counts as blocked.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -47,20 +47,20 @@ impl Client {
 
     /// Whether the server at `address` has `cluster-require-full-coverage yes`; `None` if the query fails.
     pub async fn requires_coverage(&self, address: &str) -> Option<bool> {
-        let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
-        let mut question = cmd("CONFIG");
-        question.arg(&["GET", "cluster-require-full-coverage"]);
-        let (_, value): (String, String) = question.query_async(&mut connection).await.ok()?;
+        let mut connection = self.open(address, REPLY_TIMEOUT).await.ok()?;
+        let mut query = cmd("CONFIG");
+        query.arg(&["GET", "cluster-require-full-coverage"]);
+        let (_, value): (String, String) = query.query_async(&mut connection).await.ok()?;
         Some(value == "yes")
     }
 
     /// The state of the server's agent, derived from the connection names at `address`; `None` if `CLIENT LIST` fails.
-    pub async fn parent(&self, address: &str) -> Option<Parent> {
-        let mut connection = self.open(address, ANSWER_MAX).await.ok()?;
-        let names = names(&mut connection, PARENT).await.ok()?;
-        let percent = |name: &String| name.strip_prefix(PARENT)?.strip_prefix(DISK)?.parse().ok();
-        Some(Parent {
-            is_there: !names.is_empty(),
+    pub async fn agent_presence(&self, address: &str) -> Option<AgentPresence> {
+        let mut connection = self.open(address, REPLY_TIMEOUT).await.ok()?;
+        let names = names(&mut connection, AGENT_CONNECTION).await.ok()?;
+        let percent = |name: &String| name.strip_prefix(AGENT_CONNECTION)?.strip_prefix(DISK)?.parse().ok();
+        Some(AgentPresence {
+            is_connected: !names.is_empty(),
             disk_percent: names.iter().filter_map(percent).max(),
         })
     }
@@ -77,9 +77,9 @@ pub struct WriteRefusal {
 
 /// A server's agent, as seen in the server's client list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Parent {
+pub struct AgentPresence {
     /// Whether the server runs under `quorate redis serve`.
-    pub is_there: bool,
+    pub is_connected: bool,
     /// The disk usage in percent, if the disk is filling.
     pub disk_percent: Option<u64>,
 }

@@ -10,10 +10,10 @@ use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Sights, inherit
 use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
-use crate::act::{LOOK_EVERY, LOOKS_MAX};
-use crate::client::ANSWER_MAX;
+use crate::act::{POLL_EVERY, POLLS_MAX};
+use crate::client::REPLY_TIMEOUT;
 use crate::duplicates::PARTNER_MAX;
-use crate::line::{Line, find, views};
+use crate::node_connection::{NodeConnection, find, views};
 use crate::parse::{Info, nodes, replication};
 use crate::{Client, StepError};
 
@@ -22,7 +22,7 @@ const PROMOTER: &str = "quorate-promoter-";
 
 /// The polls spent waiting for the replica to learn the epoch, half a second in total. After that, availability matters
 /// more.
-const EPOCH_LOOKS: u32 = 50;
+const EPOCH_POLLS: u32 = 50;
 
 /// A takeover that is ready to be sent. No other replica of the shard is promoted while this value exists.
 pub(crate) struct Promotion<'a> {
@@ -31,13 +31,15 @@ pub(crate) struct Promotion<'a> {
     resends: Vec<Cmd>,
     inheritance: Inheritance,
     is_valkey: bool,
-    _lock: Vec<Line>,
+    _lock: Vec<NodeConnection>,
 }
 
 impl Promotion<'_> {
     /// Sends the takeover transaction, which makes `replica` the master.
-    pub(crate) async fn send(&self, replica: &mut Line) -> Result<(), StepError> {
-        replica.together(&self.takeover, "CLUSTER FAILOVER TAKEOVER").await
+    pub(crate) async fn send(&self, replica: &mut NodeConnection) -> Result<(), StepError> {
+        replica
+            .execute_pipeline(&self.takeover, "CLUSTER FAILOVER TAKEOVER")
+            .await
     }
 }
 
@@ -45,26 +47,29 @@ impl Client {
     /// Locks the shard and prepares the takeover of `replica` from `from`. It can be abandoned at any time.
     pub(crate) async fn prepare_promotion<'a>(
         &self,
-        replica: &mut Line,
+        replica: &mut NodeConnection,
         node: &'a NodeId,
         from: &NodeId,
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<Promotion<'a>, StepError> {
-        let (_, planned) = find(node, sights)?;
-        let lock = self.lock_shard(node, from, sights).await?;
-        let masters = views(sights).filter(|view| view.master().is_none());
-        let asked = join_all(masters.map(|master| self.settled(&master.id, sights))).await;
+        let (_, planned) = find(node, observations)?;
+        let lock = self.lock_shard(node, from, observations).await?;
+        let masters = views(observations).filter(|view| view.master().is_none());
+        let replies = join_all(masters.map(|master| self.stop_movers_and_list(&master.id, observations))).await;
         // If a master does not reply now, the next poll finds its migrations as torn slots.
-        let masters: Vec<Nodes> = asked.into_iter().filter_map(Result::ok).collect();
-        self.learn_epoch(replica, node, &masters, sights).await?;
+        let masters: Vec<Nodes> = replies.into_iter().filter_map(Result::ok).collect();
+        self.learn_epoch(replica, node, &masters, observations).await?;
         let known = replica.nodes().await?;
         if known.get(node).and_then(NodeLine::master) != Some(from) {
             return Err(StepError::Changed(format!("{node} no longer replicates from {from}")));
         }
         let mut inheritance = inherit(&known, &masters, from);
-        let resends = self.resends(replica, &inheritance.open, sights).await;
+        let resends = self.resends(replica, &inheritance.open, observations).await;
         if !planned.valkey {
-            for (slot, to) in self.unflagged_moves((from, &inheritance.slots), &known, sights).await {
+            for (slot, to) in self
+                .unflagged_moves((from, &inheritance.slots), &known, observations)
+                .await
+            {
                 inheritance.open.entry(slot).or_insert(to);
             }
         }
@@ -84,13 +89,18 @@ impl Client {
     }
 
     /// Cleans up half-migrated keys once `replica` is the master. This can take a second.
-    pub(crate) async fn finish_promotion(&self, replica: &mut Line, promotion: Promotion<'_>, sights: &Sights) {
+    pub(crate) async fn finish_promotion(
+        &self,
+        replica: &mut NodeConnection,
+        promotion: Promotion<'_>,
+        observations: &Sights,
+    ) {
         // Keys that fail here are sent when the migration is finished.
         for resend in &promotion.resends {
-            let _ = replica.tell(resend, "MIGRATE").await;
+            let _ = replica.execute(resend, "MIGRATE").await;
         }
         let _ = self
-            .resend_to(promotion.node, &promotion.inheritance.arriving, sights)
+            .resend_to(promotion.node, &promotion.inheritance.arriving, observations)
             .await;
         // Valkey replicas already know of migrations. A failure does not affect the takeover, and Redis marks these
         // slots itself at its next start.
@@ -103,8 +113,13 @@ impl Client {
     ///
     /// An agent, the leader and a former leader may each have chosen a different replica. Each names a connection on
     /// all replicas and then checks for other names, so at least one of any two sees the other. The higher name yields.
-    async fn lock_shard(&self, node: &NodeId, from: &NodeId, sights: &Sights) -> Result<Vec<Line>, StepError> {
-        let replicas: Vec<&NodeId> = views(sights)
+    async fn lock_shard(
+        &self,
+        node: &NodeId,
+        from: &NodeId,
+        observations: &Sights,
+    ) -> Result<Vec<NodeConnection>, StepError> {
+        let replicas: Vec<&NodeId> = views(observations)
             .filter(|view| view.master() == Some(from))
             .map(|view| &view.id)
             .collect();
@@ -113,15 +128,15 @@ impl Client {
         }
         let own = format!("{PROMOTER}{}", node.as_str());
         let named = replicas.into_iter().map(async |replica| {
-            let mut line = self.line(replica, sights, ANSWER_MAX).await?;
-            line.tell(cmd("CLIENT").arg("SETNAME").arg(&own), "CLIENT SETNAME")
+            let mut line = self.connection(replica, observations, REPLY_TIMEOUT).await?;
+            line.execute(cmd("CLIENT").arg("SETNAME").arg(&own), "CLIENT SETNAME")
                 .await?;
             Ok::<_, StepError>(line)
         });
         // Skip a replica that has just died, since it cannot be promoted.
-        let mut lines: Vec<Line> = join_all(named).await.into_iter().flatten().collect();
+        let mut lines: Vec<NodeConnection> = join_all(named).await.into_iter().flatten().collect();
         for line in &mut lines {
-            line.outlast_rivals(&own).await?;
+            line.await_sole_promoter(&own).await?;
         }
         for line in &mut lines {
             if Info::of(&line.replication().await?).text("role") != Some("slave") {
@@ -138,36 +153,36 @@ impl Client {
     /// might even win when it returns. `CLUSTER MEET` carries the current epoch.
     async fn learn_epoch(
         &self,
-        replica: &mut Line,
+        replica: &mut NodeConnection,
         node: &NodeId,
         masters: &[Nodes],
-        sights: &Sights,
+        observations: &Sights,
     ) -> Result<(), StepError> {
         let highest = |nodes: &Nodes| nodes.values().map(|line| line.config_epoch).max();
         let Some(informed) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
             return Ok(());
         };
-        let mut teacher = informed.values().find(|line| line.myself);
-        for _ in 0..EPOCH_LOOKS {
-            let info: String = replica.ask(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
+        let mut epoch_source = informed.values().find(|line| line.myself);
+        for _ in 0..EPOCH_POLLS {
+            let info: String = replica.query(cmd("CLUSTER").arg("INFO"), "CLUSTER INFO").await?;
             if Info::of(&info).number("cluster_current_epoch") >= highest(informed) {
                 break;
             }
-            if let Some(teacher) = teacher.take() {
+            if let Some(epoch_source) = epoch_source.take() {
                 // If this fails, the next ping carries the epoch.
-                let _ = self.meet(&teacher.id, node, replica.address(), sights).await;
+                let _ = self.meet(&epoch_source.id, node, replica.address(), observations).await;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
         }
         Ok(())
     }
 
     /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
-    async fn settled(&self, master: &NodeId, sights: &Sights) -> Result<Nodes, StepError> {
-        let own = find(master, sights)?.1.own();
+    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Sights) -> Result<Nodes, StepError> {
+        let own = find(master, observations)?.1.own();
         let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
-        let answer_max = if is_moving { PARTNER_MAX } else { ANSWER_MAX };
-        let mut line = self.line(master, sights, answer_max).await?;
+        let reply_timeout = if is_moving { PARTNER_MAX } else { REPLY_TIMEOUT };
+        let mut line = self.connection(master, observations, reply_timeout).await?;
         line.stop_movers().await?;
         line.nodes().await
     }
@@ -205,11 +220,11 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     if !lacks.is_empty() {
         all.cmd("CLUSTER").arg("ADDSLOTS").arg(&lacks);
     }
-    let mut set = |slot: u16, what: &str, other: &NodeId| {
+    let mut set = |slot: u16, subcommand: &str, other: &NodeId| {
         all.cmd("CLUSTER")
             .arg("SETSLOT")
             .arg(slot)
-            .arg(what)
+            .arg(subcommand)
             .arg(other.as_str());
     };
     others().for_each(|(slot, owner)| set(slot, "NODE", owner));
@@ -225,21 +240,21 @@ fn takeover(known: &Nodes, from: &NodeId, inheritance: &Inheritance, is_valkey: 
     all
 }
 
-impl Line {
+impl NodeConnection {
     /// Waits until no other promoter is connected. Fails if one has a lower name or does not leave in time.
-    async fn outlast_rivals(&mut self, own: &str) -> Result<(), StepError> {
-        for _ in 0..LOOKS_MAX {
+    async fn await_sole_promoter(&mut self, own: &str) -> Result<(), StepError> {
+        for _ in 0..POLLS_MAX {
             match self.names(PROMOTER).await?.iter().find(|name| *name != own) {
                 None => return Ok(()),
                 Some(rival) if rival.as_str() < own => break,
-                Some(_) => sleep(LOOK_EVERY).await,
+                Some(_) => sleep(POLL_EVERY).await,
             }
         }
         Err(StepError::Busy("another replica of this master is being promoted"))
     }
 
     pub(crate) async fn nodes(&mut self) -> Result<Nodes, StepError> {
-        let text: String = self.ask(cmd("CLUSTER").arg("NODES"), "CLUSTER NODES").await?;
+        let text: String = self.query(cmd("CLUSTER").arg("NODES"), "CLUSTER NODES").await?;
         nodes(&text, self.address()).map_err(|error| StepError::Changed(error.to_string()))
     }
 }

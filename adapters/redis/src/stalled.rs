@@ -21,7 +21,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::Connect;
 
-use crate::client::{CONNECT_MAX, Watched, late};
+use crate::client::{CONNECT_MAX, WatchedConnection, timed_out};
 use crate::{Account, Client, Tls};
 
 /// A connection without progress is replaced after this time: the network may have dropped it silently.
@@ -49,8 +49,8 @@ struct Entry {
 
 enum Stage {
     Handshake(Box<Connect<TcpStream>>),
-    Login(BoxFuture<'static, RedisResult<Watched>>),
-    Open(Watched),
+    Login(BoxFuture<'static, RedisResult<WatchedConnection>>),
+    Open(WatchedConnection),
 }
 
 /// The pool and key under which a connection is kept if it stalls.
@@ -73,7 +73,7 @@ pub(crate) struct Tracked(Arc<Requests>);
 
 #[derive(Debug)]
 struct Requests {
-    watched: Watched,
+    watched: WatchedConnection,
     unanswered: AtomicUsize,
     is_reusable: AtomicBool,
 }
@@ -131,8 +131,8 @@ impl Client {
         tls: &Tls,
         stream: TcpStream,
         address: &str,
-        answer_max: Duration,
-    ) -> RedisResult<Watched> {
+        reply_timeout: Duration,
+    ) -> RedisResult<WatchedConnection> {
         let origin = Origin {
             pool: tls.stalled().clone(),
             target: Target {
@@ -142,7 +142,7 @@ impl Client {
             },
         };
         if let Some(mut attempt) = origin.take() {
-            let resumed = attempt.finish(self, answer_max).await;
+            let resumed = attempt.finish(self, reply_timeout).await;
             if resumed.is_ok() || is_timeout(&resumed) {
                 return resumed;
             }
@@ -152,22 +152,22 @@ impl Client {
             stage: Some(Stage::Handshake(Box::new(tls.handshake(address, stream)?))),
             since: Instant::now(),
         };
-        attempt.finish(self, answer_max).await
+        attempt.finish(self, reply_timeout).await
     }
 }
 
 impl Attempt<'_> {
     /// A timeout leaves the stage in place. Any other outcome clears it.
-    async fn finish(&mut self, client: &Client, answer_max: Duration) -> RedisResult<Watched> {
+    async fn finish(&mut self, client: &Client, reply_timeout: Duration) -> RedisResult<WatchedConnection> {
         // The reply to an earlier login does not prove that the server still runs.
         let needs_ping = !matches!(self.stage, Some(Stage::Handshake(_)));
         if let Some(Stage::Handshake(handshake)) = &mut self.stage {
-            let stream = timeout(CONNECT_MAX, handshake).await.map_err(late)?;
+            let stream = timeout(CONNECT_MAX, handshake).await.map_err(timed_out)?;
             (self.stage, self.since) = (None, Instant::now());
-            self.stage = Some(Stage::Login(client.begin_login(stream?, answer_max)));
+            self.stage = Some(Stage::Login(client.begin_login(stream?, reply_timeout)));
         }
         if let Some(Stage::Login(login)) = &mut self.stage {
-            let watched = timeout(answer_max, login).await.map_err(late)?;
+            let watched = timeout(reply_timeout, login).await.map_err(timed_out)?;
             (self.stage, self.since) = (None, Instant::now());
             self.stage = Some(Stage::Open(watched?));
         }
@@ -175,12 +175,12 @@ impl Attempt<'_> {
             return Err(io::Error::from(io::ErrorKind::NotConnected).into());
         };
         let mut watched = watched.clone();
-        watched.connection.set_response_timeout(answer_max);
+        watched.connection.set_response_timeout(reply_timeout);
         if needs_ping {
             // An error reply, such as LOADING, is a value here.
             let ping = cmd("PING");
             let reply = timeout(CONNECT_MAX, watched.connection.send_packed_command(&ping)).await;
-            let reply = reply.map_err(late)?;
+            let reply = reply.map_err(timed_out)?;
             if !is_timeout(&reply) {
                 self.stage = None;
             }
@@ -201,7 +201,7 @@ impl Drop for Attempt<'_> {
 }
 
 impl Tracked {
-    pub(crate) fn new(watched: Watched) -> Self {
+    pub(crate) fn new(watched: WatchedConnection) -> Self {
         Self(Arc::new(Requests {
             watched,
             unanswered: AtomicUsize::new(0),

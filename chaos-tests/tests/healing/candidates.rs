@@ -21,17 +21,12 @@ fn s25_of_two_promotions_one_is_carried_out() -> Result<()> {
     for master in 0..3 {
         cluster.servers[master].kill()?;
         let replicas = [&cluster.servers[master + 3], &cluster.servers[master + 6]];
-        let sights = runtime.block_on(client.look_patiently(&[replicas[0].address()]));
+        let sights = runtime.block_on(client.poll_with_retries(&[replicas[0].address()]));
         let steps = replicas.map(|replica| Step::TakeOver {
             node: id(replica),
             from: id(&cluster.servers[master]),
         });
-        let both = async || {
-            tokio::join!(
-                client.carry_out(&steps[0], &sights),
-                client.carry_out(&steps[1], &sights)
-            )
-        };
+        let both = async || tokio::join!(client.execute(&steps[0], &sights), client.execute(&steps[1], &sights));
         let first = runtime.block_on(both());
         ensure!(first.0.is_ok() != first.1.is_ok(), "{first:?}");
         let later = runtime.block_on(both());

@@ -195,7 +195,7 @@ fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
             let within = Duration::from_millis(ms);
             tokio::time::timeout(within, client.connection_closed()).await.is_ok()
         };
-        client.look_patiently(&[cluster.servers[0].address()]).await;
+        client.poll_with_retries(&[cluster.servers[0].address()]).await;
         ensure!(!is_told(100).await);
         cluster.servers[0].kill()?;
         ensure!(is_told(90_000).await);

@@ -47,7 +47,7 @@ fn s19_a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
 fn move_without_replica(cluster: &Cluster) -> Result<()> {
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [from, to] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
-    let sights = runtime.block_on(client.look_patiently(&[cluster.servers[0].address()]));
+    let sights = runtime.block_on(client.poll_with_retries(&[cluster.servers[0].address()]));
     break_replication(&cluster.servers[4])?;
     let moved = runtime.block_on(async { client.mover(&from, &to, &sights).await?.slots(&[SLOT]).await });
     let arrived = cluster.servers[1].ask(&format!("CLUSTER COUNTKEYSINSLOT {SLOT}"))?;

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use quorate_chaos::redis::{Cluster, Server, persisted};
 use quorate_chaos::wait::until;
-use quorate_redis::Home;
+use quorate_redis::DataDir;
 use rustix::process::Signal;
 
 use crate::policies::quarantined;
@@ -141,7 +141,7 @@ fn an_aof_that_is_ahead_survives_the_resync() -> Result<()> {
 
     // As after a further failover. Each key must then be on the new master, or in what is left.
     let folder = &cluster.servers[0].folder;
-    Home::of(&[
+    DataDir::of(&[
         "redis-server".to_owned(),
         folder.join("redis.conf").display().to_string(),
     ])

@@ -71,7 +71,7 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
     let cluster = up(&Layout::of(6))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
-    let sights = runtime.block_on(client.look_patiently(&[cluster.servers[0].address()]));
+    let sights = runtime.block_on(client.poll_with_retries(&[cluster.servers[0].address()]));
     runtime.block_on(async { client.mover(&old, &new, &sights).await?.slots(&[SLOT]).await })?;
     let back = Step::Return {
         slot: SLOT,
@@ -83,7 +83,7 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
         slots: std::iter::once(SLOT).collect(),
     };
     for step in [back, claim] {
-        let done = runtime.block_on(client.carry_out(&step, &sights));
+        let done = runtime.block_on(client.execute(&step, &sights));
         ensure!(matches!(done, Err(StepError::Changed(_))), "{step}: {done:?}");
     }
     cluster.servers[1].ask(&format!("SET {TAG}late 1"))?;

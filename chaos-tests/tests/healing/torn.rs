@@ -30,8 +30,8 @@ pub(crate) fn replace_dead(cluster: &Cluster, dead: usize) -> Result<Option<Stri
         from: NodeId::new(&cluster.servers[dead].id),
     };
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let sights = runtime.block_on(client.look_patiently(&[successor.address()]));
-    runtime.block_on(client.carry_out(&step, &sights))?;
+    let sights = runtime.block_on(client.poll_with_retries(&[successor.address()]));
+    runtime.block_on(client.execute(&step, &sights))?;
     Ok(client.take_conflicts().map(|conflicts| conflicts.to_string()))
 }
 
@@ -159,8 +159,8 @@ fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
         winner: Winner::Sender,
     };
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
-    let sights = runtime.block_on(client.look_patiently(&[owner.address()]));
-    ensure!(runtime.block_on(client.carry_out(&step, &sights)).is_err());
+    let sights = runtime.block_on(client.poll_with_retries(&[owner.address()]));
+    ensure!(runtime.block_on(client.execute(&step, &sights)).is_err());
     Connection::open(&owner.address())?.must_fail(&format!("GET {TAG}many0"), "ASK")
 }
 

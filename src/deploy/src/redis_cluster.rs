@@ -38,7 +38,7 @@ pub async fn form(client: &Client, nodes: &[String], masters: usize) -> anyhow::
 async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::Result<()> {
     let client = &client.polling();
     for _ in 0..STARTS_MAX {
-        let sights = client.look(nodes).await;
+        let sights = client.poll(nodes).await;
         let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);
         if nodes.iter().filter_map(|node| sights.get(node)).all(known) && !is_unfinished(&sights) {
             return Ok(());
@@ -48,7 +48,7 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
             // node is polled separately.
             let mut named = Sights::new();
             for node in nodes {
-                named.insert(node.clone(), client.look_at(node).await);
+                named.insert(node.clone(), client.poll_address(node).await);
             }
             if !named.values().all(|sight| matches!(sight, Sight::Answers(_))) {
                 tokio::time::sleep(START_PAUSE).await;
@@ -103,11 +103,11 @@ pub async fn join(
 ) -> anyhow::Result<Examination> {
     for step in steps {
         host.note(step.to_string());
-        client.carry_out(step, sights).await.with_context(|| step.to_string())?;
+        client.execute(step, sights).await.with_context(|| step.to_string())?;
     }
     // Until gossip has reached every node, some appear to belong to another cluster.
     for _ in 0..STARTS_MAX {
-        let sights = client.look(nodes).await;
+        let sights = client.poll(nodes).await;
         let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
         if sights.values().all(knows_all) {
             break;
@@ -122,15 +122,12 @@ pub async fn join(
         if !whole {
             break;
         }
-        let sights = client.look(nodes).await;
+        let sights = client.poll(nodes).await;
         let Some(step) = quorate_planner::redis::further_replica(&sights) else {
             return Ok(found);
         };
         host.note(step.to_string());
-        client
-            .carry_out(&step, &sights)
-            .await
-            .with_context(|| step.to_string())?;
+        client.execute(&step, &sights).await.with_context(|| step.to_string())?;
     }
     Err(problem(not_converging()))
 }

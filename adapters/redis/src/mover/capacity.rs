@@ -6,7 +6,7 @@ use quorate_model::redis::{NodeId, Sights};
 use redis::{RedisResult, Value, cmd};
 
 use super::MIGRATE_MAX;
-use crate::line::Line;
+use crate::node_connection::NodeConnection;
 use crate::parse::Info;
 use crate::{Client, StepError};
 
@@ -42,24 +42,24 @@ impl Client {
     ///
     /// # Errors
     /// The node is unreachable or refuses a command.
-    pub async fn footprint(&self, node: &NodeId, slots: &[u16], sights: &Sights) -> Result<Footprint, StepError> {
-        let mut line = self.line(node, sights, MIGRATE_MAX).await?;
-        let databases = line.databases().await?;
-        line.footprint(slots, &databases).await
+    pub async fn footprint(&self, node: &NodeId, slots: &[u16], observations: &Sights) -> Result<Footprint, StepError> {
+        let mut connection = self.connection(node, observations, MIGRATE_MAX).await?;
+        let databases = connection.databases().await?;
+        connection.footprint(slots, &databases).await
     }
 
     /// The memory usage of `node`; `None` if it has no limit.
     ///
     /// # Errors
     /// The node is unreachable or refuses the command.
-    pub async fn memory(&self, node: &NodeId, sights: &Sights) -> Result<Option<Memory>, StepError> {
-        self.line(node, sights, MIGRATE_MAX).await?.memory().await
+    pub async fn memory(&self, node: &NodeId, observations: &Sights) -> Result<Option<Memory>, StepError> {
+        self.connection(node, observations, MIGRATE_MAX).await?.memory().await
     }
 }
 
-impl Line {
+impl NodeConnection {
     pub(super) async fn memory(&mut self) -> Result<Option<Memory>, StepError> {
-        let text: String = self.ask(cmd("INFO").arg("memory"), "INFO memory").await?;
+        let text: String = self.query(cmd("INFO").arg("memory"), "INFO memory").await?;
         let info = Info::of(&text);
         let number = |field| info.number(field).unwrap_or(0);
         Ok((number("maxmemory") > 0).then(|| Memory {
@@ -73,7 +73,7 @@ impl Line {
         let mut total = Footprint::default();
         for database in databases {
             if databases.len() > 1 {
-                self.tell(cmd("SELECT").arg(database), "SELECT").await?;
+                self.execute(cmd("SELECT").arg(database), "SELECT").await?;
             }
             let mut filled = self.key_counts(slots).await?;
             // Small slots first: they leave their share of the samples to the large ones.
@@ -99,7 +99,7 @@ impl Line {
             for slot in slots {
                 all.cmd("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
             }
-            let counts: Vec<u64> = self.ask_all(&all, "CLUSTER COUNTKEYSINSLOT").await?;
+            let counts: Vec<u64> = self.query_pipeline(&all, "CLUSTER COUNTKEYSINSLOT").await?;
             filled.extend(
                 counts
                     .into_iter()
@@ -118,7 +118,7 @@ impl Line {
                 // The slot may be importing.
                 all.cmd("ASKING").cmd("MEMORY").arg("USAGE").arg(key);
             }
-            let replies: Vec<RedisResult<Value>> = self.ask_all(all.ignore_errors(), "MEMORY USAGE").await?;
+            let replies: Vec<RedisResult<Value>> = self.query_pipeline(all.ignore_errors(), "MEMORY USAGE").await?;
             for reply in replies {
                 if let Ok(Value::Int(size)) = reply {
                     (bytes, measured) = (bytes + size.unsigned_abs(), measured + 1);

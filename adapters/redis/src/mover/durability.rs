@@ -5,11 +5,11 @@
 use redis::{Cmd, FromRedisValue, Value, cmd};
 
 use crate::error::StepError;
-use crate::line::Line;
+use crate::node_connection::NodeConnection;
 
 const ALWAYS: &str = "always";
 
-impl Line {
+impl NodeConnection {
     /// Makes the server sync its AOF before each reply. Returns the former setting if it has changed.
     pub(super) async fn sync_always(&mut self) -> Result<Option<String>, StepError> {
         let setting: Option<(String, String)> = self
@@ -36,7 +36,7 @@ impl Line {
     }
 
     async fn if_allowed<T: FromRedisValue>(&mut self, command: &Cmd, name: &str) -> Result<Option<T>, StepError> {
-        match self.ask(command, name).await {
+        match self.query(command, name).await {
             // A renamed command is a plain `ERR`.
             Err(StepError::Refused { source, .. }) if matches!(source.code(), Some("NOPERM" | "ERR")) => Ok(None),
             reply => reply.map(Some),

@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 use super::Mover;
 use crate::StepError;
-use crate::act::{LOOK_EVERY, LOOKS_MAX, STEP_MAX};
-use crate::line::Line;
+use crate::act::{POLL_EVERY, POLLS_MAX, STEP_MAX};
+use crate::node_connection::NodeConnection;
 
 impl Mover<'_> {
     /// Returns open slots and their keys to the source, and reports the number of keys. The mover must not be used for more slots.
@@ -40,20 +40,20 @@ impl Mover<'_> {
             let stable = ["SETSLOT", &slot.to_string(), "STABLE"];
             self.target.cluster(&stable).await?;
             self.keys(*slot, Winner::Receiver).await?;
-            self.await_copy().await?;
+            self.await_replication().await?;
             self.source.cluster(&stable).await?;
         }
         Ok(())
     }
 
-    async fn connect_source_replica(&self) -> Result<Option<Line>, StepError> {
+    async fn connect_source_replica(&self) -> Result<Option<NodeConnection>, StepError> {
         let Some(address) = &self.source_replica else {
             return Ok(None);
         };
-        self.client.line_to(address, STEP_MAX).await.map(Some)
+        self.client.connection_to(address, STEP_MAX).await.map(Some)
     }
 
-    fn reverse(&mut self, replica: Option<Line>) {
+    fn reverse(&mut self, replica: Option<NodeConnection>) {
         swap(&mut self.source, &mut self.target);
         swap(&mut self.from, &mut self.to);
         self.replica = replica;
@@ -104,14 +104,14 @@ impl Mover<'_> {
                 release.cmd("CLUSTER").arg("SETSLOT").arg(slot).arg(state);
             }
         }
-        self.source.together(&release, "CLUSTER SETSLOT").await?;
+        self.source.execute_pipeline(&release, "CLUSTER SETSLOT").await?;
         for slot in slots {
             // A server above `maxmemory` refuses transactions. It runs commands that arrive in one packet without interruption.
             let mut claim = redis::pipe();
             for state in [["NODE", self.to.as_str()], ["MIGRATING", self.from.as_str()]] {
                 claim.cmd("CLUSTER").arg("SETSLOT").arg(slot).arg(&state);
             }
-            self.target.together(&claim, "CLUSTER SETSLOT").await?;
+            self.target.execute_pipeline(&claim, "CLUSTER SETSLOT").await?;
         }
         Ok(())
     }
@@ -120,11 +120,11 @@ impl Mover<'_> {
     async fn share_epoch(&mut self) -> Result<(), StepError> {
         let epoch = |nodes: Nodes, node: &NodeId| nodes.get(node).map(|line| line.config_epoch);
         let current = epoch(self.source.nodes().await?, self.from);
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..POLLS_MAX {
             if epoch(self.target.nodes().await?, self.from) >= current {
                 return Ok(());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
         }
         Err(StepError::Changed(format!(
             "{} has not learned the epoch of {}",

@@ -12,8 +12,8 @@ use redis::Value;
 use crate::ParseError;
 
 /// Every command by its lower-case name. Fails for servers before 7.0, which report no key specifications.
-pub(crate) fn commands(answer: &Value) -> Result<BTreeMap<Vec<u8>, Command>, ParseError> {
-    let commands: Option<BTreeMap<_, _>> = items(answer).map(|all| all.iter().filter_map(command).collect());
+pub(crate) fn commands(reply: &Value) -> Result<BTreeMap<Vec<u8>, Command>, ParseError> {
+    let commands: Option<BTreeMap<_, _>> = items(reply).map(|all| all.iter().filter_map(command).collect());
     commands
         .filter(|commands| commands.get(b"get".as_slice()).is_some_and(|get| !get.keys.is_empty()))
         .ok_or_else(|| ParseError {

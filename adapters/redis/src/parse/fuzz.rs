@@ -131,7 +131,7 @@ fn printed(node: &NodeLine) -> String {
     )
 }
 
-fn answer(cluster: &BTreeMap<NodeId, NodeLine>) -> String {
+fn reply(cluster: &BTreeMap<NodeId, NodeLine>) -> String {
     cluster.values().map(printed).collect()
 }
 
@@ -161,14 +161,14 @@ fn any_info() -> impl Strategy<Value = String> {
 proptest! {
     #[test]
     fn valid_nodes_are_read_as_they_were_printed(cluster in cluster()) {
-        let text = answer(&cluster);
+        let text = reply(&cluster);
         prop_assert_eq!(&nodes(&text, OWN).unwrap(), &cluster);
         let file = format!("{text}vars currentEpoch 6 lastVoteEpoch 0\n");
         prop_assert_eq!(stored(&file, OWN, false).unwrap(), cluster);
     }
 
     #[test]
-    fn damaged_nodes_are_an_error_or_a_possible_cluster(text in damaged(cluster().prop_map(|all| answer(&all))), leader in id()) {
+    fn damaged_nodes_are_an_error_or_a_possible_cluster(text in damaged(cluster().prop_map(|all| reply(&all))), leader in id()) {
         let _ = stored(&text, OWN, true);
         if let Some(changed) = following(&text, &leader) {
             prop_assert_eq!(changed.lines().count(), text.lines().count());

@@ -38,9 +38,9 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
         let Some(head) = words.get(..LINE_WORDS).filter(|_| words.first() != Some(&"vars")) else {
             return words.join(" ");
         };
-        let leads = words.first() == Some(&leader.as_str());
-        found |= leads;
-        let (from, to, master) = match (is_own(&words), leads) {
+        let is_leader = words.first() == Some(&leader.as_str());
+        found |= is_leader;
+        let (from, to, master) = match (is_own(&words), is_leader) {
             (true, _) => ("master", "slave", leader.as_str()),
             (false, true) => ("slave", "master", "-"),
             (false, false) => return words.join(" "),
@@ -50,7 +50,7 @@ pub(crate) fn following(text: &str, leader: &NodeId) -> Option<String> {
             *flags = flags.replace(from, to);
             master.clone_into(of);
         }
-        if leads {
+        if is_leader {
             let open = |word: &&&str| !word.starts_with('[');
             head.extend(
                 words
@@ -77,7 +77,7 @@ pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> S
         let flags: Vec<&str> = flags.split(',').filter(|flag| *flag != "noaddr").collect();
         Some(format!(
             "{id} {} {} {rest}",
-            new_place(at, node, encrypted)?,
+            rewrite_address(at, node, encrypted)?,
             flags.join(",")
         ))
     };
@@ -87,8 +87,8 @@ pub(crate) fn readdressed(text: &str, moved: &[&NodeLine], encrypted: bool) -> S
     lines.map(|line| line + "\n").collect()
 }
 
-/// Rewrites the address field `word` so that [`place`] returns the address of `node`.
-fn new_place(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
+/// Rewrites the address field `word` so that [`parse_address`] returns the address of `node`.
+fn rewrite_address(word: &str, node: &NodeLine, encrypted: bool) -> Option<String> {
     let (host, mut port) = node.address.as_ref()?.rsplit_once(':')?;
     let mut parts: Vec<String> = word.split(',').map(str::to_owned).collect();
     if let Some(further) = parts.iter_mut().find(|part| encrypted && part.starts_with("tls-port=")) {
@@ -121,7 +121,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
     let mut words = text.split_ascii_whitespace();
     let id = NodeId::new(words.next()?);
     let at = words.next()?;
-    let (address, bus_port) = place(at, encrypted)?;
+    let (address, bus_port) = parse_address(at, encrypted)?;
     let host = at
         .split(',')
         .nth(1)
@@ -130,7 +130,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
     let has = |flag: &str| flags.contains(&flag);
     let master = words.next()?;
     let pinged_unix_ms = words.next()?.parse().ok()?;
-    let heard_unix_ms = words.next()?.parse().ok()?;
+    let pong_unix_ms = words.next()?.parse().ok()?;
     let config_epoch = words.next()?.parse().ok()?;
     let connected = match words.next()? {
         "connected" => true,
@@ -156,7 +156,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
             (false, false) => Failing::No,
         },
         handshake: has("handshake"),
-        heard_unix_ms,
+        heard_unix_ms: pong_unix_ms,
         pinged_unix_ms,
         config_epoch,
         connected,
@@ -169,7 +169,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
 }
 
 /// Parses `host:port@bus` and the fields that newer servers append after a comma.
-fn place(word: &str, encrypted: bool) -> Option<(Option<String>, u16)> {
+fn parse_address(word: &str, encrypted: bool) -> Option<(Option<String>, u16)> {
     let mut parts = word.split(',');
     let word = parts.next()?;
     let (address, bus) = word.split_once('@').unwrap_or((word, "0"));

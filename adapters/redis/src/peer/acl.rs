@@ -8,7 +8,7 @@ use quorate_model::redis::NodeId;
 use redis::cmd;
 
 use super::Peer;
-use crate::AskError;
+use crate::NodeQueryError;
 
 /// An agent's connection is named with this prefix and `HEXNAME:VERSION,` for each user. The name has no rules or password hashes.
 const VERSIONS: &str = "quorate-users-";
@@ -22,7 +22,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn id(&mut self) -> Result<NodeId, AskError> {
+    pub async fn id(&mut self) -> Result<NodeId, NodeQueryError> {
         let id: String = cmd("CLUSTER").arg("MYID").query_async(&mut self.connection).await?;
         Ok(NodeId::new(id))
     }
@@ -31,7 +31,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn user_rules(&mut self) -> Result<BTreeMap<String, String>, AskError> {
+    pub async fn user_rules(&mut self) -> Result<BTreeMap<String, String>, NodeQueryError> {
         let lines: Vec<Vec<u8>> = cmd("ACL").arg("LIST").query_async(&mut self.connection).await?;
         let user = |line: &Vec<u8>| {
             let line = text(line);
@@ -47,7 +47,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn replace_user(&mut self, name: &str, rules: Option<&str>) -> Result<(), AskError> {
+    pub async fn replace_user(&mut self, name: &str, rules: Option<&str>) -> Result<(), NodeQueryError> {
         if self.is_reserved(name) {
             return Ok(());
         }
@@ -71,7 +71,7 @@ impl Peer {
         &mut self,
         versions: &BTreeMap<String, u64>,
         polls: u64,
-    ) -> Result<(), AskError> {
+    ) -> Result<(), NodeQueryError> {
         self.connection.forbid_reuse();
         let mut name = format!("{VERSIONS}{POLLS}{polls},");
         for (user, version) in versions {
@@ -89,7 +89,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn user_versions(&mut self) -> Result<BTreeMap<String, u64>, AskError> {
+    pub async fn user_versions(&mut self) -> Result<BTreeMap<String, u64>, NodeQueryError> {
         let clients: Vec<u8> = cmd("CLIENT").arg("LIST").query_async(&mut self.connection).await?;
         Ok(versions(&String::from_utf8_lossy(&clients), &self.user))
     }
@@ -98,7 +98,7 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer, or refuses.
-    pub async fn user_polls(&mut self) -> Result<Option<u64>, AskError> {
+    pub async fn user_polls(&mut self) -> Result<Option<u64>, NodeQueryError> {
         let clients: Vec<u8> = cmd("CLIENT").arg("LIST").query_async(&mut self.connection).await?;
         Ok(polls(&String::from_utf8_lossy(&clients)))
     }

@@ -3,7 +3,7 @@
 use redis::cmd;
 
 use super::Peer;
-use crate::AskError;
+use crate::NodeQueryError;
 use crate::parse::{Info, loading_replicas};
 
 /// Counters from `INFO`. Each is 0 while the server does no such work.
@@ -34,10 +34,10 @@ impl Peer {
     ///
     /// # Errors
     /// If it does not answer.
-    pub async fn sync_status(&mut self) -> Result<SyncStatus, AskError> {
+    pub async fn sync_status(&mut self) -> Result<SyncStatus, NodeQueryError> {
         let sections = ["replication", "persistence", "stats", "memory"];
-        let answer: String = cmd("INFO").arg(&sections).query_async(&mut self.connection).await?;
-        let info = Info::of(&answer);
+        let reply: String = cmd("INFO").arg(&sections).query_async(&mut self.connection).await?;
+        let info = Info::of(&reply);
         let number = |field: &str| info.number(field).unwrap_or(0);
         Ok(SyncStatus {
             is_loading: number("loading") == 1,

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Policy, SLOTS, Sight, Sights, Step};
 use quorate_planner::redis::{Offsets, examine_declared};
-use quorate_redis::{Answers, witnesses};
+use quorate_redis::{PollReplies, witnesses};
 
 use crate::bench::Figure;
 
@@ -28,7 +28,7 @@ pub fn scale() -> Result<Vec<Figure>> {
         ("1,000 nodes read and planned", None),
         ("1,000 nodes read and planned, a master dead", Some(7)),
     ] {
-        let answers: Vec<Answers> = (0..NODES).map(|nth| answers(nth, dead)).collect();
+        let answers: Vec<PollReplies> = (0..NODES).map(|nth| answers(nth, dead)).collect();
         let addresses: Vec<String> = (0..NODES).map(address).collect();
         let listed = list(dead);
         let mut times = Vec::new();
@@ -56,7 +56,7 @@ pub fn scale() -> Result<Vec<Figure>> {
 /// As `Client::sample` does, without the network.
 fn read(
     addresses: &[String],
-    answers: &[Answers],
+    answers: &[PollReplies],
     listed: &str,
     (round, dead): (usize, Option<usize>),
 ) -> Result<Sights> {
@@ -67,9 +67,9 @@ fn read(
             .enumerate()
             .filter(|(nth, _)| Some(*nth) != dead)
     };
-    let whole = |nth: usize, address: &str, answers: &Answers| {
+    let whole = |nth: usize, address: &str, answers: &PollReplies| {
         let own = format!("{address}@16379 ");
-        answers.whole(&listed.replacen(&own, &format!("{own}myself,"), 1), &addresses[nth])
+        answers.full_view(&listed.replacen(&own, &format!("{own}myself,"), 1), &addresses[nth])
     };
     let asked = witnesses(addresses, round).unwrap_or_default();
     let views = alive().filter(|(_, (address, _))| asked.contains(address));
@@ -119,7 +119,7 @@ fn list(dead: Option<usize>) -> String {
     (0..NODES).map(line).collect()
 }
 
-fn answers(nth: usize, dead: Option<usize>) -> Answers {
+fn answers(nth: usize, dead: Option<usize>) -> PollReplies {
     let role = match nth.checked_sub(MASTERS) {
         None => "role:master\r\nmaster_repl_offset:5000".to_owned(),
         Some(master) => {
@@ -139,7 +139,7 @@ fn answers(nth: usize, dead: Option<usize>) -> Answers {
     for field in 0..OTHER_FIELDS {
         let _infallible = write!(info, "another_field_{field}:123456789\r\n");
     }
-    Answers {
+    PollReplies {
         id: id(nth),
         cluster: "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_current_epoch:500\r\n".to_owned(),
         info,

@@ -13,7 +13,7 @@ use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_model::redis::NodeLine;
 use quorate_planner::redis::{AclState, UserChanges, UserRules};
-use quorate_redis::{AskError, Client, Home, Peer};
+use quorate_redis::{Client, DataDir, NodeQueryError, Peer};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::task::spawn_blocking;
@@ -48,7 +48,7 @@ struct Stored {
 /// Keeps the ACL users of one server process.
 pub(super) struct UserSync<'a> {
     client: &'a Client,
-    home: &'a Home,
+    home: &'a DataDir,
     state: AclState,
     configured: BTreeMap<String, String>,
     stored: Stored,
@@ -75,7 +75,7 @@ pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
 
 impl<'a> UserSync<'a> {
     /// Reads the record before the server starts. Starting without it could restore revoked access.
-    pub(super) fn load(client: &'a Client, home: &'a Home) -> Result<Self, ServeError> {
+    pub(super) fn load(client: &'a Client, home: &'a DataDir) -> Result<Self, ServeError> {
         let path = home.dir().join(FILE);
         let stored = read(&path).map_err(|source| ServeError::AclFile { path, source })?;
         let digest = |(name, line): (String, String)| (name, format!("{:x}", Sha256::digest(line)));
@@ -102,7 +102,7 @@ impl<'a> UserSync<'a> {
         }
     }
 
-    async fn follow(&mut self, server: &mut Peer) -> Result<Infallible, AskError> {
+    async fn follow(&mut self, server: &mut Peer) -> Result<Infallible, NodeQueryError> {
         let (mut round, mut polls) = (0_usize, 0_u64);
         let mut fetched = Vec::new();
         loop {
@@ -128,7 +128,7 @@ impl<'a> UserSync<'a> {
         }
     }
 
-    async fn observe(&mut self, server: &mut Peer) -> Result<(), AskError> {
+    async fn observe(&mut self, server: &mut Peer) -> Result<(), NodeQueryError> {
         let now = Clock.unix();
         self.state.observe(server.user_rules().await?, now);
         if !self.state.changes().is_empty() && server.is_alone().await? {
@@ -137,7 +137,7 @@ impl<'a> UserSync<'a> {
         Ok(())
     }
 
-    async fn apply(&mut self, server: &mut Peer) -> Result<(), AskError> {
+    async fn apply(&mut self, server: &mut Peer) -> Result<(), NodeQueryError> {
         let mut accepted = Vec::new();
         for (name, rules) in self.state.pending() {
             match server.replace_user(&name, rules.as_deref()).await {

@@ -10,7 +10,7 @@ use futures_util::{StreamExt as _, stream};
 use quorate_dns::Freshness;
 use quorate_model::redis::Sights;
 use quorate_planner::redis::relocated;
-use quorate_redis::{Client, Home};
+use quorate_redis::{Client, DataDir};
 use tokio::time::timeout;
 
 /// The longest that an unavailable DNS server delays a start.
@@ -19,14 +19,14 @@ const LOOKUP_MAX: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 64;
 
 /// Polls the addresses of `names`, and records the new address of each known node that has moved to one of them.
-pub(super) async fn refresh(client: &Client, home: &Home, names: &[String]) {
+pub(super) async fn refresh(client: &Client, home: &DataDir, names: &[String]) {
     let mut addresses = resolve(names).await;
     let Some(known) = home.nodes().filter(|_| !addresses.is_empty()) else {
         return;
     };
     addresses.extend(known.values().filter_map(|line| line.address.clone()));
     let looks = stream::iter(addresses).map(async |address| {
-        let sight = client.look_at(&address).await;
+        let sight = client.poll_address(&address).await;
         (address, sight)
     });
     let sights: Sights = looks.buffer_unordered(AT_ONCE).collect().await;

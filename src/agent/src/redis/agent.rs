@@ -8,7 +8,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::redis::{AgentReport, Sights, Step, TakeoverCause};
 use quorate_planner::redis::Offsets;
-use quorate_redis::{Client, Home};
+use quorate_redis::{Client, DataDir};
 
 use super::decision::Rules;
 use super::takeovers::Takeovers;
@@ -40,7 +40,7 @@ pub struct Options {
 
 pub(super) struct Agent {
     pub(super) client: Client,
-    pub(super) home: Home,
+    pub(super) home: DataDir,
     pub(super) options: Options,
     pub(super) node: Arc<Node<AgentReport>>,
     /// The recent replication offsets of the current server process.
@@ -65,12 +65,12 @@ impl Agent {
 
     /// Polls the server and all nodes that it knows.
     pub(super) async fn poll_cluster(&self) -> Sights {
-        self.client.look(std::slice::from_ref(&self.home.address)).await
+        self.client.poll(std::slice::from_ref(&self.home.address)).await
     }
 
     /// Carries out a takeover or a handover and records it for the supervisors. Returns the outcome for the log.
     pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, sights: &Sights) -> String {
-        let outcome = match Box::pin(self.client.carry_out(step, sights)).await {
+        let outcome = match Box::pin(self.client.execute(step, sights)).await {
             Ok(()) => {
                 self.takeovers.record(step, cause, sights);
                 step.to_string()

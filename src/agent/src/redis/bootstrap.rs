@@ -8,7 +8,7 @@
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
 use quorate_planner::redis::vanished_masters;
-use quorate_redis::{AskError, Client, Peer};
+use quorate_redis::{Client, NodeQueryError, Peer};
 use tokio::time::sleep;
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
@@ -23,7 +23,7 @@ pub(super) async fn attend(agent: &Agent) {
         let problem = match settle(agent, &client, &mut kept).await {
             Ok(Settled::Member) => return,
             Ok(Settled::Waits { why }) => why,
-            Err(AskError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
+            Err(NodeQueryError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
                 format!("this account may not run CLUSTER NODES, INFO and CONFIG SET ({error})")
             }
             // The server has not joined yet, or is starting, stopping or busy.
@@ -52,7 +52,7 @@ enum Settled {
     Waits { why: String },
 }
 
-async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Result<Settled, AskError> {
+async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Result<Settled, NodeQueryError> {
     let home = &agent.home;
     let mut server = match kept.take() {
         Some(server) => server,
@@ -64,7 +64,7 @@ async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Resu
     let others = nodes.values().filter(|line| !line.myself);
     let mut seeds: Vec<String> = others.filter_map(|line| line.address.clone()).collect();
     seeds.extend(followers.iter().cloned());
-    let sights = client.look(&seeds).await;
+    let sights = client.poll(&seeds).await;
     // Include masters whose replicas are suspended and have not connected yet.
     let mut lost = vanished_masters(&home.address, &sights);
     // Add the master IDs that the connected replicas expect at this address.
@@ -83,7 +83,7 @@ async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Resu
     if nodes.len() < 2 {
         return Ok(Settled::Alone);
     }
-    server.set(&home.with_copies()).await?;
+    server.set(&home.allow_full_sync_settings()).await?;
     Ok(Settled::Member)
 }
 

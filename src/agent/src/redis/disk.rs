@@ -9,7 +9,7 @@ use quorate_api::files::disk_space;
 use quorate_model::UnixMillis;
 use quorate_model::redis::{Sight, Step, TakeoverCause};
 use quorate_planner::redis::{has_room, is_nearly_full};
-use quorate_redis::{AskError, Client, Home, Peer};
+use quorate_redis::{Client, DataDir, NodeQueryError, Peer};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -47,7 +47,7 @@ pub(super) async fn attend(agent: &Agent) -> Infallible {
 }
 
 /// Deletes the temporary files that killed servers have left behind.
-pub(super) async fn remove_temporary_files(home: &Home) -> Infallible {
+pub(super) async fn remove_temporary_files(home: &DataDir) -> Infallible {
     loop {
         let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
         on_disk(home, move |home| home.remove_temporary_files(before)).await;
@@ -56,7 +56,7 @@ pub(super) async fn remove_temporary_files(home: &Home) -> Infallible {
 }
 
 /// Publishes the disk usage in a connection's name and returns that connection. The notice ends when it closes.
-async fn announce(client: &Client, home: &Home, open: Option<Peer>, percent: u64) -> Result<Peer, AskError> {
+async fn announce(client: &Client, home: &DataDir, open: Option<Peer>, percent: u64) -> Result<Peer, NodeQueryError> {
     let mut server = match open {
         Some(server) => server,
         None => client.peer(&home.address).await?,
@@ -79,7 +79,11 @@ async fn hand_over(agent: &Agent, percent: u64) {
     let Some((address, _)) = sights.iter().find(|(_, sight)| can_write(sight)) else {
         return;
     };
-    if !client.parent(address).await.is_some_and(|it| has_room(it.disk_percent)) {
+    if !client
+        .agent_presence(address)
+        .await
+        .is_some_and(|it| has_room(it.disk_percent))
+    {
         return;
     }
     let outcome = agent.promote(&step, TakeoverCause::DiskFull, &sights).await;
@@ -88,14 +92,14 @@ async fn hand_over(agent: &Agent, percent: u64) {
 
 /// Rewrites the AOF once it is writable again after a failure. Valkey 9.1 can leave a partial command in it, and then
 /// cannot load it.
-pub(super) async fn rewrite_failed_log(client: &Client, home: &Home) -> Infallible {
+pub(super) async fn rewrite_failed_log(client: &Client, home: &DataDir) -> Infallible {
     let mut has_failed = false;
     loop {
         sleep(LOG_EVERY).await;
         let Ok(mut server) = client.peer(&home.address).await else {
             continue;
         };
-        while let Ok(fails) = server.has_log_failed().await {
+        while let Ok(fails) = server.has_aof_failed().await {
             if fails && !std::mem::replace(&mut has_failed, true) {
                 tracing::warn!("the server cannot write its AOF; check the disk");
             }
@@ -114,16 +118,16 @@ pub(super) async fn rewrite_failed_log(client: &Client, home: &Home) -> Infallib
 }
 
 /// Rewrites the AOF, and returns whether that succeeded.
-async fn rewrite(server: &mut Peer) -> Result<bool, AskError> {
-    server.rewrite_log().await?;
-    while server.is_rewriting_log().await? {
+async fn rewrite(server: &mut Peer) -> Result<bool, NodeQueryError> {
+    server.rewrite_aof().await?;
+    while server.is_rewriting_aof().await? {
         sleep(LOG_EVERY).await;
     }
-    server.has_rewritten_log().await
+    server.has_rewritten_aof().await
 }
 
 /// The disk usage in percent, if the disk is filling.
-async fn disk_percent(home: &Home) -> Option<u64> {
+async fn disk_percent(home: &DataDir) -> Option<u64> {
     let dir = home.dir().to_owned();
     // A hung disk must not block the agent's other tasks.
     let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();

@@ -28,7 +28,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
         if bar.is_idle(&agent.node.order()) {
             continue;
         }
-        let Sight::Answers(view) = client.look_at(&home.address).await else {
+        let Sight::Answers(view) = client.poll_address(&home.address).await else {
             continue;
         };
         let source = view.replication.source.clone();
@@ -38,7 +38,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
                 barred,
             };
             let sights = Sights::from([(home.address.clone(), Sight::Answers(view))]);
-            let outcome = Box::pin(client.carry_out(&step, &sights)).await;
+            let outcome = Box::pin(client.execute(&step, &sights)).await;
             match &outcome {
                 Ok(()) => tracing::info!("{step}"),
                 Err(_) if is_failing => {}

@@ -20,11 +20,11 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
     let mut has_answered = false;
     loop {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
-        let sight = agent.client.look_at(&agent.home.address).await;
+        let sight = agent.client.poll_address(&agent.home.address).await;
         if matches!(sight, Sight::Answers(_)) {
             agent.compare(&mut Sights::from([(agent.home.address.clone(), sight)]));
             if !std::mem::replace(&mut has_answered, true) {
-                agent.home.forget_ahead();
+                agent.home.clear_ahead();
             }
         }
     }
@@ -61,7 +61,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
                     own.id
                 );
-                if let Err(error) = home.note_ahead(exit == Exit::Saved) {
+                if let Err(error) = home.mark_ahead(exit == Exit::Saved) {
                     warn!("cannot record that for the next start: {error}");
                 }
             }
@@ -82,7 +82,7 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
         let Some((own, others)) = agent.home.cluster().filter(|(own, _)| owns_slots(own)) else {
             continue;
         };
-        let mut sights = agent.client.look(&others).await;
+        let mut sights = agent.client.poll(&others).await;
         agent.compare(&mut sights);
         let files = Recovery::new(agent).files();
         match agent.decide(|rules| rules.while_frozen(&own, &files, &sights)) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_planner::redis::may_write_alone;
-use quorate_redis::{AskError, Client, Home, Peer};
+use quorate_redis::{Client, DataDir, NodeQueryError, Peer};
 use tokio::time::sleep;
 
 use super::agent::POLL_EVERY;
@@ -27,7 +27,7 @@ pub(super) fn arguments() -> [String; 4] {
 
 /// Holds the connection that shows supervisors that the server has an agent. With `fences`, also maintains the write
 /// fence.
-pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infallible {
+pub(super) async fn attend(client: &Client, home: &DataDir, fences: bool) -> Infallible {
     let mut is_told = false;
     loop {
         sleep(POLL_EVERY).await;
@@ -36,7 +36,8 @@ pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infall
             continue;
         };
         let Err(error) = watch(client, home, &mut server, fences).await;
-        if matches!(&error, AskError::Server(error) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "ERR"))) {
+        if matches!(&error, NodeQueryError::Server(error) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "ERR")))
+        {
             if !std::mem::replace(&mut is_told, true) {
                 tracing::warn!(
                     "the account needs CLIENT SETNAME, INFO and CONFIG SET: {}",
@@ -48,8 +49,8 @@ pub(super) async fn attend(client: &Client, home: &Home, fences: bool) -> Infall
     }
 }
 
-async fn watch(client: &Client, home: &Home, server: &mut Peer, fences: bool) -> Result<Infallible, AskError> {
-    server.introduce_parent().await?;
+async fn watch(client: &Client, home: &DataDir, server: &mut Peer, fences: bool) -> Result<Infallible, NodeQueryError> {
+    server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {
         let protection = server.protection().await?;
@@ -77,10 +78,10 @@ async fn watch(client: &Client, home: &Home, server: &mut Peer, fences: bool) ->
     }
 }
 
-async fn is_still_master(client: &Client, home: &Home) -> bool {
+async fn is_still_master(client: &Client, home: &DataDir) -> bool {
     let Some((own, mut all)) = home.cluster() else {
         return true;
     };
     all.push(home.address.clone());
-    may_write_alone(&own.id, &client.look(&all).await)
+    may_write_alone(&own.id, &client.poll(&all).await)
 }

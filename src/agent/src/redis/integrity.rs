@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_planner::redis::{is_expendable, is_given_away, successor_of};
-use quorate_redis::{Client, Home, LogEnd};
+use quorate_redis::{AofEnd, Client, DataDir};
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
@@ -22,8 +22,8 @@ const CHECK_MAX: Duration = Duration::from_secs(600);
 
 /// Restores `nodes.conf` before the start. Without it the server would start as a new node, and with a partial file it
 /// would exit.
-pub(super) fn restore_state(home: &Home) {
-    match home.restore_state() {
+pub(super) fn restore_state(home: &DataDir) {
+    match home.restore_nodes_conf() {
         Ok(true) => tracing::warn!("`nodes.conf` was damaged or missing, and is restored from its copy"),
         Ok(false) => {}
         Err(error) => tracing::warn!("`nodes.conf` is damaged, and cannot be restored: {error}"),
@@ -31,7 +31,7 @@ pub(super) fn restore_state(home: &Home) {
 }
 
 /// Removes a torn tail from the AOF. This must precede the start and any decision that depends on the AOF's length.
-pub(super) fn cut_torn_tail(home: &Home) {
+pub(super) fn cut_torn_tail(home: &DataDir) {
     match home.cut_torn_tail() {
         Ok(copies) => {
             for copy in copies {
@@ -47,11 +47,11 @@ pub(super) fn cut_torn_tail(home: &Home) {
 
 /// Quarantines data that the start would delete, because the slots went to other shards or to a replica that lacked
 /// some of the keys. `is_ahead` is whether the server was ahead of its replicas when it exited.
-pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahead: bool) -> Result<(), ServeError> {
+pub(super) async fn quarantine_unique_data(client: &Client, home: &DataDir, is_ahead: bool) -> Result<(), ServeError> {
     let (Some(known), Some((own, others)), true) = (home.nodes(), home.cluster(), home.has_data()) else {
         return Ok(());
     };
-    let sights = client.look(&others).await;
+    let sights = client.poll(&others).await;
     let why = if is_given_away(&known, &sights) {
         "other shards serve its slots now"
     } else if is_ahead && successor_of(&own, &sights).is_some() {
@@ -70,11 +70,11 @@ pub(super) async fn quarantine_unique_data(client: &Client, home: &Home, is_ahea
 }
 
 /// Keeps the backup of `nodes.conf` current while the server runs.
-pub(super) async fn back_up_state(home: &Home) -> Infallible {
+pub(super) async fn back_up_state(home: &DataDir) -> Infallible {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
-        let failure = on_disk(home, |home| home.back_up_state().err()).await;
+        let failure = on_disk(home, |home| home.back_up_nodes_conf().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
             tracing::warn!("cannot back up `nodes.conf`: {error}");
         }
@@ -84,18 +84,18 @@ pub(super) async fn back_up_state(home: &Home) -> Infallible {
 
 /// Records the AOF's end while the server runs, so that the next start can detect an AOF that is truncated or has
 /// missed writes.
-pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
+pub(super) async fn note_log_end(client: &Client, home: &DataDir) -> Infallible {
     let (mut noted, mut seen) = (None, None);
     loop {
         sleep(NOTE_LOG_EVERY).await;
         // Read the end first: if a rewrite finishes in between, the record must not demand another one.
-        let (end, is_superseded) = on_disk(home, |home| (home.log_end(), home.is_log_superseded())).await;
-        let is_off = async { client.peer(&home.address).await?.is_log_off().await };
+        let (end, is_superseded) = on_disk(home, |home| (home.aof_end(), home.is_aof_superseded())).await;
+        let is_off = async { client.peer(&home.address).await?.is_aof_off().await };
         let has_lapsed = is_superseded || is_off.await.unwrap_or(false);
-        let due = if has_lapsed { end.map(LogEnd::rewritten) } else { seen };
+        let due = if has_lapsed { end.map(AofEnd::rewritten) } else { seen };
         // If the disk is full, the previous record remains and is still valid.
         if let Some(due) = due.filter(|_| due > noted)
-            && on_disk(home, move |home| home.note_log_end(due).is_ok()).await
+            && on_disk(home, move |home| home.record_aof_end(due).is_ok()).await
         {
             noted = Some(due);
         }
@@ -105,8 +105,8 @@ pub(super) async fn note_log_end(client: &Client, home: &Home) -> Infallible {
 
 /// Runs file I/O on a blocking thread, so that a slow disk cannot keep the agent from noticing the server's exit.
 pub(super) async fn on_disk<T: Default + Send + 'static>(
-    home: &Home,
-    work: impl FnOnce(&Home) -> T + Send + 'static,
+    home: &DataDir,
+    work: impl FnOnce(&DataDir) -> T + Send + 'static,
 ) -> T {
     let home = home.clone();
     tokio::task::spawn_blocking(move || work(&home))
@@ -115,8 +115,8 @@ pub(super) async fn on_disk<T: Default + Send + 'static>(
 }
 
 /// Quarantines the AOF after the server has exited with an error, if the AOF is damaged and a master has the data.
-pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) {
-    let (Some(manifest), Some((own, mut all))) = (home.log_manifest(), home.cluster()) else {
+pub(super) async fn quarantine_log(client: &Client, home: &DataDir, program: &str) {
+    let (Some(manifest), Some((own, mut all))) = (home.aof_manifest(), home.cluster()) else {
         return;
     };
     // The checker is the server's own binary under another name. A wrapper cannot act as the checker, so nothing is
@@ -128,7 +128,7 @@ pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) 
         return;
     };
     all.push(home.address.clone());
-    if !is_expendable(&own, &client.look(&all).await) {
+    if !is_expendable(&own, &client.poll(&all).await) {
         return tracing::warn!(
             "the AOF is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
              keys, promote it: `redis-cli -h HOST -p PORT cluster failover takeover`. Only if no node has any, copy the directory and run \
@@ -136,7 +136,7 @@ pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) 
             damaged.display()
         );
     }
-    match home.quarantine_log(Clock.unix()) {
+    match home.quarantine_aof(Clock.unix()) {
         Ok(kept) => tracing::warn!(
             "the AOF is damaged, and is quarantined as {}; the next start resynchronizes from the master",
             kept.display()
@@ -146,13 +146,13 @@ pub(super) async fn quarantine_log(client: &Client, home: &Home, program: &str) 
 }
 
 /// The path to pass to `redis-check-aof --fix`, if the AOF is damaged.
-async fn find_damage(home: &Home, program: &str, manifest: PathBuf) -> Option<PathBuf> {
+async fn find_damage(home: &DataDir, program: &str, manifest: PathBuf) -> Option<PathBuf> {
     if !complaint(program, &manifest).await?.contains(".rdb format error") {
         return Some(manifest);
     }
     // The checker of Valkey 9 parses its own snapshots as commands, and so reports every AOF as damaged. It is correct
     // on single files.
-    for file in home.log_paths().into_iter().filter(|file| file.exists()) {
+    for file in home.aof_paths().into_iter().filter(|file| file.exists()) {
         if complaint(program, &file).await.is_some() {
             // Given a snapshot alone, `--fix` would empty it.
             return Some(if is_snapshot(&file) { manifest } else { file });

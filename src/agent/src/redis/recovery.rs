@@ -14,7 +14,7 @@ use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
 use quorate_model::redis::{NodeId, Sight, Sights, Step, TakeoverCause};
 use quorate_planner::redis::{AofExtent, Gate, examine, gate, has_stalled_replica, replicas_of};
-use quorate_redis::{Checkpoint, Checkpoints, Client, Divergence, Home};
+use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence};
 use tokio::time::{sleep, timeout};
 
 use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
@@ -38,11 +38,11 @@ const READMIT_MAX: Duration = Duration::from_secs(600);
 pub(super) struct Recovery<'a> {
     agent: &'a Agent,
     client: &'a Client,
-    home: &'a Home,
+    home: &'a DataDir,
 }
 
-pub(super) fn has_all_data(home: &Home) -> bool {
-    home.has_data() && !home.is_log_short()
+pub(super) fn has_all_data(home: &DataDir) -> bool {
+    home.has_data() && !home.is_aof_truncated()
 }
 
 impl<'a> Recovery<'a> {
@@ -66,7 +66,7 @@ impl<'a> Recovery<'a> {
                 let pause = if position.is_some() { POLL_EVERY } else { SLOW_POLL };
                 if let Some(position) = position
                     && let Some(end) =
-                        on_disk(self.home, |home| home.log_end().filter(|_| !home.is_log_superseded())).await
+                        on_disk(self.home, |home| home.aof_end().filter(|_| !home.is_aof_superseded())).await
                     && let Some(checkpoint) = checkpoints.observe(position, end)
                     && saved.as_ref() != Some(&checkpoint)
                 {
@@ -81,13 +81,13 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    fn extent(self, covered: fn(&Home, &Checkpoint) -> Option<u64>) -> Option<AofExtent> {
+    fn extent(self, covered: fn(&DataDir, &Checkpoint) -> Option<u64>) -> Option<AofExtent> {
         let checkpoint = self.home.checkpoint()?;
         Some(AofExtent {
             covered: covered(self.home, &checkpoint)?,
             has_unobserved: self.home.has_unobserved_writes(&checkpoint),
             seen: checkpoint.seen,
-            replication_id: checkpoint.history,
+            replication_id: checkpoint.replication_id,
         })
     }
 
@@ -96,7 +96,7 @@ impl<'a> Recovery<'a> {
         if !has_all_data(self.home) {
             return Files::default();
         }
-        let intact = self.extent(Home::covered_offset);
+        let intact = self.extent(DataDir::covered_offset);
         Files {
             has_all_data: true,
             keeps_role: self.home.is_ahead(),
@@ -104,7 +104,7 @@ impl<'a> Recovery<'a> {
             may_restart: intact.is_some()
                 && !self.agent.options.restart_timeout.is_zero()
                 && self.home.fallback().is_none(),
-            aof: intact.or_else(|| self.extent(Home::truncated_offset)),
+            aof: intact.or_else(|| self.extent(DataDir::truncated_offset)),
         }
     }
 
@@ -115,7 +115,7 @@ impl<'a> Recovery<'a> {
         let extent = self.agent.decide(|rules| rules.restartable(&files));
         let (mut polls, mut barred) = (0, BTreeSet::new());
         loop {
-            let mut sights = self.client.look(others).await;
+            let mut sights = self.client.poll(others).await;
             for sight in sights.values_mut() {
                 if let Sight::Answers(view) = sight
                     && barred.contains(&view.id)
@@ -185,7 +185,7 @@ impl<'a> Recovery<'a> {
     pub(super) async fn deadline(self, is_restart: bool, pid: Option<u32>) {
         let loaded = async {
             let client = self.client.polling();
-            while !matches!(client.look_at(&self.home.address).await, Sight::Answers(_)) {
+            while !matches!(client.poll_address(&self.home.address).await, Sight::Answers(_)) {
                 sleep(POLL_EVERY).await;
             }
         };
@@ -234,7 +234,7 @@ impl<'a> Recovery<'a> {
         };
         let client = self.client.polling();
         loop {
-            let sights = client.look(std::slice::from_ref(&self.home.address)).await;
+            let sights = client.poll(std::slice::from_ref(&self.home.address)).await;
             let barred: Vec<&NodeId> = replicas_of(&own.id, &sights)
                 .filter(|it| it.replication.barred && !self.is_in_maintenance(&it.id))
                 .map(|it| &it.id)
@@ -262,10 +262,10 @@ impl<'a> Recovery<'a> {
         let (Some(node), Some(checkpoint)) = (self.home.fallback(), self.home.checkpoint()) else {
             return false;
         };
-        let sights = self.client.look_patiently(others).await;
+        let sights = self.client.poll_with_retries(others).await;
         let Some(step) = self
             .agent
-            .decide(|rules| rules.fall_back(own, &node, &checkpoint.history, &sights))
+            .decide(|rules| rules.fall_back(own, &node, &checkpoint.replication_id, &sights))
         else {
             return false;
         };
@@ -280,10 +280,10 @@ impl<'a> Recovery<'a> {
     /// Before a replaced master starts: preserves its AOF unless `successor` is known to have all of it.
     pub(super) fn quarantine(self, successor: Option<&NodeId>, sights: &Sights) -> Result<(), ServeError> {
         let (home, limit) = (self.home, self.agent.options.quarantine_bytes);
-        if limit == 0 || home.log_end().is_none() || !home.has_data() {
+        if limit == 0 || home.aof_end().is_none() || !home.has_data() {
             return Ok(());
         }
-        let extent = self.extent(Home::covered_offset);
+        let extent = self.extent(DataDir::covered_offset);
         let (divergence, why) = match extent.as_ref().and_then(|it| it.is_ahead_of(successor?, sights)) {
             Some(false) => return Ok(()),
             Some(true) => (Divergence::Known, "the AOF has writes that the new master lacks"),
@@ -292,11 +292,11 @@ impl<'a> Recovery<'a> {
                 "the AOF may have writes that the new master lacks",
             ),
         };
-        let extent = extent.or_else(|| self.extent(Home::truncated_offset));
+        let extent = extent.or_else(|| self.extent(DataDir::truncated_offset));
         let replicated =
             extent.and_then(|it| home.replicated_bytes(&home.checkpoint()?, it.offset_of(successor?, sights)?));
         let directory = home
-            .preserve_log(divergence, replicated, Clock.unix())
+            .preserve_aof(divergence, replicated, Clock.unix())
             .map_err(|source| ServeError::Quarantine { why, source })?;
         tracing::warn!("{why}; it is quarantined in {}", directory.display());
         // The resynchronization needs room for a snapshot and a new AOF.

@@ -10,7 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::agent::ProcessState;
-use quorate_redis::{Client, Home};
+use quorate_redis::{Client, DataDir};
 use tokio::time::sleep;
 
 use super::acl::{self, UserSync};
@@ -38,7 +38,7 @@ pub fn serve(
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
         let signals = StopSignals::listen()?;
-        let home = Home::of(&options.command);
+        let home = DataDir::of(&options.command);
         let node = Node::open(node, home.dir(), home.certificate().is_some())?;
         let agent = Agent {
             takeovers: Takeovers::load(node.clone()),
@@ -98,7 +98,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
     let mut users = options.sync_users.then(|| UserSync::load(client, home)).transpose()?;
     let is_new = !options.start_empty && home.is_newcomer();
     let certificate = home.certificate().map(|(content, _)| content);
-    home.forget_log_end();
+    home.clear_aof_end();
     agent.offsets.take();
     let mut server = Process::start(&command_line(options, is_new), &[])?;
     agent.node.started();
@@ -149,7 +149,7 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
 fn command_line(options: &Options, is_new: bool) -> Vec<String> {
     let mut command = options.command.clone();
     if is_new {
-        command.extend(Home::without_copies());
+        command.extend(DataDir::withhold_full_sync_args());
     }
     if options.fence_writes {
         command.extend(fence::arguments());
@@ -158,7 +158,7 @@ fn command_line(options: &Options, is_new: bool) -> Vec<String> {
 }
 
 /// Redis reads its certificate only at startup, and its peers refuse an expired one.
-async fn reload_certificate(client: &Client, home: &Home, mut loaded: Option<Vec<u8>>) -> Infallible {
+async fn reload_certificate(client: &Client, home: &DataDir, mut loaded: Option<Vec<u8>>) -> Infallible {
     loop {
         sleep(CERTIFICATE_EVERY).await;
         let changed = home

@@ -6,7 +6,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::redis::{NodeLine, Sights, TakeoverCause};
 use quorate_planner::redis::{clear_fail_flag, is_replaced, successor_of};
-use quorate_redis::{Client, Home};
+use quorate_redis::{Client, DataDir};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -43,7 +43,7 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
     let client = &client.polling();
     let (begun, mut logged, mut may_restart) = (Clock.now(), None, true);
     loop {
-        let (mut sights, mut files) = (client.look(&others).await, recovery.files());
+        let (mut sights, mut files) = (client.poll(&others).await, recovery.files());
         files.may_restart &= may_restart;
         if agent.decide(|rules| rules.gap(&own.id, &files, &sights)).is_some() {
             sights = recovery.drain(&own.id, &others).await;
@@ -104,15 +104,15 @@ fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) -> Result<(), ServeErr
 
 /// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes
 /// would be lost. So this also runs during a pause.
-pub(super) async fn clear_failure_flags(client: &Client, home: &Home) {
+pub(super) async fn clear_failure_flags(client: &Client, home: &DataDir) {
     let Some((own, mut all)) = home.cluster() else { return };
     all.push(home.address.clone());
     let (client, begun) = (client.polling(), Clock.now());
     while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
-        let sights = client.look(&all).await;
+        let sights = client.poll(&all).await;
         for step in clear_fail_flag(&own.id, &sights) {
             // Supervisors do the same, and may have been first.
-            if let Err(error) = client.carry_out(&step, &sights).await {
+            if let Err(error) = client.execute(&step, &sights).await {
                 info!("{step}: {}", chain(&error));
             }
         }

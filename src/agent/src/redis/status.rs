@@ -75,7 +75,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
     });
     let Some(address) = master.await else { return false };
     !matches!(
-        agent.client.look_at(&address).await,
+        agent.client.poll_address(&address).await,
         Sight::Refuses | Sight::Denies { .. } | Sight::Unreachable { .. }
     )
 }

@@ -90,7 +90,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
         let replica = status(address).await;
         let until = if replica
             .as_ref()
-            .map_or_else(quorate_redis::AskError::is_timeout, |it| it.is_rewriting)
+            .map_or_else(quorate_redis::NodeQueryError::is_timeout, |it| it.is_rewriting)
         {
             format!("{node} has rewritten its AOF")
         } else {

@@ -113,7 +113,7 @@ async fn forward(
 async fn server_time(client: &Client, address: &str) -> u64 {
     let mut sight = Sight::Silent;
     for _ in 0..200 {
-        sight = Box::pin(client.look_at(address)).await;
+        sight = Box::pin(client.poll_address(address)).await;
         if let Sight::Answers(view) = &sight {
             return view.at_unix_ms;
         }
@@ -148,7 +148,7 @@ async fn polls_survive_stalls_on_one_connection_and_ignore_late_replies() {
     for _ in 0..2 {
         server.is_slow.send_replace(true);
         for _ in 0..2 {
-            assert_eq!(Box::pin(client.look_at(&server.address)).await, Sight::Silent);
+            assert_eq!(Box::pin(client.poll_address(&server.address)).await, Sight::Silent);
         }
         let now = server_time(&client, &server.direct).await;
         server.is_slow.send_replace(false);
@@ -157,10 +157,10 @@ async fn polls_survive_stalls_on_one_connection_and_ignore_late_replies() {
     server.assert_one_handshake(begun);
 
     server.is_slow.send_replace(true);
-    assert_eq!(Box::pin(client.look_at(&server.address)).await, Sight::Silent);
+    assert_eq!(Box::pin(client.poll_address(&server.address)).await, Sight::Silent);
     server.process.kill().await.unwrap();
     server.is_slow.send_replace(false);
-    let sight = Box::pin(client.look_at(&server.address)).await;
+    let sight = Box::pin(client.poll_address(&server.address)).await;
     assert!(!matches!(sight, Sight::Answers(_)), "{sight}");
 }
 
@@ -174,7 +174,7 @@ async fn reconnecting_after_a_timeout_costs_no_handshake() {
             continue;
         };
         server.is_slow.send_replace(true);
-        peer.about().await.unwrap_err();
+        peer.server_info().await.unwrap_err();
         server.is_slow.send_replace(false);
         timeouts += 1;
     }

@@ -31,7 +31,7 @@ impl Layout {
     pub(super) async fn observe(client: &Client, seeds: &[String]) -> Result<Self> {
         let mut layout = Self {
             masters: BTreeMap::new(),
-            sights: Box::pin(client.look_patiently(seeds)).await,
+            sights: Box::pin(client.poll_with_retries(seeds)).await,
         };
         let lines: Vec<&NodeLine> = layout.nodes().into_iter().filter_map(|(_, view)| view.own()).collect();
         if let Err(error) = check(&lines) {

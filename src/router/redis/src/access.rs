@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_api::redis::RedisTls;
-use quorate_redis::{Account, AskError, Client, Tls};
+use quorate_redis::{Account, Client, NodeQueryError, Tls};
 use quorate_router_core::Error;
 use quorate_router_core::config::RedisSide;
 use subtle::ConstantTimeEq as _;
@@ -101,9 +101,9 @@ impl Access {
     }
 
     /// Checks that a node accepts these settings for `INFO`, `COMMAND` and `CLUSTER NODES`.
-    async fn try_at(&self, address: &str) -> Result<(), AskError> {
+    async fn try_at(&self, address: &str) -> Result<(), NodeQueryError> {
         let mut peer = self.client.peer(address).await?;
-        peer.about().await?;
+        peer.server_info().await?;
         peer.commands().await?;
         peer.nodes().await.map(drop)
     }

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
-use quorate_redis::{AskError, PAUSE_MAX, Peer, Tls};
+use quorate_redis::{NodeQueryError, PAUSE_MAX, Peer, Tls};
 use quorate_router_core::config::LiveRedis;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -105,9 +105,9 @@ impl Cluster {
 
     /// Queries a node with the router's own login. The connection is cached; if it fails, the query is repeated once on
     /// a new one.
-    pub(crate) async fn ask<T, F>(&self, address: &str, question: impl Fn(Peer) -> F) -> Result<T, AskError>
+    pub(crate) async fn ask<T, F>(&self, address: &str, question: impl Fn(Peer) -> F) -> Result<T, NodeQueryError>
     where
-        F: Future<Output = Result<T, AskError>>,
+        F: Future<Output = Result<T, NodeQueryError>>,
     {
         let kept = self.peers().get(address).cloned();
         if let Some(peer) = kept

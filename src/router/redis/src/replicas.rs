@@ -116,7 +116,7 @@ impl Looks {
                         None => client.peer(&node.address).await?,
                     };
                     let said = peer.replication().await?;
-                    Ok::<_, quorate_redis::AskError>((peer, said))
+                    Ok::<_, quorate_redis::NodeQueryError>((peer, said))
                 };
                 let (peer, said) = timeout(LOOK_MAX, asking).await.ok()?.ok()?;
                 Some((node.clone(), peer, said))

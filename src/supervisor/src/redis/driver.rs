@@ -146,7 +146,7 @@ impl RedisDriver {
             targets.send_replace(poll.probed.map(|shards| (client.clone(), shards)));
             round = round.wrapping_add(1);
             let mut sights = if poll.all_views {
-                client.look(&seeds).await
+                client.poll(&seeds).await
             } else {
                 client.sample(&seeds, round).await
             };
@@ -179,8 +179,9 @@ impl RedisDriver {
         let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
         if let Some(known) = known.filter(|_| reachable_views(sights).all(|view| view.nodes.len() < 2)) {
             let unseen = known.nodes.iter().filter(|(address, _)| !sights.contains_key(*address));
-            let polls = unseen
-                .map(async |(address, id)| is_at_address(id, &client.look_at(address).await).then(|| address.clone()));
+            let polls = unseen.map(async |(address, id)| {
+                is_at_address(id, &client.poll_address(address).await).then(|| address.clone())
+            });
             seeds.extend(join_all(polls).await.into_iter().flatten());
         }
         seeds.into_iter().collect()
@@ -188,7 +189,7 @@ impl RedisDriver {
 
     async fn bar(&self, client: &Client, node: NodeId, sights: &Sights) -> bool {
         let step = Step::Bar { node, barred: true };
-        let Err(error) = Box::pin(client.carry_out(&step, sights)).await else {
+        let Err(error) = Box::pin(client.execute(&step, sights)).await else {
             info!(cluster = self.name, %step, "barred a lagging Redis replica");
             return true;
         };

@@ -65,6 +65,6 @@ async fn execute(
     tokio::select! {
         biased;
         () = execution.cancel.cancelled(), if moves_keys(step) && !is_atomic(finding) => Err(Failure::Interrupted),
-        done = Box::pin(client.carry_out(step, sights)) => done.map_err(|error| Failure::Server(chain(&error))),
+        done = Box::pin(client.execute(step, sights)) => done.map_err(|error| Failure::Server(chain(&error))),
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use quorate_model::redis::{Shard, Sight, Sights};
-use quorate_redis::{Client, Parent, WriteRefusal};
+use quorate_redis::{AgentPresence, Client, WriteRefusal};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -62,9 +62,9 @@ impl Probes {
             };
             if round.is_multiple_of(every) || is_unconfirmed {
                 let parents = parents(&client, &shards).await;
-                let unattended = parents.iter().filter(|(_, parent)| !parent.is_there);
+                let unattended = parents.iter().filter(|(_, parent)| !parent.is_connected);
                 let unattended = unattended.map(|(address, _)| address.clone()).collect();
-                let disk = |(address, parent): (String, Parent)| Some((address, parent.disk_percent?));
+                let disk = |(address, parent): (String, AgentPresence)| Some((address, parent.disk_percent?));
                 last.disks = parents.into_iter().filter_map(disk).collect();
                 let requiring_coverage = requiring_coverage(&client, &shards).await;
                 found.send_modify(|found| {
@@ -105,8 +105,8 @@ async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, WriteRe
     ask_all(shards.iter().map(write).collect()).await.collect()
 }
 
-async fn parents(client: &Client, shards: &[Shard]) -> BTreeMap<String, Parent> {
-    let ask = |address: String| async move { client.parent(&address).await.map(|parent| (address, parent)) };
+async fn parents(client: &Client, shards: &[Shard]) -> BTreeMap<String, AgentPresence> {
+    let ask = |address: String| async move { client.agent_presence(&address).await.map(|parent| (address, parent)) };
     ask_all(addresses(shards).into_iter().map(ask).collect())
         .await
         .collect()

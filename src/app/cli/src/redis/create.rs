@@ -14,7 +14,7 @@ pub(super) async fn create(
     dry_run: bool,
 ) -> anyhow::Result<Exit> {
     let client = target.client()?;
-    let sights = client.look_patiently(&target.nodes).await;
+    let sights = client.poll_with_retries(&target.nodes).await;
     let steps = planned(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
     if dry_run {
         if console.json {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_model::redis::{NodeId, PublishedMaps};
-use quorate_redis::{AskError, Peer};
+use quorate_redis::{NodeQueryError, Peer};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -59,7 +59,7 @@ struct Known {
 struct Asked {
     address: String,
     round: u64,
-    answer: Result<(Known, Said), AskError>,
+    answer: Result<(Known, Said), NodeQueryError>,
 }
 
 impl Watcher {
@@ -250,7 +250,7 @@ impl Watcher {
     }
 }
 
-async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(Known, Said), AskError> {
+async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(Known, Said), NodeQueryError> {
     let mut known = match known {
         Some(known) => known,
         None => connect(address, cluster).await?,
@@ -272,10 +272,10 @@ async fn ask(address: &str, known: Option<Known>, cluster: &Cluster) -> Result<(
     Ok((known, said))
 }
 
-async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
+async fn connect(address: &str, cluster: &Cluster) -> Result<Known, NodeQueryError> {
     let access = cluster.access();
     let mut peer = access.client.peer(address).await?;
-    let about = peer.about().await?;
+    let about = peer.server_info().await?;
     let count = peer.command_count().await?;
     // With mixed versions, the longer command table wins. Fetch it rarely: it is long, and parsing it blocks the
     // thread's clients.
@@ -294,7 +294,7 @@ async fn connect(address: &str, cluster: &Cluster) -> Result<Known, AskError> {
     }
     Ok(Known {
         peer,
-        run: about.run,
+        run: about.run_id,
         access,
     })
 }

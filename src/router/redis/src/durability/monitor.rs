@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
 use quorate_model::redis::{Failing, NodeLine, Nodes, Replication};
-use quorate_redis::AskError;
+use quorate_redis::NodeQueryError;
 use quorate_router_core::config::Durability;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -227,14 +227,14 @@ impl Member {
 
 /// Reads `CLUSTER NODES` before `INFO replication`, so the node list is a master's view if the latter still shows a
 /// master.
-async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, AskError> {
+async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, NodeQueryError> {
     let sampled = cluster.ask(address, |mut peer| async move {
         let nodes = if with_nodes { Some(peer.nodes().await?) } else { None };
         let stream = peer.replication().await?;
         let run = if leads(&stream, history) {
             String::new()
         } else {
-            peer.about().await?.run
+            peer.server_info().await?.run_id
         };
         Ok(Sample { nodes, stream, run })
     });
@@ -245,8 +245,8 @@ fn leads(stream: &Replication, history: &str) -> bool {
     stream.source.is_none() && stream.history == history
 }
 
-fn is_refused(error: &AskError) -> bool {
-    matches!(error, AskError::Server(error) if error.is_connection_refusal())
+fn is_refused(error: &NodeQueryError) -> bool {
+    matches!(error, NodeQueryError::Server(error) if error.is_connection_refusal())
 }
 
 /// The replicas in a master's `CLUSTER NODES`. Only an agreed `fail` counts as down, not the master's own suspicion: a

@@ -132,7 +132,7 @@ impl Session {
             let read = cluster.ask(&node.address, |mut peer| async move { peer.acknowledgements().await });
             if let Ok(offsets) = read.await {
                 // The node has become a replica or has restarted, and the map is stale.
-                let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run == node.run) else {
+                let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run_id == node.run) else {
                     cluster.look_again().await;
                     return Err(Lost::Replaced);
                 };

@@ -1,7 +1,7 @@
 //! The errors of operations.
 
 use quorate_api::chain;
-use quorate_redis::{AskError, StepError};
+use quorate_redis::{NodeQueryError, StepError};
 
 const CHECK: &str = "`quorate redis check` shows the state of the cluster";
 
@@ -74,8 +74,8 @@ impl From<StepError> for OperationError {
     }
 }
 
-impl From<AskError> for OperationError {
-    fn from(error: AskError) -> Self {
+impl From<NodeQueryError> for OperationError {
+    fn from(error: NodeQueryError) -> Self {
         Self::failed(chain(&error), CHECK)
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::redis::{Admission, Examination, NodeId, Policy, Sight, Sights
 use quorate_planner::redis::{
     follow, is_at_address, non_member_keys, plan_join, plan_removal, reachable_views, rebalance, replaced_by, vacate,
 };
-use quorate_redis::AskError;
+use quorate_redis::NodeQueryError;
 
 use super::migration::migrate;
 use super::session::SETTLING;
@@ -129,7 +129,7 @@ async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
     let copying = async {
         let mut server = client.peer(new).await?;
         let names = server.copy_users(&mut client.peer(master).await?).await?;
-        Ok::<_, AskError>((server, names))
+        Ok::<_, NodeQueryError>((server, names))
     };
     match copying.await {
         Ok((_, names)) if names.is_empty() => {}
@@ -137,7 +137,8 @@ async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
             session
                 .host
                 .note(format!("{new} gets the ACL users {} of {master}", names.join(", ")));
-            if server.save_users().await.is_err() && !client.parent(new).await.is_some_and(|it| it.is_there) {
+            if server.save_users().await.is_err() && !client.agent_presence(new).await.is_some_and(|it| it.is_connected)
+            {
                 session.host.warn("warning: `ACL SAVE` failed on that node: add the users to its configuration, or a restart loses them".to_owned());
             }
         }

@@ -86,7 +86,7 @@ async fn execute(
     let members = found.members.clone().unwrap_or_default();
     for step in finding.steps() {
         let text = step.describe(&members);
-        match Box::pin(session.client.carry_out(step, sights)).await {
+        match Box::pin(session.client.execute(step, sights)).await {
             Ok(()) => session.host.note(format!("  {text}")),
             // The next poll shows what has changed.
             Err(error) => session.host.warn(format!("  {text}: {}", chain(&error))),

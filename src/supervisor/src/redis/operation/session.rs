@@ -85,7 +85,7 @@ impl<'a> Session<'a> {
     /// # Errors
     /// If no node answers.
     pub async fn check(&self, policy: Policy) -> Result<(Sights, Examination), OperationError> {
-        self.examine(Box::pin(self.client.look_patiently(&self.addresses())).await, policy)
+        self.examine(Box::pin(self.client.poll_with_retries(&self.addresses())).await, policy)
     }
 
     pub(super) fn addresses(&self) -> Vec<String> {
@@ -93,7 +93,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) async fn poll(&self) -> Sights {
-        Box::pin(self.client.look(&self.addresses())).await
+        Box::pin(self.client.poll(&self.addresses())).await
     }
 
     pub(super) fn examine(&self, mut sights: Sights, policy: Policy) -> Result<(Sights, Examination), OperationError> {
@@ -149,7 +149,7 @@ impl<'a> Session<'a> {
     pub(super) async fn execute(&self, steps: &[Step], sights: &Sights) -> Result<(), OperationError> {
         self.checkpoint().await?;
         for step in steps {
-            Box::pin(self.client.carry_out(step, sights)).await.map_err(|error| {
+            Box::pin(self.client.execute(step, sights)).await.map_err(|error| {
                 OperationError::failed(
                     format!("step \"{step}\" failed: {}", chain(&error)),
                     "run `quorate redis fix`, then repeat the command",

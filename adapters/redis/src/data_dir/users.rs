@@ -6,10 +6,10 @@ use std::time::UNIX_EPOCH;
 
 use quorate_model::UnixMillis;
 
-use super::Home;
+use super::DataDir;
 use crate::peer::acl::text;
 
-impl Home {
+impl DataDir {
     /// The `user` lines of the configuration, its includes and the `aclfile`, by user name. They may contain passwords.
     #[must_use]
     pub fn configured_users(&self) -> BTreeMap<String, String> {

@@ -6,17 +6,19 @@ use std::{fs, io};
 
 use quorate_model::UnixMillis;
 
-use super::Home;
+use super::DataDir;
 use crate::parse::stored;
 
-impl Home {
+impl DataDir {
     /// Backs up `nodes.conf` if it is complete and has changed. Redis 7.0 rewrites it in place.
     ///
     /// # Errors
     /// The copy cannot be written.
-    pub fn back_up_state(&self) -> io::Result<()> {
-        match self.whole(&self.state) {
-            Some(text) if self.whole(&self.backup()).as_ref() != Some(&text) => self.replace(&self.backup(), &text),
+    pub fn back_up_nodes_conf(&self) -> io::Result<()> {
+        match self.read_if_complete(&self.nodes_conf) {
+            Some(text) if self.read_if_complete(&self.backup()).as_ref() != Some(&text) => {
+                self.replace(&self.backup(), &text)
+            }
             _ => Ok(()),
         }
     }
@@ -26,11 +28,11 @@ impl Home {
     ///
     /// # Errors
     /// The file cannot be replaced.
-    pub fn restore_state(&self) -> io::Result<bool> {
-        let is_reset = !self.dir.join(&self.state).exists() && !self.has_data();
-        match self.whole(&self.backup()) {
-            Some(text) if !is_reset && self.whole(&self.state).is_none() => {
-                self.replace(&self.state, &text).map(|()| true)
+    pub fn restore_nodes_conf(&self) -> io::Result<bool> {
+        let is_reset = !self.dir.join(&self.nodes_conf).exists() && !self.has_data();
+        match self.read_if_complete(&self.backup()) {
+            Some(text) if !is_reset && self.read_if_complete(&self.nodes_conf).is_none() => {
+                self.replace(&self.nodes_conf, &text).map(|()| true)
             }
             _ => Ok(false),
         }
@@ -38,7 +40,7 @@ impl Home {
 
     /// The path of the AOF manifest, which `redis-check-aof` takes; `None` without an AOF.
     #[must_use]
-    pub fn log_manifest(&self) -> Option<PathBuf> {
+    pub fn aof_manifest(&self) -> Option<PathBuf> {
         let mut files = fs::read_dir(self.dir.join(&self.log))
             .ok()?
             .flatten()
@@ -48,15 +50,15 @@ impl Home {
 
     /// The files that the manifest lists.
     #[must_use]
-    pub fn log_paths(&self) -> Vec<PathBuf> {
-        self.log_files().into_iter().map(|file| file.path).collect()
+    pub fn aof_paths(&self) -> Vec<PathBuf> {
+        self.aof_files().into_iter().map(|file| file.path).collect()
     }
 
     /// Renames the AOF directory and returns its new path.
     ///
     /// # Errors
     /// It cannot be renamed.
-    pub fn quarantine_log(&self, now: UnixMillis) -> io::Result<PathBuf> {
+    pub fn quarantine_aof(&self, now: UnixMillis) -> io::Result<PathBuf> {
         let kept = self.dir.join(format!("{}.damaged-{}", self.log, now.0 / 1000));
         fs::rename(self.dir.join(&self.log), &kept)?;
         Ok(kept)
@@ -102,11 +104,11 @@ impl Home {
     }
 
     fn backup(&self) -> String {
-        format!("{}.backup", self.state)
+        format!("{}.backup", self.nodes_conf)
     }
 
     /// The text of a `nodes.conf`, if it is complete: it lists the server itself and ends with the `vars` line.
-    fn whole(&self, name: &str) -> Option<String> {
+    fn read_if_complete(&self, name: &str) -> Option<String> {
         let text = fs::read_to_string(self.dir.join(name)).ok()?;
         let nodes = stored(&text, &self.address, self.encrypted).ok()?;
         let ends = text.ends_with('\n') && text.trim_end().lines().last()?.starts_with("vars ");
@@ -121,7 +123,7 @@ mod tests {
     #[test]
     fn only_abandoned_temporary_files_are_deleted() {
         let dir = tempfile::tempdir().unwrap();
-        let home = Home::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
+        let home = DataDir::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
         let files = [
             ("temp-17.4.rdb", 1),
             ("temp-rewriteaof-4.aof", 1),
@@ -144,15 +146,15 @@ mod tests {
         let text = "aa 10.0.0.1:7000@17000 myself,master - 0 1 3 connected 0-99\n\
                     bb 10.0.0.2:7000@17000 slave aa 0 1 3 connected\nvars currentEpoch 13 lastVoteEpoch 12\n";
         let dir = tempfile::tempdir().unwrap();
-        let home = Home::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
+        let home = DataDir::of(&["redis-server", "--dir", dir.path().to_str().unwrap()].map(str::to_owned));
         let file = dir.path().join("nodes.conf");
         for length in (0..=text.len()).rev() {
             fs::write(&file, &text[..length]).unwrap();
-            home.back_up_state().unwrap();
-            assert_eq!(home.restore_state().unwrap(), length < text.len());
+            home.back_up_nodes_conf().unwrap();
+            assert_eq!(home.restore_nodes_conf().unwrap(), length < text.len());
             assert_eq!(fs::read_to_string(&file).unwrap(), text);
         }
         fs::remove_file(&file).unwrap();
-        assert!(!home.restore_state().unwrap());
+        assert!(!home.restore_nodes_conf().unwrap());
     }
 }

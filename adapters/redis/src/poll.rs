@@ -12,11 +12,11 @@ use redis::{FromRedisValue, RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::client::{ANSWER_MAX, Watched};
-use crate::line::{filled, movers};
+use crate::client::{REPLY_TIMEOUT, WatchedConnection};
+use crate::node_connection::{movers, non_empty_slots};
 use crate::parse::Info;
 use crate::stalled::Tracked;
-use crate::{Answers, Client, witnesses};
+use crate::{Client, PollReplies, witnesses};
 
 /// The most addresses in one poll. The largest clusters have a thousand nodes.
 const ADDRESSES_MAX: usize = 4096;
@@ -30,32 +30,32 @@ const KEPT_MIN: Duration = Duration::from_millis(100);
 /// further.
 const KEPT_FACTOR: u32 = 4;
 /// The most consecutive polls while a node is unresponsive, about three seconds in total.
-const SILENT_LOOKS_MAX: usize = 5;
+const UNRESPONSIVE_POLLS_MAX: usize = 5;
 
 impl Client {
     /// Polls every node that can be discovered from these addresses. Takes about a second if nodes are unresponsive.
-    pub async fn look(&self, seeds: &[String]) -> Sights {
+    pub async fn poll(&self, seeds: &[String]) -> Sights {
         self.walk(seeds, Arc::default()).await
     }
 
     /// Polls for callers that decide on a single result. Retries while a node is unresponsive, since it may only be
     /// syncing a file.
-    pub async fn look_patiently(&self, seeds: &[String]) -> Sights {
-        for _ in 1..SILENT_LOOKS_MAX {
-            let sights = self.look(seeds).await;
-            if !sights.values().any(|sight| *sight == Sight::Silent) {
-                return sights;
+    pub async fn poll_with_retries(&self, seeds: &[String]) -> Sights {
+        for _ in 1..UNRESPONSIVE_POLLS_MAX {
+            let observations = self.poll(seeds).await;
+            if !observations.values().any(|observation| *observation == Sight::Silent) {
+                return observations;
             }
         }
-        self.look(seeds).await
+        self.poll(seeds).await
     }
 
-    /// Like [`Client::look`], but in a large cluster `CLUSTER NODES` is requested only from the [`witnesses`] of this
+    /// Like [`Client::poll`], but in a large cluster `CLUSTER NODES` is requested only from the [`witnesses`] of this
     /// round.
     pub async fn sample(&self, seeds: &[String], round: usize) -> Sights {
-        let asked = witnesses(seeds, round).unwrap_or_default();
-        let seen = join_all(asked.iter().map(|address| self.look_at(address))).await;
-        let views = seen.into_iter().filter_map(|sight| match sight {
+        let queried = witnesses(seeds, round).unwrap_or_default();
+        let seen = join_all(queried.iter().map(|address| self.poll_address(address))).await;
+        let views = seen.into_iter().filter_map(|observation| match observation {
             Sight::Answers(view) => Some(*view),
             _ => None,
         });
@@ -63,28 +63,28 @@ impl Client {
     }
 
     async fn walk(&self, seeds: &[String], witnesses: Arc<[View]>) -> Sights {
-        let mut sights = Sights::new();
+        let mut observations = Sights::new();
         let mut named: BTreeSet<String> = seeds.iter().cloned().collect();
         let mut waiting: Vec<String> = named.iter().cloned().collect();
-        let mut looks = JoinSet::new();
+        let mut polls = JoinSet::new();
         loop {
-            while looks.len() < AT_ONCE
+            while polls.len() < AT_ONCE
                 && let Some(address) = waiting.pop()
             {
                 let (client, witnesses) = (self.clone(), witnesses.clone());
-                looks.spawn(async move {
+                polls.spawn(async move {
                     let is_here = |view: &&View| view.own().is_some_and(|own| own.address.as_ref() == Some(&address));
-                    let sight = match witnesses.iter().find(is_here) {
+                    let observation = match witnesses.iter().find(is_here) {
                         Some(view) => Sight::Answers(Box::new(view.clone())),
-                        None => client.look_beside(&address, &witnesses).await,
+                        None => client.poll_with_witnesses(&address, &witnesses).await,
                     };
-                    (address, sight)
+                    (address, observation)
                 });
             }
-            let Some(looked) = looks.join_next().await else { break };
+            let Some(polled) = polls.join_next().await else { break };
             // A poll that panicked yields no observation.
-            let Ok((address, sight)) = looked else { continue };
-            if let Sight::Answers(view) = &sight {
+            let Ok((address, observation)) = polled else { continue };
+            if let Sight::Answers(view) = &observation {
                 let others = view.nodes.values().filter_map(|line| line.address.clone());
                 for other in others {
                     if named.len() < ADDRESSES_MAX && named.insert(other.clone()) {
@@ -92,29 +92,29 @@ impl Client {
                     }
                 }
             }
-            sights.insert(address, sight);
+            observations.insert(address, observation);
         }
-        let mut sights = without_aliases(sights);
-        Box::pin(self.find_orphans(&mut sights)).await;
-        sights
+        let mut observations = without_aliases(observations);
+        Box::pin(self.find_orphans(&mut observations)).await;
+        observations
     }
 
     /// Polls one address.
-    pub async fn look_at(&self, address: &str) -> Sight {
-        self.look_beside(address, &[]).await
+    pub async fn poll_address(&self, address: &str) -> Sight {
+        self.poll_with_witnesses(address, &[]).await
     }
 
-    async fn look_beside(&self, address: &str, witnesses: &[View]) -> Sight {
+    async fn poll_with_witnesses(&self, address: &str, witnesses: &[View]) -> Sight {
         // Only a reply counts on a reused connection. After a failure, a new connection distinguishes a dead machine
         // from a dead or frozen server.
         let kept = self.kept().and_then(|mut kept| kept.remove(address));
         if let Some(connection) = kept
-            && let limit = (connection.took * KEPT_FACTOR).clamp(KEPT_MIN, ANSWER_MAX)
-            && let Ok(Ok(sight)) = timeout(limit, self.ask(connection, address, witnesses)).await
+            && let limit = (connection.took * KEPT_FACTOR).clamp(KEPT_MIN, REPLY_TIMEOUT)
+            && let Ok(Ok(observation)) = timeout(limit, self.query(connection, address, witnesses)).await
         {
-            return sight;
+            return observation;
         }
-        let stream = match self.dial_for_look(address).await {
+        let stream = match self.dial_for_poll(address).await {
             Ok(stream) => stream,
             Err(error) => {
                 return match error.kind() {
@@ -126,23 +126,23 @@ impl Client {
                 };
             }
         };
-        let asked = async {
-            self.ask(self.open_on(stream, address, ANSWER_MAX).await?, address, witnesses)
+        let queried = async {
+            self.query(self.open_on(stream, address, REPLY_TIMEOUT).await?, address, witnesses)
                 .await
         };
-        match asked.await {
-            Ok(sight) => sight,
-            Err(error) => judged(&error),
+        match queried.await {
+            Ok(observation) => observation,
+            Err(error) => classify_error(&error),
         }
     }
 
-    async fn ask(&self, mut watched: Watched, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
+    async fn query(&self, mut watched: WatchedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
         let (tracked, begun) = (Tracked::new(watched.clone()), Instant::now());
         let observed = tracked
             .track(Box::pin(Self::observe(&mut watched.connection, address, witnesses)))
             .await;
         // A server that is loading or runs a script would give the same reply on a new connection.
-        let sight = observed.or_else(|error| match judged(&error) {
+        let observation = observed.or_else(|error| match classify_error(&error) {
             busy @ Sight::Busy { .. } => Ok(busy),
             _ => Err(error),
         })?;
@@ -150,30 +150,30 @@ impl Client {
         if let Some(mut kept) = self.kept() {
             kept.insert(address.to_owned(), watched);
         }
-        Ok(sight)
+        Ok(observation)
     }
 
     async fn observe(connection: &mut MultiplexedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
         // This takes one round trip and, unlike a pipeline, keeps each command's own error.
         let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
             biased;
-            ask::<String>(connection, "CLUSTER", &["MYID"]),
-            ask(connection, "CLUSTER", &["INFO"]),
-            ask(connection, "INFO", &INFO),
-            ask(connection, "DBSIZE", &[]),
-            ask::<(u64, u64)>(connection, "TIME", &[]),
+            query::<String>(connection, "CLUSTER", &["MYID"]),
+            query(connection, "CLUSTER", &["INFO"]),
+            query(connection, "INFO", &INFO),
+            query(connection, "DBSIZE", &[]),
+            query::<(u64, u64)>(connection, "TIME", &[]),
             users(connection),
         )?;
-        let answers = Answers {
+        let replies = PollReplies {
             id: NodeId::new(id),
             cluster,
             info,
             keys,
             at_unix_ms: seconds.saturating_mul(1000).saturating_add(micros / 1000),
         };
-        let mut view = match answers.brief(witnesses, address) {
+        let mut view = match replies.brief(witnesses, address) {
             Some(view) => view,
-            None => match answers.whole(&ask::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
+            None => match replies.full_view(&query::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
                 Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
             },
@@ -183,7 +183,7 @@ impl Client {
             .is_some_and(|own| !own.migrating.is_empty() || !own.importing.is_empty());
         view.moving = open && !movers(connection).await?.is_empty();
         view.users = users;
-        let assigned = Info::of(&answers.cluster).number("cluster_slots_assigned");
+        let assigned = Info::of(&replies.cluster).number("cluster_slots_assigned");
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
             view.orphans = orphans(connection, &view.nodes).await?;
         }
@@ -193,7 +193,7 @@ impl Client {
 
 /// The names of the node's ACL users; `None` if it refuses to list them.
 async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSet<String>>> {
-    match ask::<Vec<Vec<u8>>>(connection, "ACL", &["USERS"]).await {
+    match query::<Vec<Vec<u8>>>(connection, "ACL", &["USERS"]).await {
         Ok(names) => Ok(Some(
             names
                 .iter()
@@ -209,14 +209,14 @@ async fn users(connection: &MultiplexedConnection) -> RedisResult<Option<BTreeSe
 async fn orphans(connection: &mut MultiplexedConnection, nodes: &BTreeMap<NodeId, NodeLine>) -> RedisResult<SlotSet> {
     let owned = |slot: u16| nodes.values().any(|line| line.slots.contains(slot));
     let unowned: Vec<u16> = (0..SLOTS).filter(|slot| !owned(*slot)).collect();
-    filled(connection, &unowned).await
+    non_empty_slots(connection, &unowned).await
 }
 
-async fn ask<T: FromRedisValue>(connection: &MultiplexedConnection, command: &str, words: &[&str]) -> RedisResult<T> {
+async fn query<T: FromRedisValue>(connection: &MultiplexedConnection, command: &str, words: &[&str]) -> RedisResult<T> {
     Box::pin(cmd(command).arg(words).query_async(&mut connection.clone())).await
 }
 
-fn judged(error: &RedisError) -> Sight {
+fn classify_error(error: &RedisError) -> Sight {
     let why = error.to_string();
     match error.code() {
         Some("BUSY" | "LOADING" | "MASTERDOWN") => Sight::Busy { why },
@@ -228,34 +228,34 @@ fn judged(error: &RedisError) -> Sight {
 
 /// Keeps one address for each process, since operators also use aliases (`localhost`, a pod's name). The address that
 /// most other nodes use is kept; otherwise the node would appear to have moved from where its replicas expect it.
-fn without_aliases(mut sights: Sights) -> Sights {
+fn without_aliases(mut observations: Sights) -> Sights {
     let views = || {
-        sights.values().filter_map(|sight| match sight {
+        observations.values().filter_map(|observation| match observation {
             Sight::Answers(view) => Some(view),
             _ => None,
         })
     };
-    let called = |id: &NodeId, address: &str| {
+    let references = |id: &NodeId, address: &str| {
         let others = views().filter(|view| view.id != *id);
         let lines = others.filter_map(|view| view.nodes.get(id));
         lines.filter(|line| line.address.as_deref() == Some(address)).count()
     };
     let mut processes: BTreeMap<&str, Vec<(&NodeId, &str)>> = BTreeMap::new();
-    for (address, sight) in &sights {
-        if let Sight::Answers(view) = sight {
+    for (address, observation) in &observations {
+        if let Sight::Answers(view) = observation {
             processes.entry(&view.run).or_default().push((&view.id, address));
         }
     }
     let mut aliases = Vec::new();
     for mut addresses in processes.into_values().filter(|addresses| addresses.len() > 1) {
-        addresses.sort_by_cached_key(|(id, address)| called(id, address));
+        addresses.sort_by_cached_key(|(id, address)| references(id, address));
         addresses.pop();
         aliases.extend(addresses.into_iter().map(|(_, alias)| alias.to_owned()));
     }
     for alias in aliases {
-        sights.remove(&alias);
+        observations.remove(&alias);
     }
-    sights
+    observations
 }
 
 #[cfg(test)]
@@ -263,30 +263,30 @@ mod tests {
     use super::*;
 
     /// Two nodes as `CLUSTER NODES` shows them, the one that speaks without its own address.
-    fn answers(speaker: &str, address: &str) -> (String, Sight) {
+    fn replies(speaker: &str, address: &str) -> (String, Sight) {
         let line = |id: &str, ip: &str| {
             let (ip, own) = if id == speaker { ("", "myself,") } else { (ip, "") };
             format!("{} {ip}:6379@16379 {own}master - 0 0 1 connected\n", id.repeat(40))
         };
         let listed = line("a", "10.1.0.4") + &line("b", "10.1.0.5");
-        let answers = Answers {
+        let replies = PollReplies {
             id: NodeId::new(speaker.repeat(40)),
             cluster: String::new(),
             info: format!("run_id:process {speaker}"),
             keys: 0,
             at_unix_ms: 0,
         };
-        let view = answers.whole(&listed, address).unwrap();
+        let view = replies.full_view(&listed, address).unwrap();
         (address.to_owned(), Sight::Answers(Box::new(view)))
     }
 
     #[test]
     fn of_several_addresses_that_one_stays_by_which_others_look_for_the_node() {
         let seen = [
-            answers("a", "10.1.0.4:6379"),
-            answers("a", "redis-0.nodes:6379"),
-            answers("b", "10.1.0.5:6379"),
-            answers("b", "1.redis.example:6379"),
+            replies("a", "10.1.0.4:6379"),
+            replies("a", "redis-0.nodes:6379"),
+            replies("b", "10.1.0.5:6379"),
+            replies("b", "1.redis.example:6379"),
         ];
         let left: Vec<String> = without_aliases(seen.into()).into_keys().collect();
         assert_eq!(left, ["10.1.0.4:6379", "10.1.0.5:6379"]);
@@ -297,8 +297,8 @@ mod tests {
         let frozen = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = frozen.local_addr().unwrap().to_string();
         let client = Client::default();
-        let looked = client.look(std::slice::from_ref(&address));
-        let seen = timeout(Duration::from_secs(30), looked).await.unwrap();
+        let polled = client.poll(std::slice::from_ref(&address));
+        let seen = timeout(Duration::from_secs(30), polled).await.unwrap();
         assert_eq!(seen[&address], Sight::Silent);
     }
 }

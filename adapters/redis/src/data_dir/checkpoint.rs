@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use quorate_model::redis::NodeId;
 
-use super::{Home, LogEnd};
+use super::{AofEnd, DataDir};
 use crate::peer::WritePosition;
 
 const CHECKPOINT: &str = "quorate-checkpoint";
@@ -20,41 +20,41 @@ const AOF_ONLY_BYTES: u64 = 4096;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checkpoint {
     /// The replication ID.
-    pub history: String,
+    pub replication_id: String,
     /// The last observed replication offset.
     pub seen: u64,
     /// Up to here the AOF has no write later than `seen`.
-    earlier: LogEnd,
+    earlier: AofEnd,
     /// An offset, and an AOF end that includes every write up to it.
-    written: (u64, LogEnd),
+    written: (u64, AofEnd),
 }
 
 /// Derives checkpoints from successive observations of a server.
 #[derive(Debug, Default)]
 pub struct Checkpoints {
-    history: String,
-    previous_end: Option<LogEnd>,
+    replication_id: String,
+    previous_end: Option<AofEnd>,
     /// Like `written`, but some of the writes were still in the server's AOF buffer.
-    buffered: Option<(u64, LogEnd)>,
-    written: Option<(u64, LogEnd)>,
+    buffered: Option<(u64, AofEnd)>,
+    written: Option<(u64, AofEnd)>,
 }
 
 impl Checkpoints {
     /// `end` must have been read after `position`. Returns none until an observed offset has reached the file.
-    pub fn observe(&mut self, position: WritePosition, end: LogEnd) -> Option<Checkpoint> {
-        if position.history != self.history {
+    pub fn observe(&mut self, position: WritePosition, end: AofEnd) -> Option<Checkpoint> {
+        if position.replication_id != self.replication_id {
             *self = Self {
-                history: position.history,
+                replication_id: position.replication_id,
                 ..Self::default()
             };
         }
         if position.buffered_bytes == 0 || self.buffered.is_none() {
             let bytes = end.bytes.saturating_add(position.buffered_bytes);
-            self.buffered = Some((position.offset, LogEnd { bytes, ..end }));
+            self.buffered = Some((position.offset, AofEnd { bytes, ..end }));
         }
         self.written = self.buffered.take_if(|(_, needed)| *needed <= end).or(self.written);
         Some(Checkpoint {
-            history: self.history.clone(),
+            replication_id: self.replication_id.clone(),
             seen: position.offset,
             earlier: self.previous_end.replace(end).unwrap_or_default(),
             written: self.written?,
@@ -62,20 +62,20 @@ impl Checkpoints {
     }
 }
 
-impl Home {
+impl DataDir {
     /// Stores a checkpoint. It is not synced, because readers check it against the AOF.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn save_checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
         let Checkpoint {
-            history,
+            replication_id,
             seen,
             earlier,
             written: (offset, end),
         } = checkpoint;
         let numbers = [*seen, earlier.sequence, earlier.bytes, *offset, end.sequence, end.bytes];
-        let record = format!("{history} {}", numbers.map(|it| it.to_string()).join(" "));
+        let record = format!("{replication_id} {}", numbers.map(|it| it.to_string()).join(" "));
         let file = fs::File::options()
             .write(true)
             .create(true)
@@ -89,11 +89,11 @@ impl Home {
     pub fn checkpoint(&self) -> Option<Checkpoint> {
         let text = fs::read_to_string(self.dir.join(CHECKPOINT)).ok()?;
         let mut words = text.split_ascii_whitespace();
-        let history = words.next()?.to_owned();
+        let replication_id = words.next()?.to_owned();
         let mut number = || words.next()?.parse::<u64>().ok();
-        let end = |sequence, bytes| LogEnd { sequence, bytes };
+        let end = |sequence, bytes| AofEnd { sequence, bytes };
         Some(Checkpoint {
-            history,
+            replication_id,
             seen: number()?,
             earlier: end(number()?, number()?),
             written: (number()?, end(number()?, number()?)),
@@ -104,7 +104,7 @@ impl Home {
     #[must_use]
     pub fn covered_offset(&self, checkpoint: &Checkpoint) -> Option<u64> {
         let (offset, from) = checkpoint.written;
-        if self.log_end()? < from || self.is_log_short() {
+        if self.aof_end()? < from || self.is_aof_truncated() {
             return None;
         }
         let later = self.increment_ends().filter(|end| *end > from);
@@ -119,7 +119,7 @@ impl Home {
     pub fn truncated_offset(&self, checkpoint: &Checkpoint) -> Option<u64> {
         let (offset, from) = checkpoint.written;
         let end = self
-            .log_end()
+            .aof_end()
             .filter(|end| end.sequence == from.sequence && *end < from)?;
         Some(offset.saturating_sub(from.bytes - end.bytes))
     }
@@ -127,17 +127,17 @@ impl Home {
     /// A position in the AOF's last file before which every write has a replication offset of at most `offset`, if one is known.
     #[must_use]
     pub fn replicated_bytes(&self, checkpoint: &Checkpoint, offset: u64) -> Option<u64> {
-        let LogEnd { sequence, bytes } = checkpoint.earlier;
+        let AofEnd { sequence, bytes } = checkpoint.earlier;
         // The factor allows for a timestamp annotation before each command.
         let lost = checkpoint.seen.saturating_sub(offset).saturating_mul(2);
         let position = bytes.checked_sub(lost)?.saturating_sub(AOF_ONLY_BYTES);
-        (self.log_end()?.sequence == sequence).then_some(position)
+        (self.aof_end()?.sequence == sequence).then_some(position)
     }
 
     /// Whether the AOF may have writes beyond the checkpoint's last observed offset.
     #[must_use]
     pub fn has_unobserved_writes(&self, checkpoint: &Checkpoint) -> bool {
-        self.log_end() > Some(checkpoint.earlier)
+        self.aof_end() > Some(checkpoint.earlier)
     }
 
     /// Records that a restart from the AOF begins, and which replica takes over if it fails.
@@ -162,7 +162,7 @@ impl Home {
 
 #[cfg(test)]
 mod tests {
-    use super::super::log::tests::{home, write_log};
+    use super::super::aof::tests::{home, write_log};
     use super::*;
 
     #[test]
@@ -172,11 +172,11 @@ mod tests {
         let mut observe = |offset, buffered_bytes, file_bytes| {
             write_log(&dir, 1, file_bytes);
             let position = WritePosition {
-                history: "h".to_owned(),
+                replication_id: "h".to_owned(),
                 offset,
                 buffered_bytes,
             };
-            home.save_checkpoint(&checkpoints.observe(position, home.log_end()?)?)
+            home.save_checkpoint(&checkpoints.observe(position, home.aof_end()?)?)
                 .unwrap();
             home.covered_offset(&home.checkpoint()?)
         };

@@ -8,12 +8,12 @@ use std::path::PathBuf;
 
 use quorate_fs::{cut_tail, length_without_zeros};
 
-use super::Home;
+use super::DataDir;
 
 /// Longest RESP header, command name or annotation.
 const LINE_MAX: u64 = 256;
 
-impl Home {
+impl DataDir {
     /// Cuts the AOF after its last complete command or transaction, if only a torn or zero-filled tail follows. Returns the copies
     /// of the removed bytes. Damage elsewhere is left as it is.
     ///
@@ -101,7 +101,7 @@ fn line(input: &mut impl BufRead) -> io::Result<Vec<u8>> {
 mod tests {
     use std::fs;
 
-    use crate::home::log::tests::home;
+    use crate::data_dir::aof::tests::home;
 
     const SET: &str = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$4\r\n\r\n\0\0\r\n";
 

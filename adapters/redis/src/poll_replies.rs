@@ -24,7 +24,7 @@ pub fn witnesses(addresses: &[String], round: usize) -> Option<Vec<String>> {
 
 /// A node's replies to a poll, except for `CLUSTER NODES`.
 #[derive(Debug, Clone)]
-pub struct Answers {
+pub struct PollReplies {
     /// `CLUSTER MYID`.
     pub id: NodeId,
     /// `CLUSTER INFO`.
@@ -37,12 +37,12 @@ pub struct Answers {
     pub at_unix_ms: u64,
 }
 
-impl Answers {
+impl PollReplies {
     /// The view of the node polled at `address`, given its reply to `CLUSTER NODES`.
     ///
     /// # Errors
     /// A line of that reply cannot be parsed.
-    pub fn whole(&self, listed: &str, address: &str) -> Result<View, ParseError> {
+    pub fn full_view(&self, listed: &str, address: &str) -> Result<View, ParseError> {
         Ok(self.view(nodes(listed, address)?))
     }
 
@@ -51,23 +51,30 @@ impl Answers {
     #[must_use]
     pub fn brief(&self, witnesses: &[View], address: &str) -> Option<View> {
         let (first, others) = witnesses.split_first().filter(|_| witnesses.len() >= WITNESSES_MIN)?;
-        let said = first.nodes.get(&self.id).filter(|line| !line.myself)?;
-        let is_same =
-            |line: &NodeLine| (&line.role, &line.slots, &line.address) == (&said.role, &said.slots, &said.address);
+        let reported = first.nodes.get(&self.id).filter(|line| !line.myself)?;
+        let is_same = |line: &NodeLine| {
+            (&line.role, &line.slots, &line.address) == (&reported.role, &reported.slots, &reported.address)
+        };
         if !others.iter().all(|view| view.nodes.get(&self.id).is_some_and(is_same)) {
             return None;
         }
-        let master = said.master().and_then(|master| first.nodes.get(master));
-        let line = |said: &NodeLine| {
-            let myself = said.id == self.id;
-            (said.id.clone(), NodeLine { myself, ..said.clone() })
+        let master = reported.master().and_then(|master| first.nodes.get(master));
+        let line = |reported: &NodeLine| {
+            let myself = reported.id == self.id;
+            (
+                reported.id.clone(),
+                NodeLine {
+                    myself,
+                    ..reported.clone()
+                },
+            )
         };
-        let view = self.view([said].into_iter().chain(master).map(line).collect());
+        let view = self.view([reported].into_iter().chain(master).map(line).collect());
         let fits = match master {
             Some(master) => view.replication.is_in_sync() && view.replication.source == master.address,
-            None => view.replication.source.is_none() && !said.slots.is_empty(),
+            None => view.replication.source.is_none() && !reported.slots.is_empty(),
         };
-        (fits && view.ok && said.address.as_deref() == Some(address)).then_some(View { brief: true, ..view })
+        (fits && view.ok && reported.address.as_deref() == Some(address)).then_some(View { brief: true, ..view })
     }
 
     fn view(&self, nodes: Nodes) -> View {

@@ -3,19 +3,19 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
-use super::Home;
+use super::DataDir;
 
 /// The file in the data directory that records the AOF's end as `sequence bytes`.
-const NOTE: &str = "quorate-log-end";
+const AOF_END_FILE: &str = "quorate-log-end";
 
 /// The end position of an AOF. It only grows, because a rewrite starts a file with a higher sequence number.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogEnd {
+pub struct AofEnd {
     pub(super) sequence: u64,
     pub(super) bytes: u64,
 }
 
-impl LogEnd {
+impl AofEnd {
     /// The lowest end that the next rewrite can leave. Recording it while writes are not logged makes the current AOF
     /// count as truncated.
     #[must_use]
@@ -28,18 +28,18 @@ impl LogEnd {
 }
 
 /// A line of the manifest: `file appendonly.aof.2.incr.aof seq 2 type i`.
-pub(super) struct LogFile {
+pub(super) struct AofFile {
     pub(super) path: PathBuf,
     /// Its sequence number, if it is an incremental file.
     increment: Option<u64>,
 }
 
-impl Home {
+impl DataDir {
     /// The files that the server would load. Those that the manifest does not list are ignored.
-    pub(super) fn log_files(&self) -> Vec<LogFile> {
+    pub(super) fn aof_files(&self) -> Vec<AofFile> {
         let folder = self.dir.join(&self.log);
         let manifest = self
-            .log_name
+            .aof_name
             .as_ref()
             .map(|name| folder.join(format!("{name}.manifest")));
         let text = manifest.and_then(|it| fs::read_to_string(it).ok()).unwrap_or_default();
@@ -47,7 +47,7 @@ impl Home {
             let words: Vec<&str> = line.split_ascii_whitespace().collect();
             let value = |key: &str| Some(words.chunks_exact(2).find(|pair| pair[0] == key)?[1]);
             let is_increment = value("type")? == "i";
-            Some(LogFile {
+            Some(AofFile {
                 path: folder.join(value("file")?),
                 increment: value("seq")?.parse().ok().filter(|_| is_increment),
             })
@@ -57,26 +57,26 @@ impl Home {
 
     /// The incremental files, oldest first.
     pub(super) fn increments(&self) -> impl DoubleEndedIterator<Item = PathBuf> {
-        self.log_files()
+        self.aof_files()
             .into_iter()
             .filter_map(|file| file.increment.map(|_| file.path))
     }
 
     /// The current end of the AOF; `None` without one.
     #[must_use]
-    pub fn log_end(&self) -> Option<LogEnd> {
+    pub fn aof_end(&self) -> Option<AofEnd> {
         self.increment_ends().max()
     }
 
     /// The end of each incremental file.
-    pub(super) fn increment_ends(&self) -> impl Iterator<Item = LogEnd> {
-        let end = |file: LogFile| {
-            Some(LogEnd {
+    pub(super) fn increment_ends(&self) -> impl Iterator<Item = AofEnd> {
+        let end = |file: AofFile| {
+            Some(AofEnd {
                 sequence: file.increment?,
                 bytes: fs::metadata(file.path).ok()?.len(),
             })
         };
-        self.log_files().into_iter().filter_map(end)
+        self.aof_files().into_iter().filter_map(end)
     }
 
     /// Records an AOF end for the next start. The AOF is synced first, so that a power cut cannot leave it shorter than
@@ -84,44 +84,44 @@ impl Home {
     ///
     /// # Errors
     /// The record cannot be written.
-    pub fn note_log_end(&self, end: LogEnd) -> io::Result<()> {
+    pub fn record_aof_end(&self, end: AofEnd) -> io::Result<()> {
         self.increments()
             .try_for_each(|path| fs::File::open(path)?.sync_data())?;
-        self.replace(NOTE, &format!("{} {}\n", end.sequence, end.bytes))
+        self.replace(AOF_END_FILE, &format!("{} {}\n", end.sequence, end.bytes))
     }
 
     /// Removes the recorded end, for a server that starts with its AOF as it is.
-    pub fn forget_log_end(&self) {
+    pub fn clear_aof_end(&self) {
         // The file is usually absent. If it cannot be removed, a later start is only more cautious.
-        let _ = fs::remove_file(self.dir.join(NOTE));
+        let _ = fs::remove_file(self.dir.join(AOF_END_FILE));
         let _ = self.first_increment().map(fs::remove_file);
     }
 
     /// The temporary file that receives writes during the first rewrite after a full synchronization or after
     /// `appendonly` was enabled. Redis never loads it at a start.
     fn first_increment(&self) -> Option<PathBuf> {
-        let name = self.log_name.as_ref()?;
+        let name = self.aof_name.as_ref()?;
         Some(self.dir.join(&self.log).join(format!("temp-{name}.incr")))
     }
 
     /// Whether the AOF that a start would load predates the last full synchronization. This lasts until the rewrite
     /// finishes.
     #[must_use]
-    pub fn is_log_superseded(&self) -> bool {
+    pub fn is_aof_superseded(&self) -> bool {
         self.first_increment().is_some_and(|file| file.exists())
     }
 
     /// Whether the AOF ends before the recorded position, or is superseded.
     #[must_use]
-    pub fn is_log_short(&self) -> bool {
-        let noted = fs::read_to_string(self.dir.join(NOTE)).ok().and_then(|text| {
+    pub fn is_aof_truncated(&self) -> bool {
+        let noted = fs::read_to_string(self.dir.join(AOF_END_FILE)).ok().and_then(|text| {
             let (sequence, bytes) = text.trim().split_once(' ')?;
-            Some(LogEnd {
+            Some(AofEnd {
                 sequence: sequence.parse().ok()?,
                 bytes: bytes.parse().ok()?,
             })
         });
-        self.log_name.is_some() && (self.log_end() < noted || self.is_log_superseded())
+        self.aof_name.is_some() && (self.aof_end() < noted || self.is_aof_superseded())
     }
 }
 
@@ -129,7 +129,7 @@ impl Home {
 pub(super) mod tests {
     use super::*;
 
-    pub(in crate::home) fn home(dir: &tempfile::TempDir, log: &str) -> Home {
+    pub(in crate::data_dir) fn home(dir: &tempfile::TempDir, log: &str) -> DataDir {
         let words = [
             "redis-server",
             "--dir",
@@ -137,10 +137,10 @@ pub(super) mod tests {
             "--appendonly",
             log,
         ];
-        Home::of(&words.map(str::to_owned))
+        DataDir::of(&words.map(str::to_owned))
     }
 
-    pub(in crate::home) fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
+    pub(in crate::data_dir) fn write_log(dir: &tempfile::TempDir, sequence: u64, bytes: usize) {
         let (folder, name) = (dir.path().join("appendonlydir"), format!("a.{sequence}.incr.aof"));
         fs::create_dir_all(&folder).unwrap();
         let manifest = format!("file a.9.base.rdb seq 9 type b\nfile {name} seq {sequence} type i\n");
@@ -166,14 +166,14 @@ pub(super) mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = home(&dir, "yes");
         write_log(&dir, 2, 500);
-        assert!(!home.is_log_short());
-        home.note_log_end(home.log_end().unwrap()).unwrap();
+        assert!(!home.is_aof_truncated());
+        home.record_aof_end(home.aof_end().unwrap()).unwrap();
         for (sequence, bytes, is_short) in [(2, 500, false), (3, 0, false), (2, 499, true), (1, 900, true)] {
             write_log(&dir, sequence, bytes);
-            assert_eq!(home.is_log_short(), is_short, "{sequence} {bytes}");
+            assert_eq!(home.is_aof_truncated(), is_short, "{sequence} {bytes}");
         }
-        home.forget_log_end();
-        assert!(!home.is_log_short());
+        home.clear_aof_end();
+        assert!(!home.is_aof_truncated());
     }
 
     #[test]
@@ -182,12 +182,12 @@ pub(super) mod tests {
         let home = home(&dir, "yes");
         write_log(&dir, 2, 500);
         fs::write(dir.path().join("appendonlydir/temp-appendonly.aof.incr"), []).unwrap();
-        assert!(home.is_log_short());
-        home.forget_log_end();
-        assert!(!home.is_log_short());
-        home.note_log_end(home.log_end().unwrap().rewritten()).unwrap();
-        assert!(home.is_log_short());
+        assert!(home.is_aof_truncated());
+        home.clear_aof_end();
+        assert!(!home.is_aof_truncated());
+        home.record_aof_end(home.aof_end().unwrap().rewritten()).unwrap();
+        assert!(home.is_aof_truncated());
         write_log(&dir, 3, 0);
-        assert!(!home.is_log_short());
+        assert!(!home.is_aof_truncated());
     }
 }

@@ -1,9 +1,9 @@
 //! The configuration and data directory of a server, accessed without its process.
 
+mod aof;
 mod checkpoint;
 mod content;
 mod damage;
-mod log;
 mod quarantine;
 mod tail;
 mod users;
@@ -17,9 +17,9 @@ use quorate_model::redis::{NodeId, NodeLine, Nodes};
 
 use crate::parse::{following, readdressed, stored};
 
+pub use aof::AofEnd;
 pub use checkpoint::{Checkpoint, Checkpoints};
 use content::has_keys;
-pub use log::LogEnd;
 pub use quarantine::Divergence;
 
 /// The deepest nesting of `include` directives that is followed.
@@ -27,16 +27,16 @@ const INCLUDES_MAX: usize = 8;
 
 /// The settings that locate a server's address and files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Home {
+pub struct DataDir {
     /// The `host:port` on which it will listen.
     pub address: String,
     dir: PathBuf,
     /// The name of `nodes.conf` in `dir`. The next two fields name the snapshot and the AOF directory.
-    state: String,
+    nodes_conf: String,
     snapshot: String,
     log: String,
     /// The base name of the AOF, if `appendonly` is on.
-    log_name: Option<String>,
+    aof_name: Option<String>,
     clustered: bool,
     /// Whether `address` is a TLS port.
     encrypted: bool,
@@ -44,18 +44,18 @@ pub struct Home {
     certificate: Option<String>,
     /// The configuration file, its includes and the `aclfile`.
     config_files: Vec<PathBuf>,
-    /// The configured values of the [`COPIES`] settings.
-    copies: [String; COPIES.len()],
+    /// The configured values of the [`FULL_SYNC_SETTINGS`] settings.
+    full_sync_settings: [String; FULL_SYNC_SETTINGS.len()],
 }
 
 /// The settings that delay a full synchronization: name, default, and the value that withholds it.
-const COPIES: [(&str, &str, &str); 3] = [
+const FULL_SYNC_SETTINGS: [(&str, &str, &str); 3] = [
     ("repl-diskless-sync", "yes", "yes"),
     ("repl-diskless-sync-delay", "5", "2000000000"),
     ("repl-diskless-sync-max-replicas", "0", "0"),
 ];
 
-impl Home {
+impl DataDir {
     /// Parses a command line: the program, an optional configuration file, and `--setting value …`.
     #[must_use]
     pub fn of(command: &[String]) -> Self {
@@ -82,7 +82,7 @@ impl Home {
             let found = settings.iter().rev().find(|(other, _)| other == name);
             found.and_then(|(_, values)| values.first()).cloned()
         };
-        let text = |name: &str, usual: &str| last(name).unwrap_or_else(|| usual.to_owned());
+        let text = |name: &str, default: &str| last(name).unwrap_or_else(|| default.to_owned());
         let is_on = |name: &str| last(name).is_some_and(|value| value.eq_ignore_ascii_case("yes"));
         let host = text("bind", "127.0.0.1");
         let host = match host.trim_start_matches('-') {
@@ -102,12 +102,12 @@ impl Home {
             encrypted: port.is_some(),
             address: format!("{host}:{}", port.unwrap_or_else(|| text("port", "6379"))),
             dir: PathBuf::from(text("dir", ".")),
-            state: text("cluster-config-file", "nodes.conf"),
+            nodes_conf: text("cluster-config-file", "nodes.conf"),
             snapshot: text("dbfilename", "dump.rdb"),
             log: text("appenddirname", "appendonlydir"),
-            log_name: is_on("appendonly").then(|| text("appendfilename", "appendonly.aof")),
+            aof_name: is_on("appendonly").then(|| text("appendfilename", "appendonly.aof")),
             clustered: is_on("cluster-enabled"),
-            copies: COPIES.map(|(name, usual, _)| text(name, usual)),
+            full_sync_settings: FULL_SYNC_SETTINGS.map(|(name, default, _)| text(name, default)),
         }
     }
 
@@ -124,8 +124,8 @@ impl Home {
     }
 
     /// Additional start arguments that withhold full synchronizations, which would delete the replicas' data.
-    pub fn without_copies() -> impl Iterator<Item = String> {
-        let words = COPIES
+    pub fn withhold_full_sync_args() -> impl Iterator<Item = String> {
+        let words = FULL_SYNC_SETTINGS
             .into_iter()
             .map(|(name, _, held)| [format!("--{name}"), held.to_owned()]);
         words.flatten()
@@ -133,9 +133,9 @@ impl Home {
 
     /// The configured settings, which allow full synchronizations again.
     #[must_use]
-    pub fn with_copies(&self) -> Vec<(&'static str, String)> {
-        let names = COPIES.iter().map(|(name, ..)| *name);
-        names.zip(self.copies.iter().cloned()).collect()
+    pub fn allow_full_sync_settings(&self) -> Vec<(&'static str, String)> {
+        let names = FULL_SYNC_SETTINGS.iter().map(|(name, ..)| *name);
+        names.zip(self.full_sync_settings.iter().cloned()).collect()
     }
 
     /// The current content of its certificate file, and the setting that makes the running server reload it. `None`
@@ -158,7 +158,7 @@ impl Home {
     /// All nodes in its `nodes.conf`.
     #[must_use]
     pub fn nodes(&self) -> Option<Nodes> {
-        let text = fs::read_to_string(self.dir.join(&self.state)).ok()?;
+        let text = fs::read_to_string(self.dir.join(&self.nodes_conf)).ok()?;
         stored(&text, &self.address, self.encrypted).ok()
     }
 
@@ -168,12 +168,12 @@ impl Home {
     /// # Errors
     /// The file cannot be read or replaced.
     pub fn follow(&self, leader: &NodeId) -> io::Result<()> {
-        let file = self.dir.join(&self.state);
+        let file = self.dir.join(&self.nodes_conf);
         let text = fs::read_to_string(&file)?;
         let Some(text) = following(&text, leader) else {
             return Ok(());
         };
-        self.replace(&self.state, &text)
+        self.replace(&self.nodes_conf, &text)
     }
 
     /// Writes the current addresses and bus ports of these nodes to `nodes.conf`.
@@ -181,8 +181,8 @@ impl Home {
     /// # Errors
     /// The file cannot be read or replaced.
     pub fn readdress(&self, moved: &[&NodeLine]) -> io::Result<()> {
-        let text = fs::read_to_string(self.dir.join(&self.state))?;
-        self.replace(&self.state, &readdressed(&text, moved, self.encrypted))
+        let text = fs::read_to_string(self.dir.join(&self.nodes_conf))?;
+        self.replace(&self.nodes_conf, &readdressed(&text, moved, self.encrypted))
     }
 
     /// Replaces a file atomically.
@@ -195,24 +195,24 @@ impl Home {
     ///
     /// # Errors
     /// The marker file cannot be written.
-    pub fn note_ahead(&self, is_complete: bool) -> io::Result<()> {
+    pub fn mark_ahead(&self, is_complete: bool) -> io::Result<()> {
         fs::write(self.dir.join(AHEAD), if is_complete { COMPLETE } else { "" })
     }
 
-    /// Whether the marker of `note_ahead` was written with `is_complete`.
+    /// Whether the marker of `mark_ahead` was written with `is_complete`.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         fs::read_to_string(self.dir.join(AHEAD)).is_ok_and(|text| text == COMPLETE)
     }
 
-    /// Whether the marker of `note_ahead` exists.
+    /// Whether the marker of `mark_ahead` exists.
     #[must_use]
     pub fn is_ahead(&self) -> bool {
         self.dir.join(AHEAD).exists()
     }
 
     /// Removes that marker, once the server is running again.
-    pub fn forget_ahead(&self) {
+    pub fn clear_ahead(&self) {
         let _there_is_rarely_one = fs::remove_file(self.dir.join(AHEAD));
     }
 
@@ -222,24 +222,24 @@ impl Home {
     pub fn has_saved(&self, now: UnixMillis) -> bool {
         let written = fs::metadata(self.dir.join(&self.snapshot)).and_then(|it| it.modified());
         let recently = UNIX_EPOCH + Duration::from_millis(now.0).saturating_sub(SAVED_WITHIN);
-        self.log_name.is_some() || written.is_ok_and(|written| written >= recently)
+        self.aof_name.is_some() || written.is_ok_and(|written| written >= recently)
     }
 
     /// Whether it would load any data. With the AOF enabled it never loads its snapshot, which every former replica
     /// has.
     #[must_use]
     pub fn has_data(&self) -> bool {
-        let Some(name) = &self.log_name else {
+        let Some(name) = &self.aof_name else {
             return has_keys(&self.dir.join(&self.snapshot));
         };
         // Up to Redis 6 the AOF was a single file.
-        self.log_paths().iter().any(|file| has_keys(file)) || has_keys(&self.dir.join(name))
+        self.aof_paths().iter().any(|file| has_keys(file)) || has_keys(&self.dir.join(name))
     }
 }
 
 /// Setting this, even to its current value, makes a server reload all its TLS files.
 const CERTIFICATE: &str = "tls-cert-file";
-/// The marker file of `note_ahead`, in the data directory.
+/// The marker file of `mark_ahead`, in the data directory.
 const AHEAD: &str = "quorate-ahead";
 const COMPLETE: &str = "complete";
 /// The longest time from the last write to a shutdown snapshot, through its sync, to the process's exit.
@@ -288,19 +288,22 @@ mod tests {
             format!("# port 1\nport 7000\ninclude {}\nbind * -::*\n", more.display()),
         )
         .unwrap();
-        let home = Home::of(&words(&format!("redis-server {} --port 7002", file.display())));
+        let home = DataDir::of(&words(&format!("redis-server {} --port 7002", file.display())));
         assert_eq!(
             (home.address.as_str(), home.dir.as_path()),
             ("127.0.0.1:7002", Path::new("/srv/more"))
         );
-        assert_eq!(Home::of(&words("redis-server")).address, "127.0.0.1:6379");
-        assert_eq!(home.with_copies()[1], ("repl-diskless-sync-delay", "7".to_owned()));
+        assert_eq!(DataDir::of(&words("redis-server")).address, "127.0.0.1:6379");
+        assert_eq!(
+            home.allow_full_sync_settings()[1],
+            ("repl-diskless-sync-delay", "7".to_owned())
+        );
         assert_eq!(home.cluster(), None);
         assert!(
             !home.is_newcomer(),
             "a server without a cluster has replicas like any other"
         );
-        assert!(Home::of(&words("redis-server --cluster-enabled yes --dir /none")).is_newcomer());
+        assert!(DataDir::of(&words("redis-server --cluster-enabled yes --dir /none")).is_newcomer());
         assert!(!home.has_data());
         fs::remove_dir_all(&folder).unwrap();
     }

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use quorate_model::UnixMillis;
 
-use super::Home;
+use super::DataDir;
 
 const PREFIX: &str = "quarantine-";
 /// A file with `POSITION FILE`: the new master had every write before this position in the AOF.
@@ -37,12 +37,12 @@ impl Divergence {
     }
 }
 
-impl Home {
-    /// Preserves the whole AOF in a new directory, and returns that. `replicated`: see [`Home::replicated_bytes`].
+impl DataDir {
+    /// Preserves the whole AOF in a new directory, and returns that. `replicated`: see [`DataDir::replicated_bytes`].
     ///
     /// # Errors
     /// A file operation fails.
-    pub fn preserve_log(
+    pub fn preserve_aof(
         &self,
         divergence: Divergence,
         replicated: Option<u64>,
@@ -54,20 +54,20 @@ impl Home {
             second += 1;
         }
         let directory = path(second);
-        if let Err(error) = self.link_log(&directory, replicated) {
+        if let Err(error) = self.link_aof(&directory, replicated) {
             let _ = fs::remove_dir_all(&directory);
             return Err(error);
         }
         Ok(directory)
     }
 
-    fn link_log(&self, directory: &Path, replicated: Option<u64>) -> io::Result<()> {
+    fn link_aof(&self, directory: &Path, replicated: Option<u64>) -> io::Result<()> {
         let target = directory.join(&self.log);
         fs::create_dir_all(&target)?;
         for file in self
-            .log_paths()
+            .aof_paths()
             .into_iter()
-            .chain(self.log_manifest())
+            .chain(self.aof_manifest())
             .filter(|file| file.exists())
         {
             let link = target.join(file.file_name().unwrap_or_default());
@@ -145,7 +145,7 @@ fn size(files: impl Iterator<Item = impl AsRef<Path>>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::log::tests::{home, write_log};
+    use super::super::aof::tests::{home, write_log};
     use super::Divergence::{Known, Possible};
     use super::*;
 
@@ -155,7 +155,7 @@ mod tests {
         let home = home(&dir, "yes");
         write_log(&dir, 1, 1000);
         let preserve =
-            |(kind, replicated, second): (_, _, u64)| home.preserve_log(kind, replicated, UnixMillis(second * 1000));
+            |(kind, replicated, second): (_, _, u64)| home.preserve_aof(kind, replicated, UnixMillis(second * 1000));
         let kept =
             [(Possible, None, 1), (Known, Some(900), 2), (Possible, Some(990), 3)].map(|it| preserve(it).unwrap());
         let left = |max_bytes, newest_bytes| {
