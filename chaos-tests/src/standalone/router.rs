@@ -57,7 +57,7 @@ impl Router {
     /// If it does not start.
     pub fn start_s3(binary: &Path, gateways: Vec<String>, adjust: impl FnOnce(&mut S3Side)) -> Result<Self> {
         let router = Self::launch(binary, |config, [store, _]| {
-            let mut side = S3Side::usual(gateways, store.parse()?);
+            let mut side = S3Side::with_defaults(gateways, store.parse()?);
             adjust(&mut side);
             config.s3.push(side);
             Ok(())

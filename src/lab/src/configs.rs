@@ -176,7 +176,7 @@ impl<'a> Configs<'a> {
             },
             reads: quorate_router::Reads::default(),
             pool: quorate_router::Pooling::default(),
-            service: mariadb.then(|| quorate_router::ServiceAccount::usual(self.dir.secret("router"))),
+            service: mariadb.then(|| quorate_router::ServiceAccount::with_defaults(self.dir.secret("router"))),
             credentials_file: None,
             client_tls: self.spec.redis_tls.then(|| quorate_router::ClientTls {
                 cert: tls.cert.clone(),
@@ -213,7 +213,7 @@ impl<'a> Configs<'a> {
                 // Generous, for a busy machine. Redis's own failover takes longer than this.
                 wait_ms: 5000,
                 tls: self.spec.redis_tls.then(|| redis::tls(self.dir, &router.id)),
-                ..RedisSide::usual(self.spec.redis_addresses(cluster), listener.address.parse()?)
+                ..RedisSide::with_defaults(self.spec.redis_addresses(cluster), listener.address.parse()?)
             });
         }
         Ok(sides)
@@ -251,7 +251,7 @@ impl<'a> Configs<'a> {
                 dir: self.dir.data(id).join(cache),
                 size_mb: 1024,
             }),
-            ..S3Side::usual(of(WeedRole::Gateway), listen.parse()?)
+            ..S3Side::with_defaults(of(WeedRole::Gateway), listen.parse()?)
         })
     }
 

@@ -13,7 +13,7 @@ use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use quorate_router_core::Error;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::route::{Route, why_not_passed, why_refused};
+use quorate_router_core::route::{Route, why_refused, why_unreachable};
 use quorate_router_mysql::auth::accounts::Accounts;
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -57,7 +57,7 @@ impl Admin {
         let Some(primary) = route.writable() else {
             return Some(route.why_closed(self.clock.now()));
         };
-        let why = why_not_passed([&self.dials, &self.closed], &primary.node)?;
+        let why = why_unreachable([&self.dials, &self.closed], &primary.node)?;
         Some(format!("cannot connect to {} at {why}", primary.node))
     }
 

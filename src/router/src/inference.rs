@@ -12,7 +12,7 @@ use quorate_router_core::config::Live;
 use quorate_router_core::links::Links;
 use quorate_router_core::listener::Listener;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::plane::Plane;
+use quorate_router_core::workers::WorkerPool;
 use quorate_router_inference::{Protocol, Route, serve, watch_servers};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -26,7 +26,7 @@ use crate::{Config, Error, certificates};
 /// The resources that the inference route gets from its router.
 pub(crate) struct Host {
     pub(crate) config: Live,
-    pub(crate) plane: Arc<Plane>,
+    pub(crate) plane: Arc<WorkerPool>,
     pub(crate) tasks: TaskTracker,
     pub(crate) clients: TaskTracker,
     /// Stops accepting, and requests the clients to reconnect.
@@ -45,9 +45,9 @@ impl Host {
             let listener = Listener {
                 name: "inference",
                 socket,
-                room: Arc::clone(&room),
+                limit: Arc::clone(&room),
                 config: Arc::clone(&config),
-                plane: Arc::clone(&self.plane),
+                workers: Arc::clone(&self.plane),
             };
             self.tasks.spawn(
                 listener.run(self.clients.clone(), stopping.clone(), move |stream, slot| {
@@ -85,7 +85,7 @@ pub async fn route_inference(
     let metrics = Arc::new(crate::admin::new_metrics()?);
     let sockets = Sockets::open(&config, None).await?;
     let host = Host {
-        plane: Arc::new(Plane::start(config.threads).map_err(Error::Threads)?),
+        plane: Arc::new(WorkerPool::start(config.threads).map_err(Error::Threads)?),
         config: Arc::new(ArcSwap::from_pointee(config)),
         tasks: TaskTracker::new(),
         clients: TaskTracker::new(),

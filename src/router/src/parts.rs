@@ -13,18 +13,18 @@ use quorate_model::mariadb::RouteTable;
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::balance::Balance;
 use quorate_router_core::config::{Live, LiveRedis};
+use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_core::connections::Connections;
 use quorate_router_core::driver::{Driver, Inputs, Writer};
-use quorate_router_core::handover::{Predecessor, Successor, lower_of, obey};
+use quorate_router_core::handover::{Predecessor, Successor, follow_successor, lower_of};
 use quorate_router_core::hold::Hold;
 use quorate_router_core::links::Links;
 use quorate_router_core::listener::{Listener, Port};
 use quorate_router_core::machine::Machine;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::plane::Plane;
-use quorate_router_core::room::Room;
 use quorate_router_core::route::{Route, Routes};
 use quorate_router_core::state_file::StateFile;
+use quorate_router_core::workers::WorkerPool;
 use quorate_router_mysql::auth::accounts::Accounts;
 use quorate_router_mysql::auth::proxy_protocol::Proxies;
 use quorate_router_mysql::door::Visitor;
@@ -78,7 +78,7 @@ pub(crate) struct Parts {
     stopping: CancellationToken,
     stopped: CancellationToken,
     /// The worker threads that serve clients. Everything else runs on the runtime that started the router.
-    plane: Arc<Plane>,
+    plane: Arc<WorkerPool>,
     /// Shared by all connections to agents, so that TLS sessions are resumed.
     visitor: Arc<Visitor>,
     fleet: Arc<Fleet>,
@@ -111,7 +111,7 @@ impl Parts {
         config: &Config,
         tls: &Arc<Tls>,
         metrics: Metrics,
-        plane: Plane,
+        plane: WorkerPool,
         inference: Option<Arc<quorate_router_inference::Route>>,
     ) -> (Self, Routes, mpsc::Receiver<RouteTable>) {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
@@ -238,7 +238,7 @@ impl Parts {
         };
         let (lower, both) = watch::channel(Epoch::ZERO);
         let lowering = lower_of(ours, predecessor.drained(), lower);
-        let leading = predecessor.lead(self.route.clone());
+        let leading = predecessor.forward_tables(self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(lowering));
         self.behind.spawn(self.stop.clone().run_until_cancelled_owned(leading));
         both
@@ -298,7 +298,7 @@ impl Parts {
             self.tasks.spawn(tls.clone().keep_fresh(self.stop.clone()));
         }
         let split = self.start_split(files);
-        let room = Arc::new(Room::default());
+        let room = Arc::new(ConnectionLimit::default());
         let balance = Arc::new(Balance::default());
         for (port, socket) in sockets {
             let listener = self.listener(port.name(), socket, &room);
@@ -335,13 +335,13 @@ impl Parts {
         }
     }
 
-    fn listener(&self, name: &'static str, socket: TcpListener, room: &Arc<Room>) -> Listener {
+    fn listener(&self, name: &'static str, socket: TcpListener, room: &Arc<ConnectionLimit>) -> Listener {
         Listener {
             name,
             socket,
-            room: room.clone(),
+            limit: room.clone(),
             config: self.config.clone(),
-            plane: self.plane.clone(),
+            workers: self.plane.clone(),
         }
     }
 
@@ -357,7 +357,7 @@ impl Parts {
             Ok(()) => {
                 let left = self.left.get().cloned();
                 let left = left.unwrap_or_else(|| self.connections.drained());
-                let obeying = obey(successor, self.tables.clone(), left);
+                let obeying = follow_successor(successor, self.tables.clone(), left);
                 self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(obeying));
             }
             Err(error) => tracing::error!(%error, "the process that was taking over is gone; start one"),

@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn reordering_or_removing_entries_moves_no_listener_to_another_cluster() {
-        let side = |node: &str, port: u16| RedisSide::usual(vec![node.to_owned()], ([127, 0, 0, 1], port).into());
+        let side =
+            |node: &str, port: u16| RedisSide::with_defaults(vec![node.to_owned()], ([127, 0, 0, 1], port).into());
         let present = [side("a:1", 1), side("b:1", 2)];
         for wanted in [vec![side("b:2", 2), side("a:1", 1)], vec![side("b:2", 2)]] {
             assert_eq!(*merged_redis(&present, &wanted), [side("a:1", 1), side("b:2", 2)]);
@@ -168,7 +169,10 @@ mod tests {
     fn of_redis_only_the_listeners_stay() {
         let mut present: Config = serde_json::from_value(minimal_router_config()).unwrap();
         let side = |node: &str, listen: &str| {
-            OneOrMany::from(vec![RedisSide::usual(vec![node.to_owned()], listen.parse().unwrap())])
+            OneOrMany::from(vec![RedisSide::with_defaults(
+                vec![node.to_owned()],
+                listen.parse().unwrap(),
+            )])
         };
         present.redis = side("a:1", "127.0.0.1:1");
         let change = |redis| {

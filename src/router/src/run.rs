@@ -8,11 +8,11 @@ use futures_util::future::BoxFuture;
 use quorate_api::BuildInfo;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::mariadb::RouteTable;
-use quorate_router_core::handover::{Claimed, Identity, NotHanded, Offer, Predecessor, Successor, claim};
+use quorate_router_core::handover::{Claimed, HandoverError, Identity, Offer, Predecessor, Successor, claim};
 use quorate_router_core::listener::Port;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::plane::Plane;
 use quorate_router_core::state_file::StateFile;
+use quorate_router_core::workers::WorkerPool;
 use quorate_router_inference::Route;
 use quorate_router_mysql::split::start::ClientFiles;
 use quorate_router_redis as redis;
@@ -34,7 +34,7 @@ pub struct Router {
     file: StateFile,
     table: Option<RouteTable>,
     metrics: Metrics,
-    plane: Plane,
+    plane: WorkerPool,
     sockets: Sockets,
     /// The predecessor's route table, after a takeover.
     handed: Option<RouteTable>,
@@ -60,7 +60,7 @@ impl Router {
     pub async fn take_over(config: Config) -> Result<Self, Error> {
         config.check()?;
         let path = config.state_file.clone();
-        let failed = |source: NotHanded| Error::TakeOver {
+        let failed = |source: HandoverError| Error::TakeOver {
             path: path.clone(),
             source: source.into(),
         };
@@ -90,7 +90,7 @@ impl Router {
         metrics.describe(redis::metrics::describe);
         metrics.describe(quorate_router_s3::metrics::describe);
         let (file, table) = StateFile::open(&config.state_file, &config.cluster)?;
-        let plane = Plane::start(config.threads).map_err(Error::Threads)?;
+        let plane = WorkerPool::start(config.threads).map_err(Error::Threads)?;
         let sockets = Sockets::open(&config, claimed).await?;
         Ok(Self {
             config,

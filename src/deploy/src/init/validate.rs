@@ -50,7 +50,7 @@ pub(super) fn validate(settings: &Settings) -> Result<(), Problem> {
     if let Some((field, problem)) = settings
         .inference
         .as_ref()
-        .and_then(quorate_router::InferenceSide::mistake)
+        .and_then(quorate_router::InferenceSide::invalid_field)
     {
         return Err(invalid(format!("{field} {problem}"), "see docs/inference-router.md"));
     }

@@ -198,7 +198,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         durability: servers.durability,
         password_file: Some(given(&servers.password_key())),
         tls: Some(redis::tls(given(CA), &own("router.crt"), &own("router.key"))),
-        ..quorate_router::RedisSide::usual(redis::addresses(answers, servers), listen(servers.port))
+        ..quorate_router::RedisSide::with_defaults(redis::addresses(answers, servers), listen(servers.port))
     });
     let s3 = answers.seaweedfs.iter().map(|store| {
         let [gateways, filers] = seaweedfs::gateways(answers, store);
@@ -210,7 +210,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
             refuse_sse: store.refuse_sse,
             cache: routers::cache(store, beside),
             spool_dir: Some(PathBuf::from(routers::SPOOL)),
-            ..quorate_router::S3Side::usual(gateways, listen(store.port))
+            ..quorate_router::S3Side::with_defaults(gateways, listen(store.port))
         }
     });
     let mariadb = answers.clusters.contains_key(cluster);
@@ -236,7 +236,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         limits: quorate_router::Limits::default(),
         reads: quorate_router::Reads::default(),
         pool: quorate_router::Pooling::default(),
-        service: mariadb.then(|| quorate_router::ServiceAccount::usual(given(ROUTER))),
+        service: mariadb.then(|| quorate_router::ServiceAccount::with_defaults(given(ROUTER))),
         credentials_file: None,
         client_tls: None,
         self_signed_tls: answers.self_signed_tls,

@@ -13,7 +13,7 @@ use crate::route::{Access, Route};
 
 /// How long a node is tried last after its proxy failed. The supervisors remove it from the route table in about the
 /// same time.
-const SHUN: Duration = Duration::from_secs(1);
+const FAILURE_PENALTY: Duration = Duration::from_secs(1);
 
 /// Open connections and recent failures by node.
 #[derive(Debug, Default)]
@@ -21,19 +21,19 @@ pub struct Balance(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    nodes: BTreeMap<NodeId, Use>,
+    nodes: BTreeMap<NodeId, NodeUsage>,
     turn: usize,
 }
 
 #[derive(Debug, Default)]
-struct Use {
+struct NodeUsage {
     open: u64,
-    shunned_until: Moment,
+    penalised_until: Moment,
 }
 
 /// Counts one open connection to a node until it is dropped.
 #[derive(Debug)]
-pub struct Share {
+pub struct NodeConnectionGuard {
     balance: Arc<Balance>,
     node: NodeId,
 }
@@ -56,7 +56,7 @@ impl Balance {
                 inner
                     .nodes
                     .get(&target.node)
-                    .map_or((false, 0), |node| (node.shunned_until > now, node.open))
+                    .map_or((false, 0), |node| (node.penalised_until > now, node.open))
             });
         }
         let last = primary.filter(|primary| targets.iter().all(|target| target.node != primary.node));
@@ -65,21 +65,23 @@ impl Balance {
     }
 
     /// Counts a connection.
-    pub fn take(self: &Arc<Self>, node: &NodeId) -> Share {
+    pub fn take(self: &Arc<Self>, node: &NodeId) -> NodeConnectionGuard {
         let mut inner = self.lock();
         let entry = inner.nodes.entry(node.clone()).or_default();
         entry.open = entry.open.saturating_add(1);
-        Share {
+        NodeConnectionGuard {
             balance: self.clone(),
             node: node.clone(),
         }
     }
 
-    /// Records a failure of the node's proxy, so that the node is tried last for `SHUN`.
+    /// Records a failure of the node's proxy, so that the node is tried last for `FAILURE_PENALTY`.
     pub fn failed(&self, node: &NodeId, now: Moment) {
         let mut inner = self.lock();
-        inner.nodes.retain(|_, node| node.open > 0 || node.shunned_until > now);
-        inner.nodes.entry(node.clone()).or_default().shunned_until = now.after(SHUN);
+        inner
+            .nodes
+            .retain(|_, node| node.open > 0 || node.penalised_until > now);
+        inner.nodes.entry(node.clone()).or_default().penalised_until = now.after(FAILURE_PENALTY);
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -87,7 +89,7 @@ impl Balance {
     }
 }
 
-impl Drop for Share {
+impl Drop for NodeConnectionGuard {
     fn drop(&mut self) {
         let mut inner = self.balance.lock();
         if let Some(node) = inner.nodes.get_mut(&self.node) {
@@ -144,7 +146,7 @@ mod tests {
         assert_eq!(names(&balance.targets(&route, Access::Read, now)), ["m3", "m2", "m1"]);
         balance.failed(&"m3".into(), now);
         assert_eq!(names(&balance.targets(&route, Access::Read, now)), ["m2", "m3", "m1"]);
-        let later = now.after(SHUN);
+        let later = now.after(FAILURE_PENALTY);
         assert_eq!(names(&balance.targets(&route, Access::Read, later)), ["m3", "m2", "m1"]);
     }
 

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::ClientTls as Files;
 
 /// How often the certificate files are reloaded. Certificates are replaced days before they expire.
-const LOOK_EVERY: Duration = Duration::from_secs(30);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The certificate that clients see; replaced as a whole.
 #[derive(Debug)]
@@ -104,10 +104,10 @@ impl ClientTls {
         while !self.is_self_signed() {
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep(LOOK_EVERY) => {}
+                () = sleep(RELOAD_INTERVAL) => {}
             }
-            let looked = self.clone();
-            let Ok(read) = spawn_blocking(move || looked.reload()).await else {
+            let tls = self.clone();
+            let Ok(read) = spawn_blocking(move || tls.reload()).await else {
                 continue;
             };
             match read {

@@ -235,23 +235,23 @@ impl Config {
     /// # Errors
     /// [`Error::Config`] with the field and the remedy.
     pub fn check(&self) -> Result<(), Error> {
-        let wrong = |field: &str, problem: String| {
+        let invalid_field = |field: &str, problem: String| {
             Err(Error::Config {
                 field: field.to_owned(),
                 problem,
             })
         };
         if self.router.as_str().is_empty() && self.enrolment.is_none() {
-            return wrong("router", "is empty; give this router an id such as `r1`".to_owned());
+            return invalid_field("router", "is empty; give this router an id such as `r1`".to_owned());
         }
         if self.cluster.as_str().is_empty() {
-            return wrong(
+            return invalid_field(
                 "cluster",
                 "is empty; set it to the id of a MariaDB cluster, or to the supervisors' `tier`".to_owned(),
             );
         }
         if self.supervisors.is_empty() {
-            return wrong(
+            return invalid_field(
                 "supervisors",
                 "is empty; name every supervisor and its link address".to_owned(),
             );
@@ -261,14 +261,14 @@ impl Config {
                 .rsplit_once(':')
                 .is_none_or(|(host, port)| host.is_empty() || port.parse::<u16>().is_err())
             {
-                return wrong(&format!("supervisors.{id}"), format!("`{address}` is not `host:port`"));
+                return invalid_field(&format!("supervisors.{id}"), format!("`{address}` is not `host:port`"));
             }
         }
-        if let Some((field, problem)) = self.listen.wrong() {
-            return wrong(&field, problem);
+        if let Some((field, problem)) = self.listen.invalid_field() {
+            return invalid_field(&field, problem);
         }
         if !(1..=THREADS_MAX).contains(&self.threads) {
-            return wrong("threads", format!("is {}; it must be 1 to {THREADS_MAX}", self.threads));
+            return invalid_field("threads", format!("is {}; it must be 1 to {THREADS_MAX}", self.threads));
         }
         let limits = &self.limits;
         for (field, value) in [
@@ -276,29 +276,31 @@ impl Config {
             ("limits.hold_max", limits.hold_max),
         ] {
             if !(1..=LIMIT_MAX).contains(&value) {
-                return wrong(field, format!("is {value}; it must be 1 to {LIMIT_MAX}"));
+                return invalid_field(field, format!("is {value}; it must be 1 to {LIMIT_MAX}"));
             }
         }
         if limits.dial_timeout_ms == 0 {
-            return wrong("limits.dial_timeout_ms", "is 0; it must be at least 1".to_owned());
+            return invalid_field("limits.dial_timeout_ms", "is 0; it must be at least 1".to_owned());
         }
         if limits.handshake_ms == 0 {
-            return wrong("limits.handshake_ms", "is 0; no client could ever log in".to_owned());
+            return invalid_field("limits.handshake_ms", "is 0; no client could ever log in".to_owned());
         }
-        let service = self.service.as_ref().and_then(ServiceAccount::wrong);
-        let wrongs = service.or_else(|| self.reads.wrong()).or_else(|| self.pool.wrong());
+        let service = self.service.as_ref().and_then(ServiceAccount::invalid_field);
+        let wrongs = service
+            .or_else(|| self.reads.invalid_field())
+            .or_else(|| self.pool.invalid_field());
         match wrongs {
-            Some((field, problem)) => wrong(field, problem),
+            Some((field, problem)) => invalid_field(field, problem),
             None => self
-                .engine_mistake()
-                .map_or(Ok(()), |(field, problem)| wrong(&field, problem)),
+                .invalid_engine_field()
+                .map_or(Ok(()), |(field, problem)| invalid_field(&field, problem)),
         }
     }
 }
 
 impl Listen {
     /// The first invalid field, and its problem.
-    fn wrong(&self) -> Option<(String, String)> {
+    fn invalid_field(&self) -> Option<(String, String)> {
         let bad = self.proxy_from.iter().find(|it| Network::parse(it).is_none())?;
         let problem = format!("has `{bad}`, which is no network such as `10.0.0.0/8`");
         Some(("listen.proxy_from".to_owned(), problem))
@@ -329,9 +331,9 @@ mod tests {
                 .contains("hold_wiat_ms")
         );
 
-        let mut wrong = config();
-        wrong["supervisors"]["s1"] = "127.0.0.1".into();
-        let config: Config = serde_json::from_value(wrong).unwrap();
+        let mut invalid_field = config();
+        invalid_field["supervisors"]["s1"] = "127.0.0.1".into();
+        let config: Config = serde_json::from_value(invalid_field).unwrap();
         assert!(config.check().unwrap_err().to_string().contains("supervisors.s1"));
     }
 

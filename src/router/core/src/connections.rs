@@ -23,12 +23,12 @@ pub struct Connections {
 #[derive(Debug, Default)]
 struct Inner {
     floor: Epoch,
-    terms: BTreeMap<Epoch, Term>,
+    epochs: BTreeMap<Epoch, EpochConnections>,
 }
 
 #[derive(Debug, Default)]
-struct Term {
-    seats: u64,
+struct EpochConnections {
+    registered: u64,
     end: CancellationToken,
     /// Child tokens of `end`, each shared with the guards of the connections to that node.
     nodes: BTreeMap<NodeId, Arc<CancellationToken>>,
@@ -36,7 +36,7 @@ struct Term {
 
 /// Registers a connection under its epoch until it is dropped.
 #[derive(Debug)]
-pub struct Seat {
+pub struct EpochGuard {
     connections: Arc<Connections>,
     epoch: Epoch,
     end: Arc<CancellationToken>,
@@ -53,13 +53,13 @@ impl Connections {
     }
 
     /// Registers a connection. Returns `None` if the epoch has ended.
-    pub fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<Seat> {
-        self.seat(epoch, |term| Arc::new(term.end.clone()))
+    pub fn enter(self: &Arc<Self>, epoch: Epoch) -> Option<EpochGuard> {
+        self.register(epoch, |term| Arc::new(term.end.clone()))
     }
 
     /// As [`Connections::enter`], for a client's connection, which [`Connections::end_at`] ends too.
-    pub fn enter_at(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<Seat> {
-        self.seat(epoch, |term| {
+    pub fn enter_at(self: &Arc<Self>, epoch: Epoch, node: &NodeId) -> Option<EpochGuard> {
+        self.register(epoch, |term| {
             term.nodes
                 .entry(node.clone())
                 .or_insert_with(|| Arc::new(term.end.child_token()))
@@ -70,7 +70,7 @@ impl Connections {
     /// Whether clients have connections to a node.
     pub fn any_at(&self, epoch: Epoch, node: &NodeId) -> bool {
         let inner = self.lock();
-        let end = inner.terms.get(&epoch).and_then(|term| term.nodes.get(node));
+        let end = inner.epochs.get(&epoch).and_then(|term| term.nodes.get(node));
         end.is_some_and(|end| Arc::strong_count(end) > 1)
     }
 
@@ -78,7 +78,7 @@ impl Connections {
     pub fn end_at(&self, epoch: Epoch, node: &NodeId) {
         if let Some(end) = self
             .lock()
-            .terms
+            .epochs
             .get_mut(&epoch)
             .and_then(|term| term.nodes.remove(node))
         {
@@ -86,14 +86,18 @@ impl Connections {
         }
     }
 
-    fn seat(self: &Arc<Self>, epoch: Epoch, end: impl FnOnce(&mut Term) -> Arc<CancellationToken>) -> Option<Seat> {
+    fn register(
+        self: &Arc<Self>,
+        epoch: Epoch,
+        end: impl FnOnce(&mut EpochConnections) -> Arc<CancellationToken>,
+    ) -> Option<EpochGuard> {
         let mut inner = self.lock();
         if epoch < inner.floor {
             return None;
         }
-        let term = inner.terms.entry(epoch).or_default();
-        term.seats = term.seats.saturating_add(1);
-        Some(Seat {
+        let term = inner.epochs.entry(epoch).or_default();
+        term.registered = term.registered.saturating_add(1);
+        Some(EpochGuard {
             connections: self.clone(),
             epoch,
             end: end(term),
@@ -106,13 +110,13 @@ impl Connections {
         inner.floor = inner.floor.max(below);
         let floor = inner.floor;
         self.floor.send_replace(floor);
-        let mut seats = 0_u64;
-        for term in inner.terms.range(..floor).map(|(_, term)| term) {
-            seats = seats.saturating_add(term.seats);
+        let mut registered = 0_u64;
+        for term in inner.epochs.range(..floor).map(|(_, term)| term) {
+            registered = registered.saturating_add(term.registered);
             term.end.cancel();
         }
-        self.settle(&inner);
-        seats
+        self.publish_drained(&inner);
+        registered
     }
 
     /// The highest epoch below which no connection is left.
@@ -127,22 +131,22 @@ impl Connections {
 
     /// The number of registered connections.
     pub fn count(&self) -> u64 {
-        self.lock().terms.values().map(|term| term.seats).sum()
+        self.lock().epochs.values().map(|term| term.registered).sum()
     }
 
     fn leave(&self, epoch: Epoch) {
         let mut inner = self.lock();
-        if let Some(term) = inner.terms.get_mut(&epoch) {
-            term.seats = term.seats.saturating_sub(1);
-            if term.seats == 0 {
-                inner.terms.remove(&epoch);
+        if let Some(term) = inner.epochs.get_mut(&epoch) {
+            term.registered = term.registered.saturating_sub(1);
+            if term.registered == 0 {
+                inner.epochs.remove(&epoch);
             }
         }
-        self.settle(&inner);
+        self.publish_drained(&inner);
     }
 
-    fn settle(&self, inner: &Inner) {
-        if inner.terms.range(..inner.floor).next().is_none() {
+    fn publish_drained(&self, inner: &Inner) {
+        if inner.epochs.range(..inner.floor).next().is_none() {
             self.drained.send_if_modified(|drained| {
                 let risen = *drained < inner.floor;
                 *drained = (*drained).max(inner.floor);
@@ -156,7 +160,7 @@ impl Connections {
     }
 }
 
-impl Seat {
+impl EpochGuard {
     /// Resolves when the epoch has ended. The caller must then drop everything opened under it, and this guard last.
     pub async fn ended(&self) {
         self.end.cancelled().await;
@@ -168,7 +172,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for EpochGuard {
     fn drop(&mut self) {
         self.connections.leave(self.epoch);
     }

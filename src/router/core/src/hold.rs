@@ -6,19 +6,19 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::config::Live;
-use crate::room::{Room, Slot};
+use crate::connection_limit::{ConnectionGuard, ConnectionLimit};
 
 /// Counts and limits the held connections.
 #[derive(Debug)]
 pub struct Hold {
-    room: Arc<Room>,
+    limit: Arc<ConnectionLimit>,
     config: Live,
 }
 
 /// Counts one held connection until it is dropped.
 #[derive(Debug)]
 pub struct Ticket {
-    _place: Slot,
+    _guard: ConnectionGuard,
     since: Instant,
     wait: Duration,
 }
@@ -27,7 +27,7 @@ impl Hold {
     /// An empty queue with the configured limits.
     pub fn new(config: Live) -> Self {
         Self {
-            room: Arc::default(),
+            limit: Arc::default(),
             config,
         }
     }
@@ -35,9 +35,9 @@ impl Hold {
     /// Starts holding a connection. Returns `None` if the limit is reached.
     pub fn enter(&self) -> Option<Ticket> {
         let config = self.config.load();
-        let place = self.room.enter(config.limits.hold_max)?;
+        let guard = self.limit.enter(config.limits.hold_max)?;
         Some(Ticket {
-            _place: place,
+            _guard: guard,
             since: Instant::now(),
             wait: config.limits.hold_wait(),
         })
@@ -45,7 +45,7 @@ impl Hold {
 
     /// The number of held connections.
     pub fn held(&self) -> u64 {
-        u64::try_from(self.room.taken()).unwrap_or(u64::MAX)
+        u64::try_from(self.limit.taken()).unwrap_or(u64::MAX)
     }
 
     /// The maximum number of held connections.

@@ -4,6 +4,7 @@
 pub mod balance;
 pub mod client_tls;
 pub mod config;
+pub mod connection_limit;
 pub mod connections;
 pub mod driver;
 mod error;
@@ -15,12 +16,11 @@ pub mod links;
 pub mod listener;
 pub mod machine;
 pub mod metrics;
-pub mod plane;
-pub mod room;
 pub mod route;
 pub(crate) mod session_metrics;
 pub mod socket;
 pub mod state_file;
+pub mod workers;
 
 pub use config::Config;
 pub use error::Error;

@@ -37,12 +37,12 @@ use crate::metrics::Metrics;
 use crate::socket;
 
 /// Timeout for connecting and the handshake.
-const GREET_WITHIN: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long sent data may stay unacknowledged before the link counts as dead. Several reports are sent in that time.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+const LINK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How often the configured supervisors are compared with those that are linked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CONFIG_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The links to all supervisors that are configured at the moment.
 #[derive(Debug)]
@@ -90,19 +90,19 @@ struct Link {
 
 /// Why a link ended or could not be established.
 #[derive(Debug, Error)]
-enum Broken {
+enum LinkFailure {
     #[error("cannot connect")]
     Connect(#[source] io::Error),
-    #[error("no answer within {GREET_WITHIN:?}")]
-    TooSlow,
+    #[error("no answer within {HANDSHAKE_TIMEOUT:?}")]
+    Timeout,
     #[error("certificate verification failed")]
     Name(#[source] TlsError),
     #[error("refused: {0}")]
     Refused(String),
     #[error("the link ended")]
-    Talk(#[source] LinkError),
+    Link(#[source] LinkError),
     #[error("the supervisor sent a frame that is not for routers; is the address another role's?")]
-    NotForUs,
+    UnexpectedFrame,
     #[error("the supervisor sent a table of cluster `{0}`")]
     ForeignTable(ClusterId),
     #[error("the router stops")]
@@ -143,7 +143,7 @@ impl Links {
             }
             tokio::select! {
                 () = stop.cancelled() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => {}
+                () = tokio::time::sleep(CONFIG_POLL_INTERVAL) => {}
             }
         }
         tasks.close();
@@ -202,8 +202,8 @@ impl Link {
     }
 
     /// Connects and runs the link until it fails. Sets `up` to the time at which it was established.
-    async fn session(&mut self, up: &mut Option<Instant>) -> Broken {
-        let mut stream = match self.greet_in_time().await {
+    async fn session(&mut self, up: &mut Option<Instant>) -> LinkFailure {
+        let mut stream = match self.greet_with_timeout().await {
             Ok(stream) => stream,
             Err(broken) => return broken,
         };
@@ -217,12 +217,12 @@ impl Link {
             tokio::select! {
                 ended = receive(reader, &self.hello.cluster, &self.tables, &self.redis_maps, &self.identity) => break ended,
                 ended = send(writer, &mut self.reports, &self.dials, &self.router, &mut self.inference) => break ended,
-                error = revoked => break Broken::Connect(error),
+                error = revoked => break LinkFailure::Connect(error),
                 Ok(()) = self.renewed.changed() => {}
             }
             // Reconnect so that the supervisor sees the new certificate. The old connection stays open until the new
             // one is up.
-            stream = match self.greet_in_time().await {
+            stream = match self.greet_with_timeout().await {
                 Ok(stream) => stream,
                 Err(broken) => break broken,
             };
@@ -231,23 +231,23 @@ impl Link {
         ended
     }
 
-    async fn greet_in_time(&self) -> Result<TlsStream<TcpStream>, Broken> {
-        timeout(GREET_WITHIN, self.greet())
+    async fn greet_with_timeout(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
+        timeout(HANDSHAKE_TIMEOUT, self.greet())
             .await
-            .unwrap_or(Err(Broken::TooSlow))
+            .unwrap_or(Err(LinkFailure::Timeout))
     }
 
-    async fn greet(&self) -> Result<TlsStream<TcpStream>, Broken> {
-        let name = server_name(Role::Supervisor, Some(self.supervisor.as_str())).map_err(Broken::Name)?;
+    async fn greet(&self) -> Result<TlsStream<TcpStream>, LinkFailure> {
+        let name = server_name(Role::Supervisor, Some(self.supervisor.as_str())).map_err(LinkFailure::Name)?;
         let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
             .await
-            .map_err(Broken::Connect)?;
-        socket::tune_link(&stream, SILENCE_MAX).map_err(Broken::Connect)?;
-        let mut stream = self.tls.connect(name, stream).await.map_err(Broken::Connect)?;
-        link::send(&mut stream, &self.hello).await.map_err(Broken::Talk)?;
-        match link::receive(&mut stream).await.map_err(Broken::Talk)? {
+            .map_err(LinkFailure::Connect)?;
+        socket::tune_link(&stream, LINK_TIMEOUT).map_err(LinkFailure::Connect)?;
+        let mut stream = self.tls.connect(name, stream).await.map_err(LinkFailure::Connect)?;
+        link::send(&mut stream, &self.hello).await.map_err(LinkFailure::Link)?;
+        match link::receive(&mut stream).await.map_err(LinkFailure::Link)? {
             Welcome::Accepted { .. } => Ok(stream),
-            Welcome::Refused { why, .. } => Err(Broken::Refused(why)),
+            Welcome::Refused { why, .. } => Err(LinkFailure::Refused(why)),
         }
     }
 }
@@ -258,22 +258,22 @@ async fn receive(
     tables: &mpsc::Sender<RouteTable>,
     redis_maps: &watch::Sender<PublishedMaps>,
     identity: &Tls,
-) -> Broken {
+) -> LinkFailure {
     loop {
         match link::receive_known(&mut from).await {
             Ok(FromSupervisor::Routes(table)) if table.cluster == *cluster => {
                 if tables.send(table).await.is_err() {
-                    return Broken::Stopping;
+                    return LinkFailure::Stopping;
                 }
             }
-            Ok(FromSupervisor::Routes(table)) => return Broken::ForeignTable(table.cluster),
+            Ok(FromSupervisor::Routes(table)) => return LinkFailure::ForeignTable(table.cluster),
             Ok(FromSupervisor::Redis(mut maps)) => {
                 // Every supervisor sends the maps, and one may be behind, so only newer generations are accepted.
                 redis_maps.send_if_modified(|known| {
                     maps.retain(|name, map| known.get(name).is_none_or(|known| known.generation < map.generation));
-                    let is_news = !maps.is_empty();
+                    let has_changed = !maps.is_empty();
                     known.extend(maps);
-                    is_news
+                    has_changed
                 });
             }
             Ok(FromSupervisor::Certificate(pem)) => identity.adopt(&pem),
@@ -285,9 +285,9 @@ async fn receive(
                 | FromSupervisor::BackupOrder(_)
                 | FromSupervisor::SeaweedfsOrder(_),
             ) => {
-                return Broken::NotForUs;
+                return LinkFailure::UnexpectedFrame;
             }
-            Err(error) => return Broken::Talk(error),
+            Err(error) => return LinkFailure::Link(error),
         }
     }
 }
@@ -299,14 +299,14 @@ async fn send(
     dials: &Dials,
     router: &RouterId,
     inference: &mut watch::Receiver<Vec<InferencePod>>,
-) -> Broken {
+) -> LinkFailure {
     reports.mark_changed();
     loop {
         let frame = tokio::select! {
             biased;
             changed = reports.changed() => {
                 if changed.is_err() {
-                    return Broken::Stopping;
+                    return LinkFailure::Stopping;
                 }
                 let Some(report) = reports.borrow_and_update().clone() else { continue };
                 ToSupervisor::Router(RouterReport { unreachable: dials.unreachable(Clock.now()), ..report })
@@ -316,7 +316,7 @@ async fn send(
             }
         };
         if let Err(error) = link::send(&mut to, &frame).await {
-            return Broken::Talk(error);
+            return LinkFailure::Link(error);
         }
     }
 }

@@ -10,10 +10,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::config::Live;
-use crate::plane::Plane;
-use crate::room::Room;
-pub use crate::room::Slot;
+pub use crate::connection_limit::ConnectionGuard;
+use crate::connection_limit::ConnectionLimit;
 use crate::route::Access;
+use crate::workers::WorkerPool;
 
 /// Pause after a failure that concerns the process and not one client.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -56,11 +56,11 @@ pub struct Listener {
     /// The bound socket.
     pub socket: TcpListener,
     /// The limit on client connections.
-    pub room: Arc<Room>,
+    pub limit: Arc<ConnectionLimit>,
     /// Provides `limits.max_connections`.
     pub config: Live,
     /// The threads that serve the clients.
-    pub plane: Arc<Plane>,
+    pub workers: Arc<WorkerPool>,
 }
 
 impl Listener {
@@ -69,7 +69,7 @@ impl Listener {
         self,
         tasks: TaskTracker,
         stop: CancellationToken,
-        serve: impl Fn(TcpStream, Option<Slot>) -> F + Clone + Send + 'static,
+        serve: impl Fn(TcpStream, Option<ConnectionGuard>) -> F + Clone + Send + 'static,
     ) where
         F: Future<Output = ()> + Send,
     {
@@ -83,7 +83,7 @@ impl Listener {
             match accepted {
                 Ok((client, _)) => {
                     failing = false;
-                    self.deal(client, &tasks, serve.clone());
+                    self.dispatch(client, &tasks, serve.clone());
                 }
                 Err(error) if concerns_one_client(&error) => {}
                 Err(error) => {
@@ -101,25 +101,25 @@ impl Listener {
     }
 
     /// Moves a client to a worker thread, whose reactor then polls its socket.
-    fn deal<F>(
+    fn dispatch<F>(
         &self,
         client: TcpStream,
         tasks: &TaskTracker,
-        serve: impl FnOnce(TcpStream, Option<Slot>) -> F + Send + 'static,
+        serve: impl FnOnce(TcpStream, Option<ConnectionGuard>) -> F + Send + 'static,
     ) where
         F: Future<Output = ()> + Send,
     {
-        let slot = self.room.enter(self.config.load().limits.max_connections);
+        let slot = self.limit.enter(self.config.load().limits.max_connections);
         // Fails only if the client has disconnected or memory is exhausted.
-        let (Some(berth), Ok(client)) = (self.plane.berth(), client.into_std()) else {
+        let (Some(worker_slot), Ok(client)) = (self.workers.assign(), client.into_std()) else {
             return;
         };
-        let runtime = berth.handle().clone();
+        let runtime = worker_slot.handle().clone();
         let session = async move {
             if let Ok(client) = TcpStream::from_std(client) {
                 serve(client, slot).await;
             }
-            drop(berth);
+            drop(worker_slot);
         };
         tasks.spawn_on(session, &runtime);
     }

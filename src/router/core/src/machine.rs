@@ -25,7 +25,7 @@ pub const TICK_EVERY: Duration = Duration::from_millis(250);
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 /// The report interval when no failover waits for confirmations. Ten thousand routers may report to one supervisor, and
 /// must not load it during a failover.
-const REPORT_SELDOM: Duration = Duration::from_secs(3);
+const UNAWAITED_REPORT_INTERVAL: Duration = Duration::from_secs(3);
 
 /// An input of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub struct Machine {
 #[must_use]
 pub const fn report_every(table: &RouteTable) -> Duration {
     if table.nobody_waits {
-        REPORT_SELDOM
+        UNAWAITED_REPORT_INTERVAL
     } else {
         REPORT_EVERY
     }
@@ -201,8 +201,8 @@ impl Machine {
         let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);
         let every = self.table.as_ref().map_or(REPORT_EVERY, report_every);
         let due = self.reported.as_ref().is_none_or(|(at, last)| {
-            let news = (last.confirmed, last.index) != (report.confirmed, report.index);
-            (news && awaited) || now.since(*at) >= every
+            let changed = (last.confirmed, last.index) != (report.confirmed, report.index);
+            (changed && awaited) || now.since(*at) >= every
         });
         if !due {
             return None;

@@ -49,7 +49,7 @@ pub struct Metrics {
     pub bytes_down: Counter,
     opened: [Counter; 3],
     refused: [Counter; 4],
-    door_failures: [Counter; 4],
+    proxy_failures: [Counter; 4],
 }
 
 impl fmt::Debug for Metrics {
@@ -73,11 +73,11 @@ pub enum Refused {
 
 /// Why a connection through an agent's proxy failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DoorFailure {
+pub enum ProxyFailure {
     /// The TCP connection failed.
     Connect,
     /// The TLS handshake or the exchange of frames failed.
-    Talk,
+    Handshake,
     /// The proxy refused the connection.
     Refused,
     /// The attempt timed out.
@@ -110,7 +110,7 @@ impl Metrics {
                 .map(|port| counter!("quorate_router_opened_total", "listener" => port.name())),
             refused: ["max_connections", "hold_max", "hold_wait", "stopping"]
                 .map(|why| counter!("quorate_router_refused_total", "limit" => why)),
-            door_failures: ["connect", "talk", "refused", "timeout"]
+            proxy_failures: ["connect", "talk", "refused", "timeout"]
                 .map(|why| counter!("quorate_router_door_failures_total", "cause" => why)),
         }))
     }
@@ -156,13 +156,13 @@ impl Metrics {
     }
 
     /// Counts a failed connection attempt to an agent's proxy.
-    pub fn door_failed(&self, why: DoorFailure) {
-        let [connect, talk, refused, timeout] = &self.door_failures;
+    pub fn proxy_failed(&self, why: ProxyFailure) {
+        let [connect, handshake, refused, timeout] = &self.proxy_failures;
         match why {
-            DoorFailure::Connect => connect.increment(1),
-            DoorFailure::Talk => talk.increment(1),
-            DoorFailure::Refused => refused.increment(1),
-            DoorFailure::Timeout => timeout.increment(1),
+            ProxyFailure::Connect => connect.increment(1),
+            ProxyFailure::Handshake => handshake.increment(1),
+            ProxyFailure::Refused => refused.increment(1),
+            ProxyFailure::Timeout => timeout.increment(1),
         }
     }
 

@@ -109,7 +109,7 @@ pub fn seconds(span: Duration) -> String {
 }
 
 /// Explains why connections to a node's proxy keep failing, using the first record that lists the node.
-pub fn why_not_passed(records: [&Dials; 2], node: &NodeId) -> Option<String> {
+pub fn why_unreachable(records: [&Dials; 2], node: &NodeId) -> Option<String> {
     records
         .into_iter()
         .find_map(|dials| dials.unreachable(Clock.now()).remove(node))

@@ -7,7 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_api::rest::InferencePod;
 use quorate_router_core::Error;
 use quorate_router_core::config::InferenceSide;
-use quorate_router_core::room::Room;
+use quorate_router_core::connection_limit::ConnectionLimit;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -28,7 +28,7 @@ pub struct Route {
     /// Identifies this process to the syncers.
     pub(crate) id: u64,
     pub(crate) budget: Budget,
-    pub(crate) calls: Arc<Room>,
+    pub(crate) calls: Arc<ConnectionLimit>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
     /// Wakes the calls that wait for a pod, and the streams that a drain may end.

@@ -12,7 +12,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use quorate_router_core::config::Limits;
-use quorate_router_core::room::Slot;
+use quorate_router_core::connection_limit::ConnectionGuard;
 use quorate_router_core::socket;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -46,11 +46,11 @@ pub async fn serve(
     route: Arc<Route>,
     protocol: Protocol,
     stream: TcpStream,
-    slot: Option<Slot>,
+    slot: Option<ConnectionGuard>,
     limits: Limits,
     stopping: CancellationToken,
 ) {
-    if socket::tune_door(&stream)
+    if socket::tune_proxy(&stream)
         .and_then(|()| socket::tune_link(&stream, STALL_TIMEOUT))
         .is_err()
     {

@@ -233,7 +233,7 @@ impl Connection {
 
 pub(crate) async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = timeout(DIAL_TIMEOUT, TcpStream::connect(address)).await??;
-    socket::tune_door(&stream)?;
+    socket::tune_proxy(&stream)?;
     Ok(stream)
 }
 

@@ -15,7 +15,7 @@ use quorate_dns::Freshness;
 use quorate_model::mariadb::Endpoint;
 use quorate_model::{ClusterId, Epoch, RouterId};
 use quorate_router_core::config::Live;
-use quorate_router_core::metrics::DoorFailure;
+use quorate_router_core::metrics::ProxyFailure;
 use quorate_router_core::route::{Access, Route, why_refused};
 use quorate_router_core::socket;
 use rustix::net::{RecvFlags, recv};
@@ -116,12 +116,12 @@ impl DoorError {
     }
 
     /// The cause for the metrics.
-    pub(crate) const fn kind(&self) -> DoorFailure {
+    pub(crate) const fn kind(&self) -> ProxyFailure {
         match self {
-            Self::Connect(_) => DoorFailure::Connect,
-            Self::Name(_) | Self::Tls(_) | Self::Talk(_) => DoorFailure::Talk,
-            Self::Refused { .. } | Self::OtherEpoch(_) => DoorFailure::Refused,
-            Self::TooSlow(_) => DoorFailure::Timeout,
+            Self::Connect(_) => ProxyFailure::Connect,
+            Self::Name(_) | Self::Tls(_) | Self::Talk(_) => ProxyFailure::Handshake,
+            Self::Refused { .. } | Self::OtherEpoch(_) => ProxyFailure::Refused,
+            Self::TooSlow(_) => ProxyFailure::Timeout,
         }
     }
 }
@@ -223,7 +223,7 @@ impl Visitor {
         let stream = quorate_dns::connect(&door.door, Freshness::LastGood)
             .await
             .map_err(DoorError::Connect)?;
-        socket::tune_door(&stream).map_err(DoorError::Connect)?;
+        socket::tune_proxy(&stream).map_err(DoorError::Connect)?;
         let handshake = Box::pin(TlsConnector::from(self.tls.clone()).connect(name, stream));
         let mut stream = Box::new(handshake.await.map_err(DoorError::Tls)?);
         let searches = matches!(errand, Errand::Search);

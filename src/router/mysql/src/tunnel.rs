@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_router_core::balance::{Balance, Share};
+use quorate_router_core::balance::{Balance, NodeConnectionGuard};
 use quorate_router_core::client_tls::ClientTls;
 use quorate_router_core::config::{Live, ProxyProtocol, ReadPrimary};
-use quorate_router_core::connections::{Connections, Seat};
+use quorate_router_core::connections::{Connections, EpochGuard};
 use quorate_router_core::hold::{Hold, Ticket};
-use quorate_router_core::listener::{Port, Slot};
+use quorate_router_core::listener::{ConnectionGuard, Port};
 use quorate_router_core::metrics::{Metrics, Refused};
 use quorate_router_core::route::{Access, Route, seconds};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -85,8 +85,8 @@ pub struct Tunnel {
 /// An admitted server connection, with the guards that count it.
 struct Passage {
     server: DoorStream,
-    _share: Share,
-    seat: Seat,
+    _share: NodeConnectionGuard,
+    seat: EpochGuard,
 }
 
 /// Why a client is refused.
@@ -103,7 +103,7 @@ pub fn dials() -> Semaphore {
 
 impl Tunnel {
     /// Serves one client until its connection is closed.
-    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<Slot>) {
+    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }
@@ -226,7 +226,7 @@ impl Tunnel {
             };
             drop(share);
             self.balance.failed(&target.node, self.clock.now());
-            self.metrics.door_failed(failure.kind());
+            self.metrics.proxy_failed(failure.kind());
             tracing::debug!(node = %target.node, %epoch, %failure, "cannot connect through the agent");
             *trouble = Some(format!("agent {} of {} {failure}", target.door, target.node));
             if routes.has_changed().unwrap_or(true) {

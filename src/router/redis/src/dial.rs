@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use quorate_dns::Freshness;
 use quorate_redis::Tls;
-use quorate_router_core::socket::{tune_door, tune_link};
+use quorate_router_core::socket::{tune_link, tune_proxy};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
@@ -104,7 +104,7 @@ impl Alone {
         let opening = async {
             let connected = timeout(DIAL_MAX, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
             let stream = connected.map_err(|_| silent())??;
-            tune_door(&stream)?;
+            tune_proxy(&stream)?;
             tune_link(&stream, UNHEARD_MAX)?;
             let stream = match tls {
                 Some(tls) => Socket::encrypted(tls.connect(&node.address, stream).await?),

@@ -45,7 +45,7 @@ use quorate_api::clock::Clock;
 use quorate_model::redis::PublishedMaps;
 use quorate_router_core::client_tls::ClientTls;
 use quorate_router_core::config::{LiveRedis, RedisSide};
-use quorate_router_core::listener::Slot;
+use quorate_router_core::listener::ConnectionGuard;
 use quorate_router_core::{Config, Error};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -138,7 +138,7 @@ impl Redis {
     }
 
     /// Serves one client until it leaves.
-    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<Slot>, manner: Manner) {
+    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>, manner: Manner) {
         if client.set_nodelay(true).is_err() {
             return;
         }

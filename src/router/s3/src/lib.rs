@@ -57,7 +57,7 @@ use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::Tls;
 use quorate_router_core::config::{S3Side, S3Verify};
-use quorate_router_core::listener::Slot;
+use quorate_router_core::listener::ConnectionGuard;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -153,7 +153,7 @@ impl S3 {
     }
 
     /// Serves one client until it leaves.
-    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<Slot>) {
+    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }

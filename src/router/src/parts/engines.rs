@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_router_core::config::{LiveRedis, S3Side};
-use quorate_router_core::room::Room;
+use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_inference::Protocol;
 use quorate_router_redis::metrics::RedisMetrics;
 use quorate_router_redis::{Files, Redis, manners};
@@ -56,7 +56,7 @@ impl Parts {
         files: Files,
         sockets: RedisSockets,
         metrics: Arc<RedisMetrics>,
-        room: &Arc<Room>,
+        room: &Arc<ConnectionLimit>,
     ) {
         let redis = Redis::start(
             side.clone(),
@@ -78,7 +78,7 @@ impl Parts {
         }
     }
 
-    fn serve_s3(&self, side: &S3Side, socket: TcpListener, metrics: Arc<S3Metrics>, room: &Arc<Room>) {
+    fn serve_s3(&self, side: &S3Side, socket: TcpListener, metrics: Arc<S3Metrics>, room: &Arc<ConnectionLimit>) {
         let opened = side.cache.as_ref().map(|cache| Cache::open(cache, &self.tasks));
         let cache = opened.transpose().unwrap_or_else(|error| {
             tracing::error!(%error, "`s3.cache.dir` cannot be used: the object cache is disabled");

@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccount {
     /// Its name.
-    #[serde(default = "usual_user")]
+    #[serde(default = "default_user")]
     pub user: String,
     /// File with its password on one line: the agents' secret `router`. Read at each login.
     pub password_file: PathBuf,
     /// How often the servers' accounts are read when no login needs it sooner.
-    #[serde(default = "usual_refresh_ms")]
+    #[serde(default = "default_refresh_ms")]
     #[schemars(range(min = 500))]
     pub refresh_ms: u64,
 }
@@ -68,22 +68,22 @@ pub struct Network {
     bits: u32,
 }
 
-fn usual_user() -> String {
+fn default_user() -> String {
     "quorate_router".to_owned()
 }
 
-const fn usual_refresh_ms() -> u64 {
+const fn default_refresh_ms() -> u64 {
     10_000
 }
 
 impl ServiceAccount {
     /// The default account, with its password in `password_file`.
     #[must_use]
-    pub fn usual(password_file: PathBuf) -> Self {
+    pub fn with_defaults(password_file: PathBuf) -> Self {
         Self {
-            user: usual_user(),
+            user: default_user(),
             password_file,
-            refresh_ms: usual_refresh_ms(),
+            refresh_ms: default_refresh_ms(),
         }
     }
 
@@ -93,7 +93,7 @@ impl ServiceAccount {
     }
 
     /// The first invalid field, and its problem.
-    pub fn wrong(&self) -> Option<(&'static str, String)> {
+    pub fn invalid_field(&self) -> Option<(&'static str, String)> {
         if self.user.is_empty() {
             return Some((
                 "service.user",
@@ -121,12 +121,12 @@ impl Network {
     pub fn contains(self, address: IpAddr) -> bool {
         match (self.address, address.to_canonical()) {
             (IpAddr::V4(own), IpAddr::V4(other)) => {
-                let unlike = u32::from(own) ^ u32::from(other);
-                unlike.leading_zeros() >= self.bits
+                let differing_bits = u32::from(own) ^ u32::from(other);
+                differing_bits.leading_zeros() >= self.bits
             }
             (IpAddr::V6(own), IpAddr::V6(other)) => {
-                let unlike = u128::from(own) ^ u128::from(other);
-                unlike.leading_zeros() >= self.bits
+                let differing_bits = u128::from(own) ^ u128::from(other);
+                differing_bits.leading_zeros() >= self.bits
             }
             (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => false,
         }

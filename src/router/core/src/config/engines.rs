@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Config, RedisSide};
 
 /// A field's path and its problem.
-type Mistake = (String, String);
+type InvalidField = (String, String);
 
 impl Config {
     /// Maximum number of entries under each of `redis` and `s3`. A takeover passes all listening sockets in one
@@ -28,7 +28,7 @@ impl Config {
         self.mariadb || !self.redis.is_empty() || !self.s3.is_empty()
     }
 
-    pub(super) fn engine_mistake(&self) -> Option<Mistake> {
+    pub(super) fn invalid_engine_field(&self) -> Option<InvalidField> {
         if !self.serves_data() && self.inference.is_none() {
             let problem = "is false, so this router would serve nothing; add `redis`, `s3` or `inference`";
             return Some(("mariadb".to_owned(), problem.to_owned()));
@@ -42,20 +42,26 @@ impl Config {
                 return Some((key.to_owned(), problem));
             }
         }
-        let redis = self.redis.with_paths("redis").map(|(path, side)| (path, side.wrong()));
-        let s3 = self.s3.with_paths("s3").map(|(path, side)| (path, side.wrong()));
-        let in_entry = redis.chain(s3).find_map(|(path, mistake)| {
-            let (field, problem) = mistake?;
+        let redis = self
+            .redis
+            .with_paths("redis")
+            .map(|(path, side)| (path, side.invalid_field()));
+        let s3 = self
+            .s3
+            .with_paths("s3")
+            .map(|(path, side)| (path, side.invalid_field()));
+        let in_entry = redis.chain(s3).find_map(|(path, invalid_field)| {
+            let (field, problem) = invalid_field?;
             let (_, key) = field.split_once('.').unwrap_or(("", field));
             Some((format!("{path}.{key}"), problem))
         });
         in_entry
-            .or_else(|| self.inference.as_ref()?.mistake())
+            .or_else(|| self.inference.as_ref()?.invalid_field())
             .or_else(|| self.shared_address())
             .or_else(|| self.shared_cache())
     }
 
-    fn shared_address(&self) -> Option<Mistake> {
+    fn shared_address(&self) -> Option<InvalidField> {
         let mut all = vec![("listen.admin".to_owned(), self.listen.admin)];
         if self.mariadb {
             let mysql = [
@@ -88,7 +94,7 @@ impl Config {
     }
 
     /// Cached objects are keyed by bucket and name only, so a shared directory would serve one cluster's objects as another's.
-    fn shared_cache(&self) -> Option<Mistake> {
+    fn shared_cache(&self) -> Option<InvalidField> {
         let mut seen = BTreeMap::new();
         self.s3.with_paths("s3").find_map(|(path, side)| {
             let dir = &side.cache.as_ref()?.dir;
@@ -140,7 +146,7 @@ mod tests {
             ("s3", s3("127.0.0.1:3306"), "s3.listen"),
             ("s3", json!([s3("127.0.0.1:1"), s3("127.0.0.1:2")]), "s3[1].cache.dir"),
         ] {
-            assert_eq!(with(key, value).engine_mistake().unwrap().0, field);
+            assert_eq!(with(key, value).invalid_engine_field().unwrap().0, field);
         }
     }
 

@@ -108,7 +108,7 @@ impl Reads {
     }
 
     /// The first invalid field, and its problem.
-    pub fn wrong(&self) -> Option<(&'static str, String)> {
+    pub fn invalid_field(&self) -> Option<(&'static str, String)> {
         if !(1..=3_600_000).contains(&self.max_lag_ms) {
             let problem = format!("is {}; it must be 1 to 3600000", self.max_lag_ms);
             return Some(("reads.max_lag_ms", problem));
@@ -182,7 +182,7 @@ impl Pooling {
     }
 
     /// The first invalid field, and its problem.
-    pub fn wrong(&self) -> Option<(&'static str, String)> {
+    pub fn invalid_field(&self) -> Option<(&'static str, String)> {
         if !(1..=100_000).contains(&self.max_backends) {
             let problem = format!("is {}; it must be 1 to 100000", self.max_backends);
             return Some(("pool.max_backends", problem));

@@ -75,7 +75,7 @@ impl InferenceSide {
     }
 
     /// The first invalid field, and its problem.
-    pub fn mistake(&self) -> Option<(String, String)> {
+    pub fn invalid_field(&self) -> Option<(String, String)> {
         let (field, problem) = if self.servers.is_empty() {
             (
                 "servers".to_owned(),
@@ -93,14 +93,14 @@ impl InferenceSide {
             )
         } else {
             let mut servers = self.servers.iter().enumerate();
-            servers.find_map(|(index, server)| Some((format!("servers[{index}]"), server.mistake()?)))?
+            servers.find_map(|(index, server)| Some((format!("servers[{index}]"), server.invalid_field()?)))?
         };
         Some((format!("inference.{field}"), problem))
     }
 }
 
 impl InferenceServer {
-    fn mistake(&self) -> Option<String> {
+    fn invalid_field(&self) -> Option<String> {
         let is_name = self
             .host
             .bytes()

@@ -26,7 +26,7 @@ pub struct RedisSide {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// Listener for persistent data: during a failover, commands wait for the new master.
-    #[serde(default = "usual_listen")]
+    #[serde(default = "default_listen")]
     pub listen: SocketAddr,
     /// When a write at `listen` is acknowledged. It does not apply to `cache`.
     #[serde(default, skip_serializing_if = "Durability::is_default")]
@@ -44,10 +44,10 @@ pub struct RedisSide {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<RedisTls>,
     /// Longest wait of a command for a master. With `durability: replicated`, also for an eligible replica and for its confirmation.
-    #[serde(default = "usual_wait_ms")]
+    #[serde(default = "default_wait_ms")]
     pub wait_ms: u64,
     /// Timeout after which a command at `cache` returns a miss.
-    #[serde(default = "usual_cache_wait_ms")]
+    #[serde(default = "default_cache_wait_ms")]
     #[schemars(range(min = 1))]
     pub cache_wait_ms: u64,
     /// TTL in seconds for keys that are created through `cache` without one; 0: none.
@@ -115,22 +115,22 @@ impl ReplicaReads {
     }
 }
 
-const fn usual_listen() -> SocketAddr {
+const fn default_listen() -> SocketAddr {
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 6379)
 }
 
-const fn usual_wait_ms() -> u64 {
+const fn default_wait_ms() -> u64 {
     3000
 }
 
-const fn usual_cache_wait_ms() -> u64 {
+const fn default_cache_wait_ms() -> u64 {
     50
 }
 
 impl RedisSide {
     /// The default settings for these nodes.
     #[must_use]
-    pub const fn usual(nodes: Vec<String>, listen: SocketAddr) -> Self {
+    pub const fn with_defaults(nodes: Vec<String>, listen: SocketAddr) -> Self {
         Self {
             nodes,
             cluster: None,
@@ -140,8 +140,8 @@ impl RedisSide {
             user: None,
             password_file: None,
             tls: None,
-            wait_ms: usual_wait_ms(),
-            cache_wait_ms: usual_cache_wait_ms(),
+            wait_ms: default_wait_ms(),
+            cache_wait_ms: default_cache_wait_ms(),
             cache_keep_s: 0,
             client_buffer_mib: None,
             total_buffer_mib: None,
@@ -181,15 +181,15 @@ impl RedisSide {
     }
 
     /// The first invalid field, and its problem.
-    pub fn wrong(&self) -> Option<(&'static str, String)> {
+    pub fn invalid_field(&self) -> Option<(&'static str, String)> {
         if self.nodes.is_empty() {
             return Some(("redis.nodes", "is empty; name `host:port` of some nodes".to_owned()));
         }
-        let names_place = |node: &&String| {
+        let is_host_port = |node: &&String| {
             let (host, port) = node.rsplit_once(':').unwrap_or_default();
             !host.is_empty() && port.parse::<u16>().is_ok()
         };
-        if let Some(node) = self.nodes.iter().find(|node| !names_place(node)) {
+        if let Some(node) = self.nodes.iter().find(|node| !is_host_port(node)) {
             return Some(("redis.nodes", format!("has `{node}`, which is not `host:port`")));
         }
         if self.cache == Some(self.listen) && self.listen.port() != 0 {
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn default_buffer_limits_follow_the_memory_limit() {
-        let mut side = RedisSide::usual(Vec::new(), usual_listen());
+        let mut side = RedisSide::with_defaults(Vec::new(), default_listen());
         let limits = [0, 256, 65_536].map(|mib| side.buffer_limits_for(mib));
         assert_eq!(limits, [(48, 64), (96, 128), (1536, 2048)]);
         side.client_buffer_mib = Some(200);
@@ -237,24 +237,24 @@ mod tests {
     fn what_cannot_work_is_named() {
         let side = |nodes: &[&str]| {
             let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-            RedisSide::usual(nodes, usual_listen())
+            RedisSide::with_defaults(nodes, default_listen())
         };
-        assert_eq!(side(&["db1:6379"]).wrong(), None);
-        assert_eq!(side(&[]).wrong().unwrap().0, "redis.nodes");
-        assert_eq!(side(&["db1"]).wrong().unwrap().0, "redis.nodes");
+        assert_eq!(side(&["db1:6379"]).invalid_field(), None);
+        assert_eq!(side(&[]).invalid_field().unwrap().0, "redis.nodes");
+        assert_eq!(side(&["db1"]).invalid_field().unwrap().0, "redis.nodes");
         for client_buffer_mib in [Some(0), Some(129)] {
             let side = RedisSide {
                 client_buffer_mib,
                 total_buffer_mib: Some(128),
                 ..side(&["db1:6379"])
             };
-            assert_eq!(side.wrong().unwrap().0, "redis.client_buffer_mib");
+            assert_eq!(side.invalid_field().unwrap().0, "redis.client_buffer_mib");
         }
         let mut hasty = side(&["db1:6379"]);
         (hasty.durability, hasty.wait_ms) = (Durability::Replicated, 0);
-        assert_eq!(hasty.wrong().unwrap().0, "redis.wait_ms");
+        assert_eq!(hasty.invalid_field().unwrap().0, "redis.wait_ms");
         let mut twice = side(&["db1:6379"]);
         twice.cache = Some(twice.listen);
-        assert_eq!(twice.wrong().unwrap().0, "redis.cache");
+        assert_eq!(twice.invalid_field().unwrap().0, "redis.cache");
     }
 }

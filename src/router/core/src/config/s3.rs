@@ -29,16 +29,16 @@ pub struct S3Side {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gateways_tls: bool,
     /// Listener for applications. The `Host` header is forwarded unchanged, because signatures cover it.
-    #[serde(default = "usual_listen")]
+    #[serde(default = "default_listen")]
     pub listen: SocketAddr,
     /// How long a request waits for a working gateway.
-    #[serde(default = "usual_wait_ms")]
+    #[serde(default = "default_wait_ms")]
     pub wait_ms: u64,
     /// Directory in which uploads are spooled for retries; the system's temporary directory unless set.
     #[serde(default)]
     pub spool_dir: Option<PathBuf>,
     /// Maximum spool size in MiB. Further uploads are forwarded, but cannot be retried.
-    #[serde(default = "usual_spool_mb")]
+    #[serde(default = "default_spool_mb")]
     pub spool_mb: u64,
     /// Local object cache, for outages of the store. None unless set.
     #[serde(default)]
@@ -87,31 +87,31 @@ pub struct S3Cache {
     /// Cache directory; it should persist across restarts of the application.
     pub dir: PathBuf,
     /// Maximum cache size in MiB. The least recently used objects are evicted first.
-    #[serde(default = "usual_cache_mb")]
+    #[serde(default = "default_cache_mb")]
     pub size_mb: u64,
 }
 
-const fn usual_listen() -> SocketAddr {
+const fn default_listen() -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8333)
 }
 
 /// Longer than the 30 s for which a 4.18 gateway avoids a failed filer, and shorter than boto3's timeout of 60 s.
-const fn usual_wait_ms() -> u64 {
+const fn default_wait_ms() -> u64 {
     50_000
 }
 
-const fn usual_spool_mb() -> u64 {
+const fn default_spool_mb() -> u64 {
     1024
 }
 
-const fn usual_cache_mb() -> u64 {
+const fn default_cache_mb() -> u64 {
     10_240
 }
 
 impl S3Side {
     /// The default settings for these gateways.
     #[must_use]
-    pub const fn usual(gateways: Vec<String>, listen: SocketAddr) -> Self {
+    pub const fn with_defaults(gateways: Vec<String>, listen: SocketAddr) -> Self {
         Self {
             gateways,
             filers: Vec::new(),
@@ -120,9 +120,9 @@ impl S3Side {
             gateways_tls: false,
             refuse_sse: false,
             listen,
-            wait_ms: usual_wait_ms(),
+            wait_ms: default_wait_ms(),
             spool_dir: None,
-            spool_mb: usual_spool_mb(),
+            spool_mb: default_spool_mb(),
             cache: None,
             verify: S3Verify::Cached,
             allow_unsafe_requests: false,
@@ -140,16 +140,16 @@ impl S3Side {
     }
 
     /// The first invalid field, and its problem.
-    pub fn wrong(&self) -> Option<(&'static str, String)> {
+    pub fn invalid_field(&self) -> Option<(&'static str, String)> {
         if self.gateways.is_empty() {
             return Some(("s3.gateways", "is empty; name `host:port` of every gateway".to_owned()));
         }
-        let names_place = |address: &&String| {
+        let is_host_port = |address: &&String| {
             let (host, port) = address.rsplit_once(':').unwrap_or_default();
             !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok()
         };
         for (field, addresses) in [("s3.gateways", &self.gateways), ("s3.filers", &self.filers)] {
-            if let Some(address) = addresses.iter().find(|address| !names_place(address)) {
+            if let Some(address) = addresses.iter().find(|address| !is_host_port(address)) {
                 return Some((field, format!("has `{address}`, which is not `host:port`")));
             }
         }
@@ -191,22 +191,22 @@ mod tests {
     fn what_cannot_work_is_named() {
         let side = |gateways: &[&str]| {
             let gateways = gateways.iter().map(|it| (*it).to_owned()).collect();
-            S3Side::usual(gateways, usual_listen())
+            S3Side::with_defaults(gateways, default_listen())
         };
-        assert_eq!(side(&["store1:8333"]).wrong(), None);
-        assert_eq!(side(&[]).wrong().unwrap().0, "s3.gateways");
-        assert_eq!(side(&["http://store1:8333"]).wrong().unwrap().0, "s3.gateways");
+        assert_eq!(side(&["store1:8333"]).invalid_field(), None);
+        assert_eq!(side(&[]).invalid_field().unwrap().0, "s3.gateways");
+        assert_eq!(side(&["http://store1:8333"]).invalid_field().unwrap().0, "s3.gateways");
         let mut paired = side(&["store1:8333"]);
         paired.filers_paired = true;
-        assert_eq!(paired.wrong().unwrap().0, "s3.filers");
+        assert_eq!(paired.invalid_field().unwrap().0, "s3.filers");
         let mut open = side(&["store1:8333"]);
         open.cache = Some(S3Cache {
             buckets: vec!["models".to_owned()],
             dir: "/var/cache/s3".into(),
             size_mb: 1,
         });
-        assert_eq!(open.wrong(), None);
+        assert_eq!(open.invalid_field(), None);
         open.listen = "0.0.0.0:8333".parse().unwrap();
-        assert_eq!(open.wrong().unwrap().0, "s3.cache");
+        assert_eq!(open.invalid_field().unwrap().0, "s3.cache");
     }
 }

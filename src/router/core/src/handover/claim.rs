@@ -14,12 +14,12 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::message::{Answer, Drained, Handed, Identity, Named, Take, path_of};
+use super::message::{Drained, Handed, Identity, NamedSocket, OfferReply, Take, path_of};
 use super::pass;
 use crate::route::Route;
 
 /// Timeout for each reply of the old process. Before its last reply it releases its links and the state file.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The drained epoch of a process that has exited, and so has no connections.
 const ALL: Epoch = Epoch(u64::MAX);
 
@@ -27,7 +27,7 @@ const ALL: Epoch = Epoch(u64::MAX);
 #[derive(Debug)]
 pub struct Claimed {
     stream: UnixStream,
-    sockets: Vec<(Named, TcpListener)>,
+    sockets: Vec<(NamedSocket, TcpListener)>,
 }
 
 /// The router that was taken over, which still has clients.
@@ -39,19 +39,19 @@ pub struct Predecessor {
 
 /// Why a takeover failed.
 #[derive(Debug, Error)]
-pub enum NotHanded {
+pub enum HandoverError {
     /// Connecting to the running router or receiving its sockets failed.
     #[error("the request failed")]
-    Ask(#[source] io::Error),
+    Request(#[source] io::Error),
     /// The connection broke.
     #[error("the connection was lost")]
-    Talk(#[source] LinkError),
+    Link(#[source] LinkError),
     /// The running router refused.
     #[error("it refuses: {0}")]
     Refused(String),
     /// The running router did not reply in time.
     #[error("it does not respond")]
-    TooSlow,
+    Timeout,
     /// The number of sockets received differs from the number announced.
     #[error("it sent {sent} sockets, not {named}")]
     Sockets {
@@ -63,30 +63,30 @@ pub enum NotHanded {
 }
 
 /// Requests the running router's listening sockets. Returns `None` if no router is running.
-pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<Claimed>, NotHanded> {
+pub async fn claim(state_file: &Path, identity: &Identity) -> Result<Option<Claimed>, HandoverError> {
     let stream = match UnixStream::connect(path_of(state_file)).await {
         Ok(stream) => stream,
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
             return Ok(None);
         }
-        Err(error) => return Err(NotHanded::Ask(error)),
+        Err(error) => return Err(HandoverError::Request(error)),
     };
-    timeout(ANSWER_MAX, ask(stream, identity))
+    timeout(REPLY_TIMEOUT, request_sockets(stream, identity))
         .await
-        .unwrap_or(Err(NotHanded::TooSlow))
+        .unwrap_or(Err(HandoverError::Timeout))
         .map(Some)
 }
 
-async fn ask(mut stream: UnixStream, identity: &Identity) -> Result<Claimed, NotHanded> {
-    link::send(&mut stream, identity).await.map_err(NotHanded::Talk)?;
-    let names = match link::receive(&mut stream).await.map_err(NotHanded::Talk)? {
-        Answer::Offered(names) => names,
-        Answer::Refused { why } => return Err(NotHanded::Refused(why)),
+async fn request_sockets(mut stream: UnixStream, identity: &Identity) -> Result<Claimed, HandoverError> {
+    link::send(&mut stream, identity).await.map_err(HandoverError::Link)?;
+    let names = match link::receive(&mut stream).await.map_err(HandoverError::Link)? {
+        OfferReply::Offered(names) => names,
+        OfferReply::Refused { why } => return Err(HandoverError::Refused(why)),
     };
-    let sent = pass::receive(&stream).await.map_err(NotHanded::Ask)?;
+    let sent = pass::receive(&stream).await.map_err(HandoverError::Request)?;
     if sent.len() != names.len() {
         let (named, sent) = (names.len(), sent.len());
-        return Err(NotHanded::Sockets { named, sent });
+        return Err(HandoverError::Sockets { named, sent });
     }
     let sockets = names.into_iter().zip(sent.into_iter().map(TcpListener::from));
     Ok(Claimed {
@@ -98,7 +98,7 @@ async fn ask(mut stream: UnixStream, identity: &Identity) -> Result<Claimed, Not
 impl Claimed {
     /// Takes the socket of the setting `name` if it is bound to `wanted`. Port 0 matches any port.
     pub fn socket(&mut self, name: &str, wanted: SocketAddr) -> Option<TcpListener> {
-        let fits = |(named, _): &(Named, TcpListener)| {
+        let fits = |(named, _): &(NamedSocket, TcpListener)| {
             named.name == name
                 && named.address.ip() == wanted.ip()
                 && (wanted.port() == 0 || named.address.port() == wanted.port())
@@ -109,15 +109,17 @@ impl Claimed {
 
     /// Completes the takeover and returns the old router's route table. Once it has replied, the old router accepts no
     /// clients and has no supervisor links. Unclaimed sockets are closed.
-    pub async fn take(self) -> Result<(Option<RouteTable>, Predecessor), NotHanded> {
+    pub async fn take(self) -> Result<(Option<RouteTable>, Predecessor), HandoverError> {
         let Self { mut stream, sockets } = self;
         drop(sockets);
         let taken = async {
             link::send(&mut stream, &Take).await?;
             link::receive::<Handed>(&mut stream).await
         };
-        let handed = timeout(ANSWER_MAX, taken).await;
-        let Handed { table } = handed.map_err(|_| NotHanded::TooSlow)?.map_err(NotHanded::Talk)?;
+        let handed = timeout(REPLY_TIMEOUT, taken).await;
+        let Handed { table } = handed
+            .map_err(|_| HandoverError::Timeout)?
+            .map_err(HandoverError::Link)?;
         let drained = watch::Sender::new(Epoch::ZERO);
         Ok((table, Predecessor { stream, drained }))
     }
@@ -131,10 +133,10 @@ impl Predecessor {
 
     /// Forwards every route table to the old router and tracks its drained epoch until it exits, which closes all its
     /// connections.
-    pub async fn lead(self, mut routes: watch::Receiver<Route>) {
+    pub async fn forward_tables(self, mut routes: watch::Receiver<Route>) {
         let Self { stream, drained } = self;
         let (mut from, mut to) = stream.into_split();
-        let tell = async {
+        let send_tables = async {
             routes.mark_changed();
             while routes.changed().await.is_ok() {
                 let table = routes.borrow_and_update().table().cloned();
@@ -145,19 +147,19 @@ impl Predecessor {
                 }
             }
         };
-        let hear = async {
+        let receive_drained = async {
             while let Ok(Drained { below }) = link::receive(&mut from).await {
                 drained.send_replace(below);
             }
         };
         // Only the receiving side ends the select: a failed send is followed by the end of the incoming stream.
-        let tell = async {
-            tell.await;
+        let send_tables = async {
+            send_tables.await;
             pending::<()>().await;
         };
         tokio::select! {
-            () = hear => {}
-            () = tell => {}
+            () = receive_drained => {}
+            () = send_tables => {}
         }
         drained.send_replace(ALL);
         tracing::info!("the router that was taken over has ended");

@@ -20,14 +20,14 @@ pub struct Identity {
 
 /// The reply to an [`Identity`]. The sockets follow in the listed order, attached to one byte.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Answer {
-    Offered(Vec<Named>),
+pub(super) enum OfferReply {
+    Offered(Vec<NamedSocket>),
     Refused { why: String },
 }
 
 /// A listening socket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Named {
+pub(super) struct NamedSocket {
     /// Its field under `listen`.
     pub(super) name: String,
     pub(super) address: SocketAddr,

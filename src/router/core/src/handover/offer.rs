@@ -16,11 +16,11 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::message::{Answer, Drained, Handed, Identity, Named, Take, path_of};
+use super::message::{Drained, Handed, Identity, NamedSocket, OfferReply, Take, path_of};
 use super::pass;
 
 /// Timeout for a takeover request, including the time in which the new process binds its other addresses.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a failure to accept.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -29,8 +29,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Offer {
     identity: Identity,
     path: PathBuf,
-    door: UnixListener,
-    names: Vec<Named>,
+    listener: UnixListener,
+    names: Vec<NamedSocket>,
     sockets: Vec<OwnedFd>,
 }
 
@@ -46,12 +46,12 @@ impl Offer {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
         }
-        let door = UnixListener::bind(&path)?;
+        let listener = UnixListener::bind(&path)?;
         fs::set_permissions(&path, Permissions::from_mode(0o600))?;
         Ok(Self {
             identity,
             path,
-            door,
+            listener,
             names: Vec::new(),
             sockets: Vec::new(),
         })
@@ -61,22 +61,22 @@ impl Offer {
     pub fn add(&mut self, name: &str, address: std::net::SocketAddr, socket: impl AsFd) -> io::Result<()> {
         self.sockets.push(socket.as_fd().try_clone_to_owned()?);
         let name = name.to_owned();
-        self.names.push(Named { name, address });
+        self.names.push(NamedSocket { name, address });
         Ok(())
     }
 
     /// Waits until a process takes over. Incomplete requests and those with another identity change nothing.
     pub async fn taken(self) -> Successor {
         loop {
-            let asked = match self.door.accept().await {
-                Ok((stream, _)) => timeout(ANSWER_MAX, self.answer(stream)).await,
+            let outcome = match self.listener.accept().await {
+                Ok((stream, _)) => timeout(REQUEST_TIMEOUT, self.answer(stream)).await,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a process that may want to take over");
                     tokio::time::sleep(PAUSE).await;
                     continue;
                 }
             };
-            match asked {
+            match outcome {
                 Ok(Ok(successor)) => return successor,
                 Ok(Err(why)) => tracing::warn!(why, "a process requested a takeover but did not complete it"),
                 Err(_) => tracing::warn!("a process requested a takeover and timed out"),
@@ -87,20 +87,20 @@ impl Offer {
     async fn answer(&self, mut stream: UnixStream) -> Result<Successor, String> {
         let text = |error: &dyn std::error::Error| error.to_string();
         let peer = socket_peercred(&stream).map_err(|error| text(&error))?;
-        let asks: Identity = link::receive(&mut stream).await.map_err(|error| text(&error))?;
+        let requester: Identity = link::receive(&mut stream).await.map_err(|error| text(&error))?;
         let why = if peer.uid != geteuid() && !peer.uid.is_root() {
             Some("it runs as another user".to_owned())
-        } else if asks != self.identity {
-            Some(format!("it is {asks:?}, and this is {:?}", self.identity))
+        } else if requester != self.identity {
+            Some(format!("it is {requester:?}, and this is {:?}", self.identity))
         } else {
             None
         };
         if let Some(why) = why {
-            let refused = Answer::Refused { why: why.clone() };
+            let refused = OfferReply::Refused { why: why.clone() };
             link::send(&mut stream, &refused).await.map_err(|error| text(&error))?;
             return Err(why);
         }
-        let offered = Answer::Offered(self.names.clone());
+        let offered = OfferReply::Offered(self.names.clone());
         link::send(&mut stream, &offered).await.map_err(|error| text(&error))?;
         pass::send(&stream, &self.sockets).await.map_err(|error| text(&error))?;
         let Take = link::receive(&mut stream).await.map_err(|error| text(&error))?;
@@ -123,7 +123,11 @@ impl Successor {
 }
 
 /// Follows the successor's route tables and reports the drained epoch to it, until either process exits.
-pub async fn obey(successor: Successor, tables: mpsc::Sender<RouteTable>, mut drained: watch::Receiver<Epoch>) {
+pub async fn follow_successor(
+    successor: Successor,
+    tables: mpsc::Sender<RouteTable>,
+    mut drained: watch::Receiver<Epoch>,
+) {
     let (mut from, mut to) = successor.0.into_split();
     let follow = async {
         while let Ok(table) = link::receive::<RouteTable>(&mut from).await {
@@ -132,7 +136,7 @@ pub async fn obey(successor: Successor, tables: mpsc::Sender<RouteTable>, mut dr
             }
         }
     };
-    let tell = async {
+    let send_drained = async {
         drained.mark_changed();
         while drained.changed().await.is_ok() {
             let below = *drained.borrow_and_update();
@@ -143,6 +147,6 @@ pub async fn obey(successor: Successor, tables: mpsc::Sender<RouteTable>, mut dr
     };
     tokio::select! {
         () = follow => {}
-        () = tell => {}
+        () = send_drained => {}
     }
 }

@@ -190,7 +190,7 @@ impl Connector {
             }
             Err(error) => {
                 if let ConnectError::Door { source, .. } = &error {
-                    self.metrics.door_failed(source.kind());
+                    self.metrics.proxy_failed(source.kind());
                 }
                 match &error {
                     ConnectError::Crowded(_) => permit.crowded(),

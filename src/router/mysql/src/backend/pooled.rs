@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quorate_model::NodeId;
-use quorate_router_core::connections::Seat;
+use quorate_router_core::connections::EpochGuard;
 use quorate_router_core::route::Access;
 
 use super::connection::Connection;
@@ -34,7 +34,7 @@ pub(crate) struct Backend {
     /// None while it is in the pool.
     place: Option<Place<PoolKey, Self>>,
     /// Dropped last, because the epoch counts as drained only once the stream is closed.
-    _seat: Seat,
+    _seat: EpochGuard,
 }
 
 /// Counts the connections that sessions keep without a pin.
@@ -70,7 +70,7 @@ impl Backend {
     /// A connection that has just logged in.
     pub(super) fn new(
         stream: DoorStream,
-        seat: Seat,
+        seat: EpochGuard,
         place: Place<PoolKey, Self>,
         key: PoolKey,
         server: Arc<Server>,

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use quorate_router_core::config::ProxyProtocol;
-use quorate_router_core::listener::Slot;
+use quorate_router_core::listener::ConnectionGuard;
 use quorate_router_core::metrics::Refused;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
@@ -20,7 +20,7 @@ use crate::tunnel::linger;
 
 impl Split {
     /// Serves one client until it disconnects.
-    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<Slot>) {
+    pub async fn serve(self: Arc<Self>, mut client: TcpStream, slot: Option<ConnectionGuard>) {
         if client.set_nodelay(true).is_err() {
             return;
         }

@@ -9,7 +9,7 @@ use quorate_api::clock::Clock;
 use quorate_router_core::Config;
 use quorate_router_core::hold::Hold;
 use quorate_router_core::metrics::Metrics;
-use quorate_router_core::route::{Access, Route, why_not_passed};
+use quorate_router_core::route::{Access, Route, why_unreachable};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -108,7 +108,7 @@ impl Split {
         let (Some(node), epoch) = (view.primary.as_ref().map(|it| it.node()), view.epoch) else {
             return problem.unwrap_or_else(|| self.why_closed());
         };
-        match (why_not_passed([&visitor.dials, &visitor.closed], node), problem) {
+        match (why_unreachable([&visitor.dials, &visitor.closed], node), problem) {
             (Some(why), _) => {
                 format!("{node} is the primary of epoch {epoch}, but this router cannot connect to it at {why}")
             }

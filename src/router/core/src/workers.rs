@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 /// All worker threads. Dropping the pool stops them.
 #[derive(Debug)]
-pub struct Plane {
+pub struct WorkerPool {
     threads: Vec<Thread>,
     stop: CancellationToken,
 }
@@ -23,17 +23,17 @@ pub struct Plane {
 struct Thread {
     handle: Handle,
     sessions: Arc<AtomicUsize>,
-    joined: JoinHandle<()>,
+    join_handle: JoinHandle<()>,
 }
 
 /// Counts a session on one worker thread until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Berth {
+pub(crate) struct WorkerSlot {
     handle: Handle,
     sessions: Arc<AtomicUsize>,
 }
 
-impl Plane {
+impl WorkerPool {
     /// Starts `threads` threads, at least one.
     pub fn start(threads: usize) -> io::Result<Self> {
         let stop = CancellationToken::new();
@@ -44,13 +44,13 @@ impl Plane {
     }
 
     /// Assigns a session to the thread with the fewest. Returns `None` if there is no thread.
-    pub(crate) fn berth(&self) -> Option<Berth> {
+    pub(crate) fn assign(&self) -> Option<WorkerSlot> {
         let thread = self
             .threads
             .iter()
             .min_by_key(|thread| thread.sessions.load(Ordering::Relaxed))?;
         thread.sessions.fetch_add(1, Ordering::Relaxed);
-        Some(Berth {
+        Some(WorkerSlot {
             handle: thread.handle.clone(),
             sessions: thread.sessions.clone(),
         })
@@ -63,14 +63,14 @@ impl Plane {
         let joining = tokio::task::spawn_blocking(|| {
             for thread in threads {
                 // A panic has already been reported by its thread.
-                let _ = thread.joined.join();
+                let _ = thread.join_handle.join();
             }
         });
         let _ = joining.await;
     }
 }
 
-impl Drop for Plane {
+impl Drop for WorkerPool {
     fn drop(&mut self) {
         self.stop.cancel();
     }
@@ -80,25 +80,25 @@ impl Thread {
     fn start(nth: usize, stop: CancellationToken) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
-        let joined = std::thread::Builder::new()
+        let join_handle = std::thread::Builder::new()
             .name(format!("data-{nth}"))
             .spawn(move || runtime.block_on(stop.cancelled()))?;
         Ok(Self {
             handle,
             sessions: Arc::default(),
-            joined,
+            join_handle,
         })
     }
 }
 
-impl Berth {
+impl WorkerSlot {
     /// The runtime to serve the session on.
     pub(crate) const fn handle(&self) -> &Handle {
         &self.handle
     }
 }
 
-impl Drop for Berth {
+impl Drop for WorkerSlot {
     fn drop(&mut self) {
         self.sessions.fetch_sub(1, Ordering::Relaxed);
     }
@@ -110,13 +110,13 @@ mod tests {
 
     #[tokio::test]
     async fn sessions_go_where_the_fewest_are() {
-        let plane = Plane::start(2).unwrap();
-        let first = plane.berth().unwrap();
-        let second = plane.berth().unwrap();
+        let plane = WorkerPool::start(2).unwrap();
+        let first = plane.assign().unwrap();
+        let second = plane.assign().unwrap();
         assert_ne!(first.handle().id(), second.handle().id());
         let freed = second.handle().id();
         drop(second);
-        assert_eq!(plane.berth().unwrap().handle().id(), freed);
+        assert_eq!(plane.assign().unwrap().handle().id(), freed);
         plane.end().await;
     }
 }

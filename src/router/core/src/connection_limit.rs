@@ -5,18 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Counts the current holders.
 #[derive(Debug, Default)]
-pub struct Room(AtomicUsize);
+pub struct ConnectionLimit(AtomicUsize);
 
 /// Counts towards the limit until it is dropped.
 #[derive(Debug)]
-pub struct Slot(Arc<Room>);
+pub struct ConnectionGuard(Arc<ConnectionLimit>);
 
-impl Room {
+impl ConnectionLimit {
     /// Acquires a guard, unless `max` are already held.
-    pub fn enter(self: &Arc<Self>, max: usize) -> Option<Slot> {
+    pub fn enter(self: &Arc<Self>, max: usize) -> Option<ConnectionGuard> {
         let more = |taken: usize| (taken < max).then(|| taken.saturating_add(1));
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
-        Some(Slot(self.clone()))
+        Some(ConnectionGuard(self.clone()))
     }
 
     /// The number of guards held.
@@ -25,7 +25,7 @@ impl Room {
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -37,7 +37,7 @@ mod tests {
 
     #[test]
     fn places_are_bounded_come_back_and_may_become_fewer() {
-        let room = Arc::new(Room::default());
+        let room = Arc::new(ConnectionLimit::default());
         let both = [room.enter(2), room.enter(2)];
         assert!(both.iter().all(Option::is_some) && room.enter(2).is_none());
         assert!(room.enter(3).is_some());
