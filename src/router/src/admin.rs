@@ -63,7 +63,7 @@ impl Admin {
 
     /// Why logins fail, if so.
     fn why_no_logins(&self) -> Option<String> {
-        Some(self.accounts.as_ref()?.why_unread()?.to_string())
+        Some(self.accounts.as_ref()?.why_unavailable()?.to_string())
     }
 
     /// Answers until `stop`.

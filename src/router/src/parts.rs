@@ -25,17 +25,17 @@ use quorate_router_core::metrics::Metrics;
 use quorate_router_core::route::{Route, Routes};
 use quorate_router_core::state_file::StateFile;
 use quorate_router_core::workers::WorkerPool;
+use quorate_router_mysql::agent_proxy::RouterIdentity;
 use quorate_router_mysql::auth::accounts::Accounts;
 use quorate_router_mysql::auth::proxy_protocol::Proxies;
-use quorate_router_mysql::door::Visitor;
 use quorate_router_mysql::fleet::monitor::Monitor;
 use quorate_router_mysql::fleet::positions::Fleet;
 use quorate_router_mysql::fleet::processlist::SESSION_IDS;
 use quorate_router_mysql::fleet::registry::Registry;
 use quorate_router_mysql::reach::probe_alternatives;
 use quorate_router_mysql::split::Split;
-use quorate_router_mysql::split::start::{Around, ClientFiles, start};
-use quorate_router_mysql::stranded::watch_doors;
+use quorate_router_mysql::split::start::{ClientFiles, Dependencies, start};
+use quorate_router_mysql::stranded::watch_proxies;
 use quorate_router_mysql::tunnel::{Tunnel, dials};
 use rand::Rng as _;
 use tokio::net::TcpListener;
@@ -80,7 +80,7 @@ pub(crate) struct Parts {
     /// The worker threads that serve clients. Everything else runs on the runtime that started the router.
     plane: Arc<WorkerPool>,
     /// Shared by all connections to agents, so that TLS sessions are resumed.
-    visitor: Arc<Visitor>,
+    visitor: Arc<RouterIdentity>,
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
     config: Live,
@@ -124,7 +124,7 @@ impl Parts {
             connections: Connections::new(),
             hold: Arc::new(Hold::new(live.clone())),
             route: routes.subscribe(),
-            visitor: Arc::new(Visitor {
+            visitor: Arc::new(RouterIdentity {
                 cluster: config.cluster.clone(),
                 router: config.router.clone(),
                 tls: tls.client(),
@@ -226,7 +226,7 @@ impl Parts {
         }
         let probing = probe_alternatives(self.visitor.clone(), self.route.clone(), alternatives);
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
-        let watching = watch_doors(self.visitor.clone(), self.route.clone());
+        let watching = watch_proxies(self.visitor.clone(), self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
 
@@ -312,7 +312,7 @@ impl Parts {
             let tunnel = Arc::new(Tunnel {
                 port,
                 access: port.access(),
-                visitor: self.visitor.clone(),
+                identity: self.visitor.clone(),
                 routes: self.route.clone(),
                 connections: self.connections.clone(),
                 balance: balance.clone(),
@@ -390,7 +390,7 @@ impl Parts {
             tracing::warn!("`service` is not set: `listen.rw` goes to the primary, connection by connection");
             return None;
         };
-        let around = Around {
+        let around = Dependencies {
             visitor: &self.visitor,
             routes: &self.route,
             connections: &self.connections,

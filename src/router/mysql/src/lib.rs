@@ -5,9 +5,9 @@
     reason = "these types reach passwords and session data"
 )]
 
+pub mod agent_proxy;
 pub mod auth;
 pub(crate) mod backend;
-pub mod door;
 pub(crate) mod exchange;
 pub mod fleet;
 pub mod reach;

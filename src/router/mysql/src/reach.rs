@@ -16,14 +16,14 @@ use quorate_router_core::route::{Access, Route};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::door::Visitor;
+use super::agent_proxy::RouterIdentity;
 
 /// The pause between rounds. Several fit into the ten seconds that the supervisors wait before a handover.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 /// Publishes the nodes that passed the last two rounds. Runs until it is dropped.
 pub async fn probe_alternatives(
-    visitor: Arc<Visitor>,
+    identity: Arc<RouterIdentity>,
     routes: watch::Receiver<Route>,
     alternatives: watch::Sender<BTreeSet<NodeId>>,
 ) {
@@ -32,15 +32,15 @@ pub async fn probe_alternatives(
         sleep(PROBE_EVERY).await;
         let table = routes.borrow().table().cloned();
         let Some(table) = table else { continue };
-        let reached = round(&visitor, &table).await.unwrap_or_default();
+        let reached = round(&identity, &table).await.unwrap_or_default();
         alternatives.send_replace(&reached & &previous);
         previous = reached;
     }
 }
 
 /// The nodes that accept a new connection, if the primary does not.
-async fn round(visitor: &Visitor, table: &RouteTable) -> Option<BTreeSet<NodeId>> {
-    let unreachable = visitor.dials.unreachable(Clock.now());
+async fn round(identity: &RouterIdentity, table: &RouteTable) -> Option<BTreeSet<NodeId>> {
+    let unreachable = identity.dials.unreachable(Clock.now());
     let primary = table
         .writable
         .as_ref()
@@ -50,16 +50,16 @@ async fn round(visitor: &Visitor, table: &RouteTable) -> Option<BTreeSet<NodeId>
         .iter()
         .chain(&table.standby)
         .filter(|it| it.node != primary.node);
-    let reached = join_all(others.map(|door| probe(visitor, door, table.epoch, Access::Read))).await;
+    let reached = join_all(others.map(|endpoint| probe(identity, endpoint, table.epoch, Access::Read))).await;
     // The primary comes last, so that the end of a general outage does not look like a fault of the primary alone.
-    let still_fails = probe(visitor, primary, table.epoch, Access::Write).await.is_none();
+    let still_fails = probe(identity, primary, table.epoch, Access::Write).await.is_none();
     still_fails.then(|| reached.into_iter().flatten().collect())
 }
 
 /// Probes with a connection that ends at the agent, so that the server counts no aborted login.
-async fn probe(visitor: &Visitor, door: &Endpoint, epoch: Epoch, access: Access) -> Option<NodeId> {
-    match visitor.accounts(door, epoch, access).await {
-        Err(error) if error.shuts_out() => None,
-        _ => Some(door.node.clone()),
+async fn probe(identity: &RouterIdentity, endpoint: &Endpoint, epoch: Epoch, access: Access) -> Option<NodeId> {
+    match identity.accounts(endpoint, epoch, access).await {
+        Err(error) if error.is_persistent() => None,
+        _ => Some(endpoint.node.clone()),
     }
 }

@@ -14,43 +14,45 @@ use quorate_router_core::route::{Access, Route};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::door::{DoorError, Visitor};
+use super::agent_proxy::{AgentProxyError, RouterIdentity};
 
 /// Far longer than a failover takes.
-const ASK_EVERY: Duration = Duration::from_secs(3);
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Probes the known proxies while no primary is open. Runs until the route channel closes.
-pub async fn watch_doors(visitor: Arc<Visitor>, mut routes: watch::Receiver<Route>) {
-    let mut doors = BTreeMap::new();
+pub async fn watch_proxies(identity: Arc<RouterIdentity>, mut routes: watch::Receiver<Route>) {
+    let mut endpoints = BTreeMap::new();
     loop {
         let route = routes.borrow_and_update().clone();
         // A new table shows that the supervisors reach this router again.
-        visitor.refusals.clear();
+        identity.refusals.clear();
         // Collected over all tables, because the last open one may name only the primary that has died.
         let named = route.readable().iter().chain(route.leader());
-        doors.extend(named.map(|door| (door.node.clone(), door.clone())));
-        let asking = doors.values().filter(|_| !route.is_open());
-        let asking: Vec<_> = asking.map(|door| ask(&visitor, door, route.epoch())).collect();
-        let any = !asking.is_empty();
+        endpoints.extend(named.map(|endpoint| (endpoint.node.clone(), endpoint.clone())));
+        let probes = endpoints.values().filter(|_| !route.is_open());
+        let probes: Vec<_> = probes
+            .map(|endpoint| probe(&identity, endpoint, route.epoch()))
+            .collect();
+        let any = !probes.is_empty();
         tokio::select! {
             changed = routes.changed() => if changed.is_err() { return },
-            _never = join_all(asking), if any => {}
+            _never = join_all(probes), if any => {}
         }
     }
 }
 
 /// Probes one proxy. Once it is ahead of the table, it is dialled with an ended epoch. Its agent then reports the
 /// refusals, which also make this router unready, as if its table named a former primary.
-async fn ask(visitor: &Visitor, door: &Endpoint, closed: Epoch) {
+async fn probe(identity: &RouterIdentity, endpoint: &Endpoint, closed: Epoch) {
     let mut epoch = closed;
     loop {
-        sleep(ASK_EVERY).await;
-        let has_gone_on = match visitor.knock(door, epoch, Access::Write).await {
+        sleep(PROBE_INTERVAL).await;
+        let is_ahead = match identity.connect_as_router(endpoint, epoch, Access::Write).await {
             Ok(_) => true,
-            Err(DoorError::Refused { code, .. }) => code.needs_supervisors(),
+            Err(AgentProxyError::Refused { code, .. }) => code.needs_supervisors(),
             Err(_) => false,
         };
-        if has_gone_on {
+        if is_ahead {
             epoch = Epoch(closed.0.saturating_sub(1));
         }
     }

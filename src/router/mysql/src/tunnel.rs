@@ -29,11 +29,11 @@ use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
+use crate::agent_proxy::{ProxyStream, RouterIdentity};
 use crate::auth::accounts::Accounts;
 use crate::auth::pattern::Origin;
-use crate::auth::proxy_protocol::{Proxies, announcement};
+use crate::auth::proxy_protocol::{Proxies, proxy_header};
 use crate::auth::tunnel_tls::{self, Upgrade};
-use crate::door::{DoorStream, Visitor};
 use crate::refusal::{Code, packet};
 use crate::relay::{Closed, relay};
 
@@ -53,7 +53,7 @@ pub struct Tunnel {
     /// Whether its clients may write.
     pub access: Access,
     /// Connects to the agents.
-    pub visitor: Arc<Visitor>,
+    pub identity: Arc<RouterIdentity>,
     /// The current route.
     pub routes: watch::Receiver<Route>,
     /// The open connections, by epoch.
@@ -83,10 +83,10 @@ pub struct Tunnel {
 }
 
 /// An admitted server connection, with the guards that count it.
-struct Passage {
-    server: DoorStream,
+struct ServerConnection {
+    server: ProxyStream,
     _share: NodeConnectionGuard,
-    seat: EpochGuard,
+    epoch_guard: EpochGuard,
 }
 
 /// Why a client is refused.
@@ -110,29 +110,29 @@ impl Tunnel {
         let unknown = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
         let address = client.peer_addr().unwrap_or(unknown);
         let local = client.local_addr().unwrap_or(unknown);
-        let patience = self.config.load().limits.handshake();
+        let handshake_timeout = self.config.load().limits.handshake();
         let origin = match &slot {
             None => Some(address),
-            Some(_) => self.proxies.origin(&mut client, address, patience).await,
+            Some(_) => self.proxies.origin(&mut client, address, handshake_timeout).await,
         };
         let Some(origin) = origin else {
             return;
         };
-        let passage = match &slot {
+        let connection = match &slot {
             None => Err(self.full()),
             Some(_) => tokio::select! {
-                passage = self.admit() => passage,
-                () = left(&client) => return,
+                connection = self.admit() => connection,
+                () = disconnected(&client) => return,
             },
         };
-        match passage {
-            Ok(passage) => {
-                let announcement = self.announcement(origin, local);
-                self.carry(&mut client, passage, &announcement, origin).await;
+        match connection {
+            Ok(connection) => {
+                let proxy_header = self.proxy_header(origin, local);
+                self.forward(&mut client, connection, &proxy_header, origin).await;
             }
             Err(refusal) => {
                 self.metrics.refused(refusal.limit);
-                let text = format!("quorate router {}: {}", self.visitor.router, refusal.text);
+                let text = format!("quorate router {}: {}", self.identity.router, refusal.text);
                 // Errors are ignored, since the client may have left.
                 let _ = client.write_all(&packet(refusal.code, &text)).await;
             }
@@ -142,19 +142,19 @@ impl Tunnel {
     }
 
     /// Holds the client until a server connection is admitted, within `hold_max` and `hold_wait_ms`.
-    async fn admit(&self) -> Result<Passage, Refusal> {
+    async fn admit(&self) -> Result<ServerConnection, Refusal> {
         let Some(ticket) = self.hold.enter() else {
             return Err(Refusal {
                 code: Code::TooManyConnections,
                 limit: Refused::HoldFull,
                 text: format!(
                     "{}; {} connections wait already (`hold_max`)",
-                    self.visitor.why_closed(&self.routes.borrow()),
+                    self.identity.why_closed(&self.routes.borrow()),
                     self.hold.max()
                 ),
             });
         };
-        let mut trouble = None;
+        let mut last_failure = None;
         tokio::select! {
             biased;
             () = self.stopping.cancelled() => Err(Refusal {
@@ -162,26 +162,26 @@ impl Tunnel {
                 limit: Refused::Stopping,
                 text: "this router is being stopped; connect again".to_owned(),
             }),
-            passage = self.seek(&mut trouble) => {
+            connection = self.connect(&mut last_failure) => {
                 self.metrics.hold_seconds.record(ticket.waited().as_secs_f64());
                 self.metrics.opened(self.port);
-                Ok(passage)
+                Ok(connection)
             }
-            () = ticket.expired() => Err(self.expired(&ticket, trouble)),
+            () = ticket.expired() => Err(self.expired(&ticket, last_failure)),
         }
     }
 
-    /// Tries the table's endpoints in rounds until a proxy admits the connection. `trouble` receives the last failure,
+    /// Tries the table's endpoints in rounds until a proxy admits the connection. `last_failure` receives the last failure,
     /// for the error message.
-    async fn seek(&self, trouble: &mut Option<String>) -> Passage {
+    async fn connect(&self, last_failure: &mut Option<String>) -> ServerConnection {
         let mut routes = self.routes.clone();
         let mut pause_ms = RETRY_MS.0;
         loop {
             let route = routes.borrow_and_update().clone();
-            if let Some(passage) = self.round(&route, &mut routes, trouble).await {
-                return passage;
+            if let Some(connection) = self.round(&route, &mut routes, last_failure).await {
+                return connection;
             }
-            let nobody = match self.access {
+            let has_no_target = match self.access {
                 Access::Write => route.leader().is_none(),
                 Access::Read => route.writable().is_none() && route.readable().is_empty(),
             };
@@ -193,7 +193,7 @@ impl Tunnel {
                     }
                     pause_ms = RETRY_MS.0;
                 }
-                () = tokio::time::sleep(Duration::from_millis(pause_ms)), if !nobody => {
+                () = tokio::time::sleep(Duration::from_millis(pause_ms)), if !has_no_target => {
                     pause_ms = (pause_ms * 2).min(RETRY_MS.1);
                 }
             }
@@ -205,8 +205,8 @@ impl Tunnel {
         &self,
         route: &Route,
         routes: &mut watch::Receiver<Route>,
-        trouble: &mut Option<String>,
-    ) -> Option<Passage> {
+        last_failure: &mut Option<String>,
+    ) -> Option<ServerConnection> {
         let epoch = route.epoch();
         let spared = route.writable().filter(|_| self.spares_primary(route));
         for target in self.balance.targets(route, self.access, self.clock.now()) {
@@ -214,13 +214,13 @@ impl Tunnel {
                 continue;
             }
             let _dial = self.dials.acquire().await.ok()?;
-            let seat = self.connections.enter_at(epoch, &target.node)?;
+            let epoch_guard = self.connections.enter_at(epoch, &target.node)?;
             let share = self.balance.take(&target.node);
             let failure = tokio::select! {
                 biased;
-                () = seat.ended() => return None,
-                passed = self.visitor.wait_at(&target, epoch, (self.access, self.announces()), || ()) => match passed {
-                    Ok(server) => return Some(Passage { server, _share: share, seat }),
+                () = epoch_guard.ended() => return None,
+                passed = self.identity.connect_for_client(&target, epoch, (self.access, self.sends_proxy_header()), || ()) => match passed {
+                    Ok(server) => return Some(ServerConnection { server, _share: share, epoch_guard }),
                     Err(failure) => failure,
                 },
             };
@@ -228,7 +228,7 @@ impl Tunnel {
             self.balance.failed(&target.node, self.clock.now());
             self.metrics.proxy_failed(failure.kind());
             tracing::debug!(node = %target.node, %epoch, %failure, "cannot connect through the agent");
-            *trouble = Some(format!("agent {} of {} {failure}", target.door, target.node));
+            *last_failure = Some(format!("agent {} of {} {failure}", target.door, target.node));
             if routes.has_changed().unwrap_or(true) {
                 return None;
             }
@@ -238,16 +238,22 @@ impl Tunnel {
 
     /// Relays until either side closes, the epoch ends or the router stops. The server connection is dropped first and
     /// then its guard, so that an ended epoch drains without waiting for the client.
-    async fn carry(&self, client: &mut TcpStream, passage: Passage, announcement: &[u8], from: SocketAddr) {
-        let Passage {
+    async fn forward(
+        &self,
+        client: &mut TcpStream,
+        connection: ServerConnection,
+        proxy_header: &[u8],
+        from: SocketAddr,
+    ) {
+        let ServerConnection {
             mut server,
             _share,
-            seat,
-        } = passage;
+            epoch_guard,
+        } = connection;
         let mut encrypted: Option<Box<TlsStream<&mut TcpStream>>> = None;
-        let carrying = async {
-            if !announcement.is_empty() {
-                server.write_all(announcement).await?;
+        let forwarding = async {
+            if !proxy_header.is_empty() {
+                server.write_all(proxy_header).await?;
                 server.flush().await?;
             }
             let (up, down) = (&self.metrics.bytes_up, &self.metrics.bytes_down);
@@ -257,7 +263,7 @@ impl Tunnel {
                 let upgrade = Upgrade {
                     tls,
                     accounts: self.accounts.as_ref(),
-                    origin: if announcement.is_empty() {
+                    origin: if proxy_header.is_empty() {
                         Origin::socket()
                     } else {
                         Origin::address(from.ip())
@@ -272,20 +278,20 @@ impl Tunnel {
         };
         let closed = tokio::select! {
             biased;
-            () = seat.ended() => None,
+            () = epoch_guard.ended() => None,
             () = self.stopped.cancelled() => None,
-            closed = carrying => closed.ok(),
+            closed = forwarding => closed.ok(),
         };
         if closed == Some(Closed::Client) {
             // A clean shutdown shows the proxy that the connection did not break. A failure is harmless.
             let goodbye = async { server.shutdown().await.is_ok() };
             tokio::select! {
-                () = seat.ended() => {}
+                () = epoch_guard.ended() => {}
                 _ = timeout(LINGER, goodbye) => {}
             }
         }
         drop(server);
-        drop(seat);
+        drop(epoch_guard);
         if let Some(mut stream) = encrypted {
             // Without close_notify, clients report a TLS error instead of a lost connection.
             let _ = timeout(LINGER, stream.shutdown()).await;
@@ -293,15 +299,15 @@ impl Tunnel {
     }
 
     /// The PROXY header for the server; empty if none is sent.
-    fn announcement(&self, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
-        if self.announces() {
-            return announcement(self.config.load().server.proxy_protocol, from, to);
+    fn proxy_header(&self, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
+        if self.sends_proxy_header() {
+            return proxy_header(self.config.load().server.proxy_protocol, from, to);
         }
         Vec::new()
     }
 
     /// Whether a PROXY header is sent. The `tunnel` port adds nothing to the client's bytes.
-    fn announces(&self) -> bool {
+    fn sends_proxy_header(&self) -> bool {
         self.port != Port::Tunnel && self.config.load().server.proxy_protocol != ProxyProtocol::None
     }
 
@@ -311,16 +317,16 @@ impl Tunnel {
         self.access == Access::Read && never && !route.readable().is_empty()
     }
 
-    fn expired(&self, ticket: &Ticket, trouble: Option<String>) -> Refusal {
+    fn expired(&self, ticket: &Ticket, last_failure: Option<String>) -> Refusal {
         let route = self.routes.borrow();
-        let why = match (route.writable(), trouble) {
-            (_, trouble) if self.spares_primary(&route) => format!(
+        let why = match (route.writable(), last_failure) {
+            (_, last_failure) if self.spares_primary(&route) => format!(
                 "no replica accepts connections ({}), and `reads.primary` is `never`",
-                trouble.unwrap_or_else(|| "none was reached".to_owned())
+                last_failure.unwrap_or_else(|| "none was reached".to_owned())
             ),
-            (Some(primary), Some(trouble)) => {
+            (Some(primary), Some(last_failure)) => {
                 format!(
-                    "{} is the primary of epoch {}, but {trouble}",
+                    "{} is the primary of epoch {}, but {last_failure}",
                     primary.node,
                     route.epoch()
                 )
@@ -330,7 +336,7 @@ impl Tunnel {
                 primary.node,
                 route.epoch()
             ),
-            (None, _) => self.visitor.why_closed(&route),
+            (None, _) => self.identity.why_closed(&route),
         };
         Refusal {
             code: Code::NoServer,
@@ -356,7 +362,7 @@ impl Tunnel {
 
 /// Resolves when the client closes its side before it is greeted. If it sends data first, the data stays unread and the
 /// client is no longer watched.
-async fn left(client: &TcpStream) {
+async fn disconnected(client: &TcpStream) {
     match client.peek(&mut [0]).await {
         Ok(0) | Err(_) => {}
         Ok(_) => pending().await,
@@ -366,7 +372,7 @@ async fn left(client: &TcpStream) {
 /// Closes a client's connection with FIN instead of RST. Closing a socket with unread bytes would reset it, and the
 /// client could lose data that it has not read yet.
 pub(crate) async fn linger(mut client: TcpStream) -> TcpStream {
-    let farewell = async {
+    let draining = async {
         client.shutdown().await?;
         let mut waste = [0; 1024];
         let mut wasted = 0_usize;
@@ -381,6 +387,6 @@ pub(crate) async fn linger(mut client: TcpStream) -> TcpStream {
         }
     };
     // The socket is closed next, whatever the result.
-    let _ = timeout(LINGER, farewell).await;
+    let _ = timeout(LINGER, draining).await;
     client
 }

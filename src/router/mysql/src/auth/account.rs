@@ -36,7 +36,7 @@ const CONNECTION_ADMIN: u64 = 1 << 32;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Method {
     /// `mysql_native_password` with an empty hash: no password.
-    Nothing,
+    NoPassword,
     /// `mysql_native_password`; without a hash only an agent can check it.
     Native(Option<Stage2>),
     /// `ed25519`; without a public key only an agent can check it.
@@ -109,12 +109,12 @@ impl Account {
     }
 }
 
-fn method(plugin: &str, kept: &str) -> Method {
+fn method(plugin: &str, stored: &str) -> Method {
     match plugin {
         // Legacy accounts name no plugin.
-        "" | native::PLUGIN if kept.is_empty() => Method::Nothing,
-        "" | native::PLUGIN => Method::Native(native::parse_stage2(kept)),
-        "ed25519" => Method::Ed25519(ed25519::parse_public_key(kept)),
+        "" | native::PLUGIN if stored.is_empty() => Method::NoPassword,
+        "" | native::PLUGIN => Method::Native(native::parse_stage2(stored)),
+        "ed25519" => Method::Ed25519(ed25519::parse_public_key(stored)),
         other => Method::Other(other.to_owned()),
     }
 }
@@ -131,13 +131,13 @@ mod tests {
     fn every_form_of_the_server_is_read() {
         let hash = r#"{"access":0,"plugin":"mysql_native_password","authentication_string":"*14E65567ABDB5135D0CFD9A70B3032C179A49EE7","password_last_changed":1}"#;
         assert!(matches!(methods(hash)[..], [Method::Native(Some(_))]));
-        assert_eq!(methods(r#"{"access":0}"#), [Method::Nothing]);
+        assert_eq!(methods(r#"{"access":0}"#), [Method::NoPassword]);
         let invalid = r#"{"plugin":"mysql_native_password","authentication_string":"invalid"}"#;
         assert_eq!(methods(invalid), [Method::Native(None)]);
         let both = r#"{"access":1,"plugin":"mysql_native_password","authentication_string":"","auth_or":[{},{"plugin":"unix_socket"}]}"#;
         assert_eq!(
             methods(both),
-            [Method::Nothing, Method::Other("unix_socket".to_owned())]
+            [Method::NoPassword, Method::Other("unix_socket".to_owned())]
         );
         assert_eq!(Account::parse("r", "", br#"{"access":0,"is_role":true}"#), None);
         let tls = Account::parse("u", "%", br#"{"access":0,"ssl_type":1}"#).unwrap();

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::account::Account;
 use super::pattern::Origin;
-use super::withheld::{Verifier, Withheld};
+use super::withheld::{Verifier, VerifierCache};
 use source::Failed;
 pub(crate) use source::Source;
 
@@ -39,7 +39,7 @@ pub(crate) struct Snapshot {
     /// By user, in the server's order; the anonymous ones under the empty name.
     accounts: HashMap<String, Vec<Arc<Account>>>,
     /// The verifiers of accounts listed without hashes, by user and host.
-    withheld: HashMap<(String, String), Arc<Withheld>>,
+    withheld: HashMap<(String, String), Arc<VerifierCache>>,
     begun: Instant,
 }
 
@@ -52,7 +52,7 @@ pub struct Accounts {
 
 /// The task that refreshes the snapshot.
 #[derive(Debug)]
-pub(crate) struct Keeper {
+pub(crate) struct AccountRefresher {
     state: watch::Sender<State>,
     wanted: Arc<Notify>,
 }
@@ -68,54 +68,58 @@ struct Failure {
     begun: Instant,
     why: String,
     /// Whether the failure will persist until an operator intervenes.
-    lasting: bool,
+    persistent: bool,
 }
 
 /// No sufficiently recent snapshot is available.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the servers' accounts cannot be read: {0}")]
-pub struct Unread(String);
+pub struct AccountsUnavailable(String);
 
 /// Creates the handle and its refresh task.
-pub(crate) fn accounts() -> (Accounts, Keeper) {
+pub(crate) fn accounts() -> (Accounts, AccountRefresher) {
     let state = watch::Sender::default();
     let wanted = Arc::new(Notify::new());
     let accounts = Accounts {
         state: state.subscribe(),
         wanted: wanted.clone(),
     };
-    (accounts, Keeper { state, wanted })
+    (accounts, AccountRefresher { state, wanted })
 }
 
 impl Accounts {
     /// The persistent failure that prevents reading the accounts, if any.
-    pub fn why_unread(&self) -> Option<Unread> {
+    pub fn why_unavailable(&self) -> Option<AccountsUnavailable> {
         let state = self.state.borrow();
-        let failure = state.failure.as_ref().filter(|failure| failure.lasting)?;
-        Some(Unread(failure.why.clone()))
+        let failure = state.failure.as_ref().filter(|failure| failure.persistent)?;
+        Some(AccountsUnavailable(failure.why.clone()))
     }
 
-    /// Keeps [`Self::why_unread`] in `fault`, for the supervisors.
+    /// Keeps [`Self::why_unavailable`] in `fault`, for the supervisors.
     pub async fn report_fault(mut self, fault: watch::Sender<Option<String>>) {
         while self.state.changed().await.is_ok() {
-            if self.why_unread().is_some() && fault.borrow().is_none() {
+            if self.why_unavailable().is_some() && fault.borrow().is_none() {
                 sleep(REPORTED_AFTER).await;
             }
-            fault.send_replace(self.why_unread().map(|why| why.to_string()));
+            fault.send_replace(self.why_unavailable().map(|why| why.to_string()));
         }
     }
 
     /// The latest snapshot; waits for the first.
-    pub(crate) async fn any(&self, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+    pub(crate) async fn any(&self, limit: Duration) -> Result<Arc<Snapshot>, AccountsUnavailable> {
         self.begun_after(None, limit).await
     }
 
     /// A snapshot whose reading began after now.
-    pub(crate) async fn fresh(&self, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+    pub(crate) async fn fresh(&self, limit: Duration) -> Result<Arc<Snapshot>, AccountsUnavailable> {
         self.begun_after(Some(Instant::now()), limit).await
     }
 
-    async fn begun_after(&self, moment: Option<Instant>, limit: Duration) -> Result<Arc<Snapshot>, Unread> {
+    async fn begun_after(
+        &self,
+        moment: Option<Instant>,
+        limit: Duration,
+    ) -> Result<Arc<Snapshot>, AccountsUnavailable> {
         let mut state = self.state.clone();
         let good = |state: &State| {
             let snapshot = state.snapshot.as_ref();
@@ -126,21 +130,30 @@ impl Accounts {
         if let Some(snapshot) = good(&state.borrow()) {
             return Ok(snapshot);
         }
-        let asked = moment.unwrap_or_else(Instant::now);
-        let hopeless = |state: &State| state.failure.as_ref().is_some_and(|it| it.lasting && it.begun >= asked);
+        let requested_at = moment.unwrap_or_else(Instant::now);
+        let has_failed_persistently = |state: &State| {
+            state
+                .failure
+                .as_ref()
+                .is_some_and(|it| it.persistent && it.begun >= requested_at)
+        };
         self.wanted.notify_one();
-        let waited = timeout(limit, state.wait_for(|state| good(state).is_some() || hopeless(state))).await;
+        let waited = timeout(
+            limit,
+            state.wait_for(|state| good(state).is_some() || has_failed_persistently(state)),
+        )
+        .await;
         match waited {
-            Ok(Ok(state)) => good(&state).ok_or_else(|| unread(&state)),
-            Ok(Err(_)) => Err(Unread("this router is being stopped".to_owned())),
-            Err(_) => Err(unread(&self.state.borrow())),
+            Ok(Ok(state)) => good(&state).ok_or_else(|| unavailable(&state)),
+            Ok(Err(_)) => Err(AccountsUnavailable("this router is being stopped".to_owned())),
+            Err(_) => Err(unavailable(&self.state.borrow())),
         }
     }
 }
 
-fn unread(state: &State) -> Unread {
+fn unavailable(state: &State) -> AccountsUnavailable {
     let why = state.failure.as_ref().map(|failure| failure.why.clone());
-    Unread(why.unwrap_or_else(|| "no server has answered yet".to_owned()))
+    AccountsUnavailable(why.unwrap_or_else(|| "no server has answered yet".to_owned()))
 }
 
 impl Snapshot {
@@ -169,12 +182,12 @@ impl Snapshot {
         account: &Account,
         proof: &Proof,
         limit: Duration,
-    ) -> Result<Option<Verifier>, Unread> {
+    ) -> Result<Option<Verifier>, AccountsUnavailable> {
         let Some(withheld) = self.withheld.get(&(account.user.clone(), account.host.clone())) else {
             return Ok(None);
         };
         let found = withheld.verifier(account, proof, limit).await;
-        found.map_err(|error| Unread(chain(&error)))
+        found.map_err(|error| AccountsUnavailable(chain(&error)))
     }
 
     /// The account that the server would match.
@@ -190,11 +203,11 @@ impl Snapshot {
     }
 }
 
-impl Keeper {
+impl AccountRefresher {
     /// Reads the accounts periodically and on demand, until `stop`.
     pub(crate) async fn run(self, source: Source, stop: CancellationToken) {
         let mut connection = None;
-        let mut told = None;
+        let mut last_logged = None;
         loop {
             let begun = Instant::now();
             let last = self.state.borrow().snapshot.clone();
@@ -206,7 +219,7 @@ impl Keeper {
                     continue;
                 }
                 outcome = source.read(&mut connection, last.as_deref()) => {
-                    self.publish(outcome, begun, &mut told);
+                    self.publish(outcome, begun, &mut last_logged);
                 }
             }
             tokio::select! {
@@ -233,28 +246,28 @@ impl Keeper {
     }
 
     #[cfg(test)]
-    pub(super) fn tell(&self, snapshot: Snapshot) {
+    pub(super) fn set_snapshot(&self, snapshot: Snapshot) {
         self.publish(Ok(snapshot), Instant::now(), &mut None);
     }
 
-    fn publish(&self, outcome: Result<Snapshot, Failed>, begun: Instant, told: &mut Option<String>) {
+    fn publish(&self, outcome: Result<Snapshot, Failed>, begun: Instant, last_logged: &mut Option<String>) {
         match outcome {
             Ok(snapshot) => {
-                *told = None;
+                *last_logged = None;
                 self.state.send_replace(State {
                     snapshot: Some(Arc::new(snapshot)),
                     failure: None,
                 });
             }
-            Err(Failed { why, lasting }) => {
-                if lasting && told.as_ref() != Some(&why) {
+            Err(Failed { why, persistent }) => {
+                if persistent && last_logged.as_ref() != Some(&why) {
                     tracing::error!(
                         why,
                         "the servers' accounts cannot be read; only passwords known so far are accepted"
                     );
-                    *told = Some(why.clone());
+                    *last_logged = Some(why.clone());
                 }
-                let failure = Failure { begun, why, lasting };
+                let failure = Failure { begun, why, persistent };
                 self.state.send_modify(|state| state.failure = Some(failure));
             }
         }

@@ -13,10 +13,10 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::door::{DoorError, DoorStream, Passed, Visitor};
+use crate::agent_proxy::{Admitted, AgentProxyError, ProxyStream, RouterIdentity};
 
 /// Timeout for one frame of a reply.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between attempts.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// Maximum number of accounts of one server.
@@ -25,21 +25,21 @@ const ACCOUNTS_MAX: usize = 1_000_000;
 /// The agents of the present route table.
 #[derive(Clone)]
 pub(crate) struct Agents {
-    pub(crate) visitor: Arc<Visitor>,
+    pub(crate) identity: Arc<RouterIdentity>,
     pub(crate) routes: watch::Receiver<Route>,
 }
 
 /// Why a request to an agent failed.
 #[derive(Debug, Error)]
-pub(super) enum AskError {
+pub(super) enum AgentRequestError {
     #[error("no primary is open")]
     NoPrimary,
     #[error("the agent {0}")]
-    Door(#[from] DoorError),
+    Proxy(#[from] AgentProxyError),
     #[error("the agent did not answer")]
     Link(#[from] LinkError),
     #[error("the agent did not answer in time")]
-    TooSlow,
+    Timeout,
     #[error("the agent is of an older version, which checks no passwords")]
     Outdated,
     #[error("too many wrong passwords were tried for this account through this router; try again in a moment")]
@@ -64,14 +64,19 @@ impl Agents {
     }
 
     /// The accounts of one server.
-    pub(super) async fn list(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Vec<Listed>, AskError> {
-        let mut stream = self.ask(door, epoch, access, &Question::List).await?;
+    pub(super) async fn list(
+        &self,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<Vec<Listed>, AgentRequestError> {
+        let mut stream = self.request(endpoint, epoch, access, &Question::List).await?;
         let mut all = Vec::new();
         loop {
-            match answer(&mut stream).await? {
+            match receive_reply(&mut stream).await? {
                 Answer::Accounts(some) if all.len() < ACCOUNTS_MAX => all.extend(some),
                 Answer::End => return Ok(all),
-                _ => return Err(AskError::Unexpected),
+                _ => return Err(AgentRequestError::Unexpected),
             }
         }
     }
@@ -84,7 +89,7 @@ impl Agents {
         &self,
         (user, host): (&str, &str),
         proof: &Proof,
-        last: &mut AskError,
+        last: &mut AgentRequestError,
     ) -> Option<(Proven, u64)> {
         let question = Question::Check {
             user: user.to_owned(),
@@ -96,7 +101,7 @@ impl Agents {
                 verdict = self.check_once(&question) => match verdict {
                     Ok(verdict) => return verdict,
                     // The caller then reloads the accounts, which include their hashes under an older agent.
-                    Err(AskError::Outdated) => return None,
+                    Err(AgentRequestError::Outdated) => return None,
                     Err(error) => *last = error,
                 },
                 // The old epoch's agent may never reply.
@@ -108,21 +113,24 @@ impl Agents {
 
     /// Only the primary can reject a proof. If it gives no verdict and is not rate limiting, a replica may accept the
     /// proof.
-    async fn check_once(&self, question: &Question) -> Result<Option<(Proven, u64)>, AskError> {
+    async fn check_once(&self, question: &Question) -> Result<Option<(Proven, u64)>, AgentRequestError> {
         let route = self.routes.borrow().clone();
-        let verdict =
-            async |door, access| match answer(&mut self.ask(door, route.epoch(), access, question).await?).await? {
-                Answer::Right(proven, version) => Ok(Some((proven, version))),
-                Answer::Wrong => Ok(None),
-                _ => Err(AskError::Unexpected),
-            };
-        let of_primary = match route.writable() {
-            Some(door) => verdict(door, Access::Write).await,
-            None => Err(AskError::NoPrimary),
+        let verdict = async |endpoint, access| match receive_reply(
+            &mut self.request(endpoint, route.epoch(), access, question).await?,
+        )
+        .await?
+        {
+            Answer::Right(proven, version) => Ok(Some((proven, version))),
+            Answer::Wrong => Ok(None),
+            _ => Err(AgentRequestError::Unexpected),
         };
-        if !matches!(of_primary, Ok(_) | Err(AskError::Limited)) {
-            for door in route.readable() {
-                if let right @ Ok(Some(_)) = verdict(door, Access::Read).await {
+        let of_primary = match route.writable() {
+            Some(endpoint) => verdict(endpoint, Access::Write).await,
+            None => Err(AgentRequestError::NoPrimary),
+        };
+        if !matches!(of_primary, Ok(_) | Err(AgentRequestError::Limited)) {
+            for endpoint in route.readable() {
+                if let right @ Ok(Some(_)) = verdict(endpoint, Access::Read).await {
                     return right;
                 }
             }
@@ -130,28 +138,28 @@ impl Agents {
         of_primary
     }
 
-    async fn ask(
+    async fn request(
         &self,
-        door: &Endpoint,
+        endpoint: &Endpoint,
         epoch: Epoch,
         access: Access,
         question: &Question,
-    ) -> Result<DoorStream, AskError> {
-        let Passed::ToAgent(mut stream) = self.visitor.accounts(door, epoch, access).await? else {
-            return Err(AskError::Outdated);
+    ) -> Result<ProxyStream, AgentRequestError> {
+        let Admitted::ToAgent(mut stream) = self.identity.accounts(endpoint, epoch, access).await? else {
+            return Err(AgentRequestError::Outdated);
         };
         send(&mut stream, question).await?;
         Ok(stream)
     }
 }
 
-async fn answer(stream: &mut DoorStream) -> Result<Answer, AskError> {
-    match timeout(ANSWER_MAX, receive(stream))
+async fn receive_reply(stream: &mut ProxyStream) -> Result<Answer, AgentRequestError> {
+    match timeout(REPLY_TIMEOUT, receive(stream))
         .await
-        .map_err(|_| AskError::TooSlow)??
+        .map_err(|_| AgentRequestError::Timeout)??
     {
-        Answer::Failed(why) => Err(AskError::Failed(why)),
-        Answer::Limited => Err(AskError::Limited),
+        Answer::Failed(why) => Err(AgentRequestError::Failed(why)),
+        Answer::Limited => Err(AgentRequestError::Limited),
         answer => Ok(answer),
     }
 }

@@ -8,9 +8,9 @@ pub(crate) const COM_CHANGE_USER: u8 = 0x11;
 
 /// The command's fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Change<'a> {
+pub(crate) struct ChangeUser<'a> {
     pub(crate) user: &'a [u8],
-    pub(crate) answer: &'a [u8],
+    pub(crate) auth_response: &'a [u8],
     pub(crate) database: Option<&'a [u8]>,
     /// Old clients omit it.
     pub(crate) collation: Option<u16>,
@@ -19,7 +19,7 @@ pub(crate) struct Change<'a> {
     pub(crate) attributes: &'a [u8],
 }
 
-impl<'a> Change<'a> {
+impl<'a> ChangeUser<'a> {
     /// Reads a packet that begins with the command's byte, on a connection with these capabilities.
     pub(crate) fn parse(packet: &'a [u8], capabilities: u64) -> Option<Self> {
         let mut fields = Fields::new(packet);
@@ -27,7 +27,7 @@ impl<'a> Change<'a> {
             return None;
         }
         let user = fields.nul()?;
-        let answer = if capabilities & SECURE_CONNECTION != 0 {
+        let auth_response = if capabilities & SECURE_CONNECTION != 0 {
             let len = fields.u8()?;
             fields.take(usize::from(len))?
         } else {
@@ -39,7 +39,7 @@ impl<'a> Change<'a> {
         let attributes = (capabilities & CONNECT_ATTRS != 0).then(|| fields.bytes()).flatten();
         Some(Self {
             user,
-            answer,
+            auth_response,
             database: Some(database).filter(|name| !name.is_empty()),
             collation,
             plugin: plugin.filter(|name| !name.is_empty()),
@@ -51,8 +51,8 @@ impl<'a> Change<'a> {
     pub(crate) fn packet(&self, capabilities: u64) -> Vec<u8> {
         let mut packet = vec![COM_CHANGE_USER];
         put_nul(&mut packet, self.user);
-        packet.push(u8::try_from(self.answer.len()).unwrap_or_default());
-        packet.extend_from_slice(self.answer);
+        packet.push(u8::try_from(self.auth_response.len()).unwrap_or_default());
+        packet.extend_from_slice(self.auth_response);
         put_nul(&mut packet, self.database.unwrap_or_default());
         packet.extend_from_slice(&self.collation.unwrap_or_default().to_le_bytes());
         put_nul(&mut packet, self.plugin.unwrap_or_default());
@@ -68,14 +68,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::auth::flags::PHASE;
+    use crate::auth::flags::REQUIRED_FLAGS;
 
-    const CAPABILITIES: u64 = PHASE | CONNECT_ATTRS;
+    const CAPABILITIES: u64 = REQUIRED_FLAGS | CONNECT_ATTRS;
 
-    fn change() -> Change<'static> {
-        Change {
+    fn change() -> ChangeUser<'static> {
+        ChangeUser {
             user: b"app",
-            answer: b"01234567890123456789",
+            auth_response: b"01234567890123456789",
             database: None,
             collation: Some(45),
             plugin: Some(b"mysql_native_password"),
@@ -86,14 +86,14 @@ mod tests {
     #[test]
     fn what_is_written_is_read() {
         assert_eq!(
-            Change::parse(&change().packet(CAPABILITIES), CAPABILITIES),
+            ChangeUser::parse(&change().packet(CAPABILITIES), CAPABILITIES),
             Some(change())
         );
     }
 
     #[test]
     fn short_commands_of_old_clients_are_read() {
-        let read = Change::parse(b"\x11u\0\0db\0", CAPABILITIES).unwrap();
+        let read = ChangeUser::parse(b"\x11u\0\0db\0", CAPABILITIES).unwrap();
         assert_eq!(
             (read.user, read.database, read.collation),
             (&b"u"[..], Some(&b"db"[..]), None)
@@ -103,13 +103,13 @@ mod tests {
     proptest! {
         #[test]
         fn no_packet_panics(mut packet: Vec<u8>, cut in 0_usize..80, at in 0_usize..80, byte: u8) {
-            let _ = Change::parse(&packet, CAPABILITIES);
+            let _ = ChangeUser::parse(&packet, CAPABILITIES);
             packet = change().packet(CAPABILITIES);
             packet.truncate(cut);
             if let Some(to) = packet.get_mut(at) {
                 *to = byte;
             }
-            let _ = (Change::parse(&packet, CAPABILITIES), Change::parse(&packet, 0));
+            let _ = (ChangeUser::parse(&packet, CAPABILITIES), ChangeUser::parse(&packet, 0));
         }
     }
 }

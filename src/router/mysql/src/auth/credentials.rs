@@ -21,11 +21,11 @@ const FILE_MAX: u64 = 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct Credentials {
     path: PathBuf,
-    held: Mutex<Option<Held>>,
+    cached: Mutex<Option<Cached>>,
 }
 
 #[derive(Debug)]
-struct Held {
+struct Cached {
     stamp: Stamp,
     secrets: HashMap<String, Secret>,
 }
@@ -51,7 +51,7 @@ impl Credentials {
     pub(crate) fn open(path: &Path) -> Result<Self, CredentialsError> {
         let credentials = Self {
             path: path.to_owned(),
-            held: Mutex::new(None),
+            cached: Mutex::new(None),
         };
         credentials.find("")?;
         Ok(credentials)
@@ -59,29 +59,29 @@ impl Credentials {
 
     /// A user's password, if the file has one.
     pub(crate) fn find(&self, user: &str) -> Result<Option<Secret>, CredentialsError> {
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = fs::metadata(&self.path).map_err(|error| self.wrong(format!("cannot be read: {error}")))?;
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = fs::metadata(&self.path).map_err(|error| self.error(format!("cannot be read: {error}")))?;
         let stamp = stamp(&found);
-        if held.as_ref().is_none_or(|held| held.stamp != stamp) {
+        if cached.as_ref().is_none_or(|cached| cached.stamp != stamp) {
             let secrets = self.read(&found)?;
-            *held = Some(Held { stamp, secrets });
+            *cached = Some(Cached { stamp, secrets });
         }
-        Ok(held.as_ref().and_then(|held| held.secrets.get(user)).cloned())
+        Ok(cached.as_ref().and_then(|cached| cached.secrets.get(user)).cloned())
     }
 
     fn read(&self, found: &Metadata) -> Result<HashMap<String, Secret>, CredentialsError> {
         if found.mode() & 0o007 != 0 {
-            return Err(self.wrong("is accessible to all users on this machine; chmod o= it".to_owned()));
+            return Err(self.error("is accessible to all users on this machine; chmod o= it".to_owned()));
         }
         if found.len() > FILE_MAX {
-            return Err(self.wrong(format!("is larger than {FILE_MAX} bytes")));
+            return Err(self.error(format!("is larger than {FILE_MAX} bytes")));
         }
-        let text = fs::read(&self.path).map_err(|error| self.wrong(format!("cannot be read: {error}")))?;
+        let text = fs::read(&self.path).map_err(|error| self.error(format!("cannot be read: {error}")))?;
         let text = Zeroizing::new(text);
         // The parser's error message could quote a password.
         let parsed: HashMap<String, String> = serde_json::from_slice(&text).map_err(|error| {
             let at = format!("line {}, column {}", error.line(), error.column());
-            self.wrong(format!("is not JSON of the form {{\"user\": \"password\"}} ({at})"))
+            self.error(format!("is not JSON of the form {{\"user\": \"password\"}} ({at})"))
         })?;
         let secrets = parsed.into_iter().map(|(user, password)| {
             let password = Zeroizing::new(password.into_bytes());
@@ -90,7 +90,7 @@ impl Credentials {
         Ok(secrets.collect())
     }
 
-    fn wrong(&self, why: String) -> CredentialsError {
+    fn error(&self, why: String) -> CredentialsError {
         CredentialsError {
             path: self.path.clone(),
             why,

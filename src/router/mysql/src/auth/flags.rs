@@ -22,7 +22,7 @@ pub(crate) const PLUGIN_AUTH_LENENC: u64 = number(Capabilities::PLUGIN_AUTH_LENE
 pub(crate) const DEPRECATE_EOF: u64 = number(Capabilities::DEPRECATE_EOF);
 
 /// The flags that every connection needs.
-pub(crate) const PHASE: u64 = PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH;
+pub(crate) const REQUIRED_FLAGS: u64 = PROTOCOL_41 | SECURE_CONNECTION | PLUGIN_AUTH;
 
 const fn number(bits: Capabilities) -> u64 {
     (bits.extended() as u64) << 32 | bits.client() as u64

@@ -8,16 +8,16 @@ use quorate_api::login::native::{self, Scramble};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 
-use super::accounts::Unread;
-use super::change::Change;
-use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, PHASE, PLUGIN_AUTH_LENENC, SECURE_CONNECTION, SSL};
-use super::front::Front;
+use super::accounts::AccountsUnavailable;
+use super::change::ChangeUser;
+use super::context::HandshakeContext;
+use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, PLUGIN_AUTH_LENENC, REQUIRED_FLAGS, SECURE_CONNECTION, SSL};
+use super::handshake_budget::{GreetError, HandshakeBudget};
 use super::hello::Hello;
 use super::identify::{Claim, Verdict, identify, scramble};
 use super::login::Login;
 use super::names;
-use super::packet::{PHASE_MAX, PacketError, Packets};
-use super::patience::{GreetError, Patience};
+use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
 use super::peer::Peer;
 use super::response::{self, Response};
 use super::server_error::ServerError;
@@ -27,7 +27,7 @@ use super::stream::ClientStream;
 const AUTOCOMMIT: u16 = 2;
 
 /// The sequence number that a client expects after its handshake response.
-const BEHIND_ANSWER: u8 = 2;
+const SEQUENCE_AFTER_RESPONSE: u8 = 2;
 
 /// An authenticated client that waits for an OK or ERR packet.
 #[derive(Debug)]
@@ -43,20 +43,20 @@ pub(crate) struct Greeted<S> {
 /// Greets and authenticates a client. If `stopping` is cancelled before its handshake response, the client is refused.
 pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     mut stream: S,
-    front: &Front,
+    context: &HandshakeContext,
     peer: &Peer,
     stopping: &CancellationToken,
 ) -> Result<Greeted<S>, GreetError> {
-    let mut patience = Patience::new(front.handshake());
-    let known = stopping.run_until_cancelled(front.accounts.any(front.patience()));
+    let mut handshake_budget = HandshakeBudget::new(context.handshake());
+    let known = stopping.run_until_cancelled(context.accounts.any(context.lookup_timeout()));
     let version = match known.await {
         Some(Ok(snapshot)) => snapshot.version.clone(),
-        Some(Err(unread)) => {
-            farewell(&mut stream, 0, &unavailable(&unread), &mut patience).await;
-            return Err(unread.into());
+        Some(Err(cause)) => {
+            refuse_and_close(&mut stream, 0, &unavailable(&cause), &mut handshake_budget).await;
+            return Err(cause.into());
         }
         None => {
-            farewell(&mut stream, 0, &stops(), &mut patience).await;
+            refuse_and_close(&mut stream, 0, &shutting_down(), &mut handshake_budget).await;
             return Err(GreetError::Stopping);
         }
     };
@@ -64,36 +64,50 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         version,
         connection: peer.connection,
         scramble: scramble(),
-        capabilities: offered(front),
-        collation: front.collation,
+        capabilities: offered(context),
+        collation: context.collation,
         status: AUTOCOMMIT,
         plugin: native::PLUGIN.to_owned(),
     };
     let mut packets = Packets::new(&mut stream, 0);
-    patience.spend(packets.write(&hello.packet())).await?;
-    let Some(answer) = stopping
-        .run_until_cancelled(patience.spend(packets.read(PHASE_MAX)))
+    handshake_budget.spend(packets.write(&hello.packet())).await?;
+    let Some(auth_response) = stopping
+        .run_until_cancelled(handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)))
         .await
     else {
-        farewell(&mut stream, BEHIND_ANSWER, &stops(), &mut patience).await;
+        refuse_and_close(
+            &mut stream,
+            SEQUENCE_AFTER_RESPONSE,
+            &shutting_down(),
+            &mut handshake_budget,
+        )
+        .await;
         return Err(GreetError::Stopping);
     };
-    let mut packet = answer?;
+    let mut packet = auth_response?;
     let mut next = packets.next();
-    let mut stream = match &front.tls {
-        Some(tls) if response::asks_for_tls(&packet) => {
+    let mut stream = match &context.tls {
+        Some(tls) if response::is_tls_request(&packet) => {
             let acceptor = tls.acceptor();
             let accepted = async { acceptor.accept(stream).await.map_err(GreetError::Tls) };
-            let mut stream = ClientStream::Tls(Box::new(patience.spend(accepted).await?));
+            let mut stream = ClientStream::Tls(Box::new(handshake_budget.spend(accepted).await?));
             let mut packets = Packets::new(&mut stream, next);
-            packet = patience.spend(packets.read(PHASE_MAX)).await?;
+            packet = handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await?;
             next = packets.next();
             stream
         }
         Some(_) | None => ClientStream::Plain(stream),
     };
-    let asked = receive(&mut stream, front, peer, (&packet, next), &hello, &mut patience).await;
-    match asked {
+    let authenticated = receive(
+        &mut stream,
+        context,
+        peer,
+        (&packet, next),
+        &hello,
+        &mut handshake_budget,
+    )
+    .await;
+    match authenticated {
         Ok((login, sequence)) => Ok(Greeted {
             stream,
             login,
@@ -102,11 +116,13 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         }),
         Err((error, sequence)) => {
             match &error {
-                GreetError::Refused(refusal) => farewell(&mut stream, sequence, refusal, &mut patience).await,
-                GreetError::Unread(unread) => {
-                    farewell(&mut stream, sequence, &unavailable(unread), &mut patience).await;
+                GreetError::Refused(refusal) => {
+                    refuse_and_close(&mut stream, sequence, refusal, &mut handshake_budget).await
                 }
-                GreetError::Gone(_) | GreetError::TooSlow(_) | GreetError::Tls(_) | GreetError::Stopping => {}
+                GreetError::AccountsUnavailable(cause) => {
+                    refuse_and_close(&mut stream, sequence, &unavailable(cause), &mut handshake_budget).await;
+                }
+                GreetError::Disconnected(_) | GreetError::Timeout(_) | GreetError::Tls(_) | GreetError::Stopping => {}
             }
             Err(error)
         }
@@ -116,16 +132,16 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
 /// Checks the handshake response. An error comes with the sequence number for its ERR packet.
 async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut ClientStream<S>,
-    front: &Front,
+    context: &HandshakeContext,
     peer: &Peer,
     (packet, next): (&[u8], u8),
     hello: &Hello,
-    patience: &mut Patience,
+    handshake_budget: &mut HandshakeBudget,
 ) -> Result<(Login, u8), (GreetError, u8)> {
     let refuse = |refusal| (GreetError::Refused(refusal), next);
     let response = Response::parse(packet).ok_or_else(|| refuse(bad_handshake()))?;
     let tls = stream.is_tls();
-    if !tls && front.tls.as_ref().is_some_and(|tls| tls.required()) {
+    if !tls && context.tls.as_ref().is_some_and(|tls| tls.required()) {
         return Err(refuse(insecure()));
     }
     if response.capabilities & SECURE_CONNECTION == 0 {
@@ -136,15 +152,15 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
         user: &user,
         collation: response.collation,
         plugin: response.plugin,
-        answer: response.answer,
+        auth_response: response.auth_response,
         scramble: &hello.scramble,
         peer,
         tls,
     };
     let mut packets = Packets::new(stream, next);
-    let verdict = identify(&mut packets, front, &claim, patience).await;
+    let verdict = identify(&mut packets, context, &claim, handshake_budget).await;
     let sequence = packets.next();
-    let secret = settle(verdict, sequence)?;
+    let secret = into_secret(verdict, sequence)?;
     let login = Login {
         user,
         database: response.database.map(|name| names::decode(name, response.collation)),
@@ -161,18 +177,18 @@ async fn receive<S: AsyncRead + AsyncWrite + Unpin>(
 /// that the client expects. A refused client is sent the error and keeps its session, as on a server.
 pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut ClientStream<S>,
-    front: &Front,
+    context: &HandshakeContext,
     peer: &Peer,
     packet: &[u8],
     before: &Login,
     scramble: &Scramble,
 ) -> Result<(Login, u8), GreetError> {
-    let mut patience = Patience::new(front.handshake());
+    let mut handshake_budget = HandshakeBudget::new(context.handshake());
     let tls = stream.is_tls();
     let mut packets = Packets::new(stream, 1);
-    let Some(change) = Change::parse(packet, before.capabilities | PHASE) else {
+    let Some(change) = ChangeUser::parse(packet, before.capabilities | REQUIRED_FLAGS) else {
         let refusal = bad_handshake();
-        patience.spend(packets.write(&refusal.packet())).await?;
+        handshake_budget.spend(packets.write(&refusal.packet())).await?;
         return Err(GreetError::Refused(refusal));
     };
     let collation = change
@@ -184,24 +200,24 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
         user: &user,
         collation,
         plugin: change.plugin,
-        answer: change.answer,
+        auth_response: change.auth_response,
         scramble,
         peer,
         tls,
     };
-    let verdict = identify(&mut packets, front, &claim, &mut patience).await;
+    let verdict = identify(&mut packets, context, &claim, &mut handshake_budget).await;
     let sequence = packets.next();
-    let secret = match settle(verdict, sequence) {
+    let secret = match into_secret(verdict, sequence) {
         Ok(secret) => secret,
         Err((error, _)) => {
             let refusal = match &error {
                 GreetError::Refused(refusal) => refusal.clone(),
-                GreetError::Unread(unread) => unavailable(unread),
-                GreetError::Gone(_) | GreetError::TooSlow(_) | GreetError::Tls(_) | GreetError::Stopping => {
+                GreetError::AccountsUnavailable(cause) => unavailable(cause),
+                GreetError::Disconnected(_) | GreetError::Timeout(_) | GreetError::Tls(_) | GreetError::Stopping => {
                     return Err(error);
                 }
             };
-            patience.spend(packets.write(&refusal.packet())).await?;
+            handshake_budget.spend(packets.write(&refusal.packet())).await?;
             return Err(error);
         }
     };
@@ -217,7 +233,7 @@ pub(crate) async fn change<S: AsyncRead + AsyncWrite + Unpin>(
     Ok((login, sequence))
 }
 
-fn settle(verdict: Result<Verdict, GreetError>, sequence: u8) -> Result<super::secret::Secret, (GreetError, u8)> {
+fn into_secret(verdict: Result<Verdict, GreetError>, sequence: u8) -> Result<super::secret::Secret, (GreetError, u8)> {
     match verdict {
         Ok(Verdict::Known(secret)) => Ok(secret),
         Ok(Verdict::Refused(refusal)) => Err((GreetError::Refused(refusal), sequence)),
@@ -225,24 +241,24 @@ fn settle(verdict: Result<Verdict, GreetError>, sequence: u8) -> Result<super::s
     }
 }
 
-fn offered(front: &Front) -> u64 {
-    let tls = if front.tls.is_some() { SSL } else { 0 };
-    front.offered & !SSL | tls | PHASE | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
+fn offered(context: &HandshakeContext) -> u64 {
+    let tls = if context.tls.is_some() { SSL } else { 0 };
+    context.offered & !SSL | tls | REQUIRED_FLAGS | PLUGIN_AUTH_LENENC | CONNECT_ATTRS | CONNECT_WITH_DB
 }
 
 /// Sends the error and closes the connection. Failures are ignored, since the client may have left.
-async fn farewell<S: AsyncRead + AsyncWrite + Unpin>(
+async fn refuse_and_close<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     sequence: u8,
     refusal: &ServerError,
-    patience: &mut Patience,
+    handshake_budget: &mut HandshakeBudget,
 ) {
-    let told = patience
+    let sent = handshake_budget
         .spend(Packets::new(stream, sequence).write(&refusal.packet()))
         .await;
-    if told.is_ok() {
+    if sent.is_ok() {
         let closed = async { stream.shutdown().await.map_err(PacketError::Io) };
-        let _ = patience.spend(closed).await;
+        let _ = handshake_budget.spend(closed).await;
     }
 }
 
@@ -261,7 +277,7 @@ fn insecure() -> ServerError {
 }
 
 /// ER_SERVER_SHUTDOWN, for clients that connect while the router shuts down.
-fn stops() -> ServerError {
+fn shutting_down() -> ServerError {
     ServerError::new(
         1053,
         *b"08S01",
@@ -270,6 +286,6 @@ fn stops() -> ServerError {
 }
 
 /// ER_SERVER_SHUTDOWN, which drivers and pools retry.
-fn unavailable(unread: &Unread) -> ServerError {
-    ServerError::new(1053, *b"08S01", format!("quorate router: {unread}"))
+fn unavailable(cause: &AccountsUnavailable) -> ServerError {
+    ServerError::new(1053, *b"08S01", format!("quorate router: {cause}"))
 }

@@ -36,7 +36,7 @@ impl Hello {
         let high = fields.u16()?;
         let scramble_len = usize::from(fields.u8()?);
         fields.take(6)?;
-        let own = fields.u32()?;
+        let extended = fields.u32()?;
         let second = fields.take(scramble_len.saturating_sub(8).max(13))?;
         let mut scramble = [0; 20];
         let halves = first.iter().chain(second);
@@ -45,12 +45,12 @@ impl Hello {
         }
         let plugin = String::from_utf8_lossy(fields.nul_or_rest()).into_owned();
         let capabilities = u64::from(low) | u64::from(high) << 16;
-        let own = if capabilities & LONG_PASSWORD == 0 { own } else { 0 };
+        let extended = if capabilities & LONG_PASSWORD == 0 { extended } else { 0 };
         Some(Self {
             version,
             connection,
             scramble,
-            capabilities: capabilities | u64::from(own) << 32,
+            capabilities: capabilities | u64::from(extended) << 32,
             collation,
             status,
             plugin,
@@ -61,7 +61,7 @@ impl Hello {
     pub(crate) fn packet(&self) -> Vec<u8> {
         let (first, second) = self.scramble.split_at(8);
         let bits = self.capabilities.to_le_bytes();
-        let [low, high, own_low, own_high] = *bits.as_chunks::<2>().0 else {
+        let [low, high, extended_low, extended_high] = *bits.as_chunks::<2>().0 else {
             return Vec::new();
         };
         let mut packet = vec![10];
@@ -75,8 +75,8 @@ impl Hello {
         packet.extend_from_slice(&high);
         // The scramble's length including its NUL, then six reserved bytes.
         packet.extend_from_slice(&[21, 0, 0, 0, 0, 0, 0]);
-        packet.extend_from_slice(&own_low);
-        packet.extend_from_slice(&own_high);
+        packet.extend_from_slice(&extended_low);
+        packet.extend_from_slice(&extended_high);
         packet.extend_from_slice(second);
         packet.push(0);
         put_nul(&mut packet, self.plugin.as_bytes());

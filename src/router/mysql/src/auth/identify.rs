@@ -14,17 +14,17 @@ use zeroize::Zeroizing;
 
 use super::account::{Account, Method};
 use super::accounts::Snapshot;
-use super::front::Front;
-use super::packet::{PHASE_MAX, Packets};
-use super::patience::{GreetError, Patience};
+use super::context::HandshakeContext;
+use super::handshake_budget::{GreetError, HandshakeBudget};
+use super::packet::{HANDSHAKE_PACKET_MAX, Packets};
 use super::peer::Peer;
 use super::secret::Secret;
 use super::server_error::ServerError;
-use super::switch::Switch;
+use super::switch::AuthSwitch;
 use super::withheld::Verifier;
 
 /// A dummy hash for users who do not exist, so that their responses are compared too.
-const NOBODY: Stage2 = [0x5a; 20];
+const DUMMY_HASH: Stage2 = [0x5a; 20];
 
 /// The identity and credentials that a client presents.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(super) struct Claim<'a> {
     pub(super) collation: u8,
     /// The plugin of the auth response. Old clients name none and use `mysql_native_password`.
     pub(super) plugin: Option<&'a [u8]>,
-    pub(super) answer: &'a [u8],
+    pub(super) auth_response: &'a [u8],
     /// The scramble that the client responded to.
     pub(super) scramble: &'a Scramble,
     pub(super) peer: &'a Peer,
@@ -51,35 +51,35 @@ pub(super) enum Verdict {
 
 /// The client's auth responses so far, each with its scramble.
 #[derive(Debug, Default)]
-struct Answers {
+struct AuthResponses {
     native: Option<(Scramble, Zeroizing<Vec<u8>>)>,
     ed25519: Option<([u8; SCRAMBLE_LEN], Zeroizing<Vec<u8>>)>,
     /// The methods that an agent has already checked, each with the version of the account's passwords.
     checked: Vec<(u64, Method)>,
 }
 
-impl Answers {
+impl AuthResponses {
     /// The proof for a method whose hash only the agents have, unless they have already checked it.
     fn unchecked(&mut self, account: &Account, method: &Method) -> Option<Proof> {
-        let (scramble, answer) = match method {
+        let (scramble, auth_response) = match method {
             Method::Native(None) => self
                 .native
                 .as_ref()
-                .map(|(scramble, answer)| (scramble.to_vec(), answer))?,
+                .map(|(scramble, auth_response)| (scramble.to_vec(), auth_response))?,
             Method::Ed25519(None) => self
                 .ed25519
                 .as_ref()
-                .map(|(scramble, answer)| (scramble.to_vec(), answer))?,
+                .map(|(scramble, auth_response)| (scramble.to_vec(), auth_response))?,
             _ => return None,
         };
         let question = (account.version?, method.clone());
-        if !(1..=ANSWER_LEN).contains(&answer.len()) || self.checked.contains(&question) {
+        if !(1..=ANSWER_LEN).contains(&auth_response.len()) || self.checked.contains(&question) {
             return None;
         }
         self.checked.push(question);
         Some(Proof {
             scramble,
-            answer: answer.to_vec(),
+            answer: auth_response.to_vec(),
         })
     }
 }
@@ -89,40 +89,40 @@ enum Outcome {
     Right(Secret),
     Wrong,
     /// The password is right, but the router cannot log in to servers with it. Holds the explanation for the client.
-    Useless(String),
+    Unusable(String),
     /// The router does not support this plugin.
-    Strange(String),
+    UnsupportedPlugin(String),
 }
 
 /// Authenticates the client, switching to another plugin if its account needs one.
 pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
-    front: &Front,
+    context: &HandshakeContext,
     claim: &Claim<'_>,
-    patience: &mut Patience,
+    handshake_budget: &mut HandshakeBudget,
 ) -> Result<Verdict, GreetError> {
-    let mut answers = Answers::default();
+    let mut responses = AuthResponses::default();
     if claim.plugin.is_none_or(|plugin| plugin == native::PLUGIN.as_bytes()) {
-        answers.native = Some((*claim.scramble, Zeroizing::new(claim.answer.to_vec())));
+        responses.native = Some((*claim.scramble, Zeroizing::new(claim.auth_response.to_vec())));
     }
-    let known = front.accounts.any(front.patience()).await?;
-    if let Judged::Known(secret) = judge(packets, front, claim, &known, &mut answers, patience).await? {
+    let known = context.accounts.any(context.lookup_timeout()).await?;
+    if let Judged::Known(secret) = judge(packets, context, claim, &known, &mut responses, handshake_budget).await? {
         return Ok(Verdict::Known(secret));
     }
     // The password or the account may be newer than the snapshot.
-    let fresh = front.accounts.fresh(front.patience()).await?;
-    let judged = judge(packets, front, claim, &fresh, &mut answers, patience).await?;
+    let fresh = context.accounts.fresh(context.lookup_timeout()).await?;
+    let judged = judge(packets, context, claim, &fresh, &mut responses, handshake_budget).await?;
     let text = match judged {
         Judged::Known(secret) => return Ok(Verdict::Known(secret)),
         Judged::Unknown => {
-            if let Some(lockout) = &front.lockout
+            if let Some(lockout) = &context.lockout
                 && let Some(blocked) = lockout.report(claim.user, claim.collation, claim.peer).await
             {
                 return Ok(Verdict::Refused(blocked));
             }
-            denied(claim, &answers)
+            denied(claim, &responses)
         }
-        Judged::Hindered(why) => format!("{}: {why}", denied(claim, &answers)),
+        Judged::Unusable(why) => format!("{}: {why}", denied(claim, &responses)),
     };
     let text = super::names::encode(&text, claim.collation);
     Ok(Verdict::Refused(ServerError::new(1045, *b"28000", text)))
@@ -132,46 +132,46 @@ pub(super) async fn identify<S: AsyncRead + AsyncWrite + Unpin>(
 enum Judged {
     Known(Secret),
     Unknown,
-    Hindered(String),
+    Unusable(String),
 }
 
 async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
-    front: &Front,
+    context: &HandshakeContext,
     claim: &Claim<'_>,
     snapshot: &Snapshot,
-    answers: &mut Answers,
-    patience: &mut Patience,
+    responses: &mut AuthResponses,
+    handshake_budget: &mut HandshakeBudget,
 ) -> Result<Judged, GreetError> {
-    let nobody = [Method::Native(None)];
+    let dummy_methods = [Method::Native(None)];
     let account = snapshot.find(claim.user, &claim.peer.origin);
-    let methods = account.map_or(nobody.as_slice(), |account| &account.methods);
-    let mut strange = None;
+    let methods = account.map_or(dummy_methods.as_slice(), |account| &account.methods);
+    let mut unsupported_plugin = None;
     let mut native = false;
     for method in methods {
-        native |= matches!(method, Method::Nothing | Method::Native(_));
-        let mut outcome = attempt(packets, front, claim, method, answers, patience).await?;
+        native |= matches!(method, Method::NoPassword | Method::Native(_));
+        let mut outcome = attempt(packets, context, claim, method, responses, handshake_budget).await?;
         if let Some(account) = account
-            && let Some(proof) = answers.unchecked(account, method)
-            && let Some(verifier) = snapshot.verifier(account, &proof, front.patience()).await?
+            && let Some(proof) = responses.unchecked(account, method)
+            && let Some(verifier) = snapshot.verifier(account, &proof, context.lookup_timeout()).await?
         {
             let method = match verifier {
                 Verifier::Native(hash) => Method::Native(Some(hash)),
                 Verifier::Ed25519(key) => Method::Ed25519(Some(key)),
             };
             // The proof was right, so allow it to be checked again against a fresh snapshot.
-            answers.checked.pop();
-            outcome = attempt(packets, front, claim, &method, answers, patience).await?;
+            responses.checked.pop();
+            outcome = attempt(packets, context, claim, &method, responses, handshake_budget).await?;
         }
         match outcome {
             Outcome::Right(secret) => return Ok(admit(account.map(AsRef::as_ref), claim, secret)),
             Outcome::Wrong => {}
-            Outcome::Useless(why) => return Ok(Judged::Hindered(why)),
-            Outcome::Strange(plugin) => strange = Some(plugin),
+            Outcome::Unusable(why) => return Ok(Judged::Unusable(why)),
+            Outcome::UnsupportedPlugin(plugin) => unsupported_plugin = Some(plugin),
         }
     }
-    Ok(match strange {
-        Some(plugin) if !native => Judged::Hindered(format!(
+    Ok(match unsupported_plugin {
+        Some(plugin) if !native => Judged::Unusable(format!(
             "the account uses the plugin `{plugin}`, which a router cannot carry; \
              ALTER USER … IDENTIFIED VIA mysql_native_password or ed25519"
         )),
@@ -181,15 +181,15 @@ async fn judge<S: AsyncRead + AsyncWrite + Unpin>(
 
 async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
-    front: &Front,
+    context: &HandshakeContext,
     claim: &Claim<'_>,
     method: &Method,
-    answers: &mut Answers,
-    patience: &mut Patience,
+    responses: &mut AuthResponses,
+    handshake_budget: &mut HandshakeBudget,
 ) -> Result<Outcome, GreetError> {
     match method {
-        Method::Nothing | Method::Native(_) => {
-            let (scramble, answer) = match answers.native.take() {
+        Method::NoPassword | Method::Native(_) => {
+            let (scramble, auth_response) = match responses.native.take() {
                 Some(given) => given,
                 None => {
                     // Like a server, reuse the greeting's scramble: the client keeps it for the certificate proof and
@@ -197,46 +197,50 @@ async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
                     let scramble = *claim.scramble;
                     (
                         scramble,
-                        ask(packets, native::PLUGIN, &closed(&scramble), patience).await?,
+                        request_auth_switch(packets, native::PLUGIN, &nul_terminated(&scramble), handshake_budget)
+                            .await?,
                     )
                 }
             };
-            let outcome = judge_native(method, &scramble, &answer);
-            answers.native = Some((scramble, answer));
+            let outcome = judge_native(method, &scramble, &auth_response);
+            responses.native = Some((scramble, auth_response));
             Ok(outcome)
         }
         Method::Ed25519(public) => {
-            let (scramble, answer) = match answers.ed25519.take() {
+            let (scramble, auth_response) = match responses.ed25519.take() {
                 Some(given) => given,
                 None => {
                     let scramble: [u8; SCRAMBLE_LEN] = rand::rng().random();
-                    (scramble, ask(packets, ed25519::PLUGIN, &scramble, patience).await?)
+                    (
+                        scramble,
+                        request_auth_switch(packets, ed25519::PLUGIN, &scramble, handshake_budget).await?,
+                    )
                 }
             };
             let outcome = public.map_or(Outcome::Wrong, |public| {
-                judge_ed25519(front, claim.user, &public, &scramble, &answer)
+                judge_ed25519(context, claim.user, &public, &scramble, &auth_response)
             });
-            answers.ed25519 = Some((scramble, answer));
+            responses.ed25519 = Some((scramble, auth_response));
             Ok(outcome)
         }
-        Method::Other(plugin) => Ok(Outcome::Strange(plugin.clone())),
+        Method::Other(plugin) => Ok(Outcome::UnsupportedPlugin(plugin.clone())),
     }
 }
 
-async fn ask<S: AsyncRead + AsyncWrite + Unpin>(
+async fn request_auth_switch<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     plugin: &str,
     scramble: &[u8],
-    patience: &mut Patience,
+    handshake_budget: &mut HandshakeBudget,
 ) -> Result<Zeroizing<Vec<u8>>, GreetError> {
-    let switch = Switch { plugin, scramble };
-    patience.spend(packets.write(&switch.packet())).await?;
-    patience.spend(packets.read(PHASE_MAX)).await
+    let switch = AuthSwitch { plugin, scramble };
+    handshake_budget.spend(packets.write(&switch.packet())).await?;
+    handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await
 }
 
-fn judge_native(method: &Method, scramble: &Scramble, answer: &[u8]) -> Outcome {
-    if matches!(method, Method::Nothing) {
-        return if answer.is_empty() {
+fn judge_native(method: &Method, scramble: &Scramble, auth_response: &[u8]) -> Outcome {
+    if matches!(method, Method::NoPassword) {
+        return if auth_response.is_empty() {
             Outcome::Right(Secret::Empty)
         } else {
             Outcome::Wrong
@@ -247,8 +251,8 @@ fn judge_native(method: &Method, scramble: &Scramble, answer: &[u8]) -> Outcome 
         _ => None,
     };
     // A response of another length cannot be right, but is still compared so that it takes the same path.
-    let whole = <&[u8; 20]>::try_from(answer).ok();
-    let found = native::verify(whole.unwrap_or(&NOBODY), scramble, hash.unwrap_or(&NOBODY));
+    let whole = <&[u8; 20]>::try_from(auth_response).ok();
+    let found = native::verify(whole.unwrap_or(&DUMMY_HASH), scramble, hash.unwrap_or(&DUMMY_HASH));
     match found.filter(|_| whole.is_some() && hash.is_some()) {
         Some(stage1) => Outcome::Right(Secret::Native(stage1)),
         None => Outcome::Wrong,
@@ -256,26 +260,27 @@ fn judge_native(method: &Method, scramble: &Scramble, answer: &[u8]) -> Outcome 
 }
 
 fn judge_ed25519(
-    front: &Front,
+    context: &HandshakeContext,
     user: &str,
     public: &ed25519::PublicKey,
     scramble: &[u8; SCRAMBLE_LEN],
-    answer: &[u8],
+    auth_response: &[u8],
 ) -> Outcome {
-    let right = <&[u8; ANSWER_LEN]>::try_from(answer).is_ok_and(|answer| ed25519::verify(answer, scramble, public));
+    let right = <&[u8; ANSWER_LEN]>::try_from(auth_response)
+        .is_ok_and(|auth_response| ed25519::verify(auth_response, scramble, public));
     if !right {
         return Outcome::Wrong;
     }
-    let Some(credentials) = &front.credentials else {
-        return Outcome::Useless(remedy(user, "no `credentials_file` is configured"));
+    let Some(credentials) = &context.credentials else {
+        return Outcome::Unusable(remedy(user, "no `credentials_file` is configured"));
     };
     match credentials.find(user) {
         Ok(Some(Secret::Password(password))) if ed25519::public_key(&password) == *public => {
             Outcome::Right(Secret::Password(password))
         }
-        Ok(Some(_)) => Outcome::Useless(remedy(user, "`credentials_file` has another password")),
-        Ok(None) => Outcome::Useless(remedy(user, "`credentials_file` has no entry")),
-        Err(error) => Outcome::Useless(error.to_string()),
+        Ok(Some(_)) => Outcome::Unusable(remedy(user, "`credentials_file` has another password")),
+        Ok(None) => Outcome::Unusable(remedy(user, "`credentials_file` has no entry")),
+        Err(error) => Outcome::Unusable(error.to_string()),
     }
 }
 
@@ -288,7 +293,7 @@ fn remedy(user: &str, problem: &str) -> String {
 
 fn admit(account: Option<&Account>, claim: &Claim<'_>, secret: Secret) -> Judged {
     match account {
-        Some(account) if account.needs_tls && claim.tls => Judged::Hindered(
+        Some(account) if account.needs_tls && claim.tls => Judged::Unusable(
             "the account requires TLS up to the server, which a router cannot provide; \
              ALTER USER … REQUIRE NONE and set the router's `client_tls.required`"
                 .to_owned(),
@@ -299,8 +304,12 @@ fn admit(account: Option<&Account>, claim: &Claim<'_>, secret: Secret) -> Judged
 }
 
 /// The server's text for error 1045.
-fn denied(claim: &Claim<'_>, answers: &Answers) -> String {
-    let given = answers.native.as_ref().is_some_and(|(_, answer)| !answer.is_empty()) || answers.ed25519.is_some();
+fn denied(claim: &Claim<'_>, responses: &AuthResponses) -> String {
+    let given = responses
+        .native
+        .as_ref()
+        .is_some_and(|(_, auth_response)| !auth_response.is_empty())
+        || responses.ed25519.is_some();
     let using = if given { "YES" } else { "NO" };
     format!(
         "Access denied for user '{}'@'{}' (using password: {using})",
@@ -315,10 +324,10 @@ pub(super) fn scramble() -> Scramble {
 }
 
 /// The scramble with a terminating NUL.
-fn closed(scramble: &Scramble) -> [u8; 21] {
-    let mut closed = [0; 21];
-    for (to, from) in closed.iter_mut().zip(scramble) {
+fn nul_terminated(scramble: &Scramble) -> [u8; 21] {
+    let mut nul_terminated = [0; 21];
+    for (to, from) in nul_terminated.iter_mut().zip(scramble) {
         *to = *from;
     }
-    closed
+    nul_terminated
 }

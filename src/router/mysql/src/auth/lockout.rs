@@ -16,10 +16,10 @@ use zeroize::Zeroizing;
 
 use super::login::{Login, LoginError, login};
 use super::peer::Peer;
-use super::proxy_protocol::announcement;
+use super::proxy_protocol::proxy_header;
 use super::secret::Secret;
 use super::server_error::ServerError;
-use crate::door::Visitor;
+use crate::agent_proxy::RouterIdentity;
 
 /// `ER_USER_IS_BLOCKED`.
 const USER_IS_BLOCKED: u16 = 4150;
@@ -31,15 +31,15 @@ const OWN_ACCOUNTS: &str = "quorate_";
 
 /// Reports failed logins.
 pub(crate) struct Lockout {
-    visitor: Arc<Visitor>,
+    identity: Arc<RouterIdentity>,
     routes: watch::Receiver<Route>,
     connections: Semaphore,
 }
 
 impl Lockout {
-    pub(crate) const fn new(visitor: Arc<Visitor>, routes: watch::Receiver<Route>) -> Self {
+    pub(crate) const fn new(identity: Arc<RouterIdentity>, routes: watch::Receiver<Route>) -> Self {
         Self {
-            visitor,
+            identity,
             routes,
             connections: Semaphore::const_new(CONNECTIONS_MAX),
         }
@@ -47,7 +47,7 @@ impl Lockout {
 
     /// Returns the primary's error if it has blocked the account.
     pub(super) async fn report(&self, user: &str, collation: u8, peer: &Peer) -> Option<ServerError> {
-        let config = self.visitor.config.load_full();
+        let config = self.identity.config.load_full();
         if user.starts_with(OWN_ACCOUNTS) || config.service.as_ref().is_some_and(|service| service.user == user) {
             return None;
         }
@@ -63,9 +63,11 @@ impl Lockout {
         let attempt = async {
             let _permit = self.connections.acquire().await.ok()?;
             let route = self.routes.borrow().clone();
-            let header = announcement(config.server.proxy_protocol, peer.addresses.0, peer.addresses.1);
+            let header = proxy_header(config.server.proxy_protocol, peer.addresses.0, peer.addresses.1);
             let access = (Access::Write, !header.is_empty());
-            let admitted = self.visitor.wait_at(route.writable()?, route.epoch(), access, || ());
+            let admitted = self
+                .identity
+                .connect_for_client(route.writable()?, route.epoch(), access, || ());
             let mut stream = admitted.await.ok()?;
             stream.write_all(&header).await.ok()?;
             login(&mut stream, &wrong, 0).await.err()

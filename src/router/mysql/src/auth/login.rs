@@ -6,16 +6,16 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use zeroize::Zeroizing;
 
-use super::change::Change;
+use super::change::ChangeUser;
 use super::fields::Fields;
-use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, LONG_PASSWORD, PHASE, PLUGIN_AUTH_LENENC, SSL};
+use super::flags::{CONNECT_ATTRS, CONNECT_WITH_DB, LONG_PASSWORD, PLUGIN_AUTH_LENENC, REQUIRED_FLAGS, SSL};
 use super::hello::Hello;
 use super::names::encode;
-use super::packet::{PHASE_MAX, PacketError, Packets};
+use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
 use super::response::Response;
-use super::secret::{Secret, Unanswerable};
+use super::secret::{Secret, UnsupportedPlugin};
 use super::server_error::ServerError;
-use super::switch::Switch;
+use super::switch::AuthSwitch;
 
 /// Maximum number of round trips in one login. Accounts have two or three methods.
 const ROUNDS_MAX: usize = 8;
@@ -56,7 +56,7 @@ pub(crate) enum LoginError {
     Refused(ServerError),
     /// The server requires a plugin that the router cannot use.
     #[error(transparent)]
-    Unanswerable(#[from] Unanswerable),
+    UnsupportedPlugin(#[from] UnsupportedPlugin),
     /// The connection broke.
     #[error("the login at the server did not complete")]
     Packet(#[from] PacketError),
@@ -73,27 +73,27 @@ pub(crate) async fn login<S: AsyncRead + AsyncWrite + Unpin>(
     wanted: u64,
 ) -> Result<Accepted, LoginError> {
     let mut packets = Packets::new(stream, 0);
-    let packet = packets.read(PHASE_MAX).await?;
+    let packet = packets.read(HANDSHAKE_PACKET_MAX).await?;
     if let Some(error) = ServerError::parse(&packet) {
         return Err(LoginError::Refused(error));
     }
     let hello = Hello::parse(&packet).ok_or(LoginError::Unexpected("no greeting of protocol 10"))?;
     let capabilities = agreed(login, wanted, hello.capabilities);
     let plugin = login.secret.plugin();
-    let answer = first_answer(&login.secret, &hello.scramble)?;
+    let auth_response = initial_response(&login.secret, &hello.scramble)?;
     let database = login.database.as_deref().map(|name| encode(name, login.collation));
     let response = Response {
         capabilities,
         max_packet: login.max_packet,
         collation: login.collation,
         user: &encode(&login.user, login.collation),
-        answer: &answer,
+        auth_response: &auth_response,
         database: database.as_deref(),
         plugin: Some(plugin.as_bytes()),
         attributes: &login.attributes,
     };
     packets.write(&Zeroizing::new(response.packet())).await?;
-    let (ok, scramble) = converse(&mut packets, &login.secret, hello.scramble).await?;
+    let (ok, scramble) = exchange_auth(&mut packets, &login.secret, hello.scramble).await?;
     accepted(hello.connection, hello.version, capabilities, scramble, &ok)
 }
 
@@ -105,11 +105,11 @@ pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
     before: &Accepted,
 ) -> Result<Accepted, LoginError> {
     let mut packets = Packets::new(stream, 0);
-    let answer = first_answer(&login.secret, &before.scramble)?;
+    let auth_response = initial_response(&login.secret, &before.scramble)?;
     let database = login.database.as_deref().map(|name| encode(name, login.collation));
-    let change = Change {
+    let change = ChangeUser {
         user: &encode(&login.user, login.collation),
-        answer: &answer,
+        auth_response: &auth_response,
         database: database.as_deref(),
         collation: Some(u16::from(login.collation)),
         plugin: Some(login.secret.plugin().as_bytes()),
@@ -118,7 +118,7 @@ pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
     packets
         .write(&Zeroizing::new(change.packet(before.capabilities)))
         .await?;
-    let (ok, scramble) = converse(&mut packets, &login.secret, before.scramble).await?;
+    let (ok, scramble) = exchange_auth(&mut packets, &login.secret, before.scramble).await?;
     accepted(
         before.thread_id,
         before.version.clone(),
@@ -129,31 +129,32 @@ pub(crate) async fn change_user<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 /// The initial auth response. It is empty for `ed25519`, which signs only the scramble of an auth switch request.
-fn first_answer(secret: &Secret, scramble: &Scramble) -> Result<Zeroizing<Vec<u8>>, Unanswerable> {
+fn initial_response(secret: &Secret, scramble: &Scramble) -> Result<Zeroizing<Vec<u8>>, UnsupportedPlugin> {
     if secret.plugin() == ed25519::PLUGIN {
         return Ok(Zeroizing::default());
     }
-    secret.answer(native::PLUGIN, scramble)
+    secret.auth_response(native::PLUGIN, scramble)
 }
 
 /// The capabilities to request. `LONG_PASSWORD` is cleared, which signals that MariaDB's extended flags follow.
 fn agreed(login: &Login, wanted: u64, offered: u64) -> u64 {
-    let mut wanted = wanted & !(LONG_PASSWORD | SSL | CONNECT_WITH_DB) | PHASE | PLUGIN_AUTH_LENENC | CONNECT_ATTRS;
+    let mut wanted =
+        wanted & !(LONG_PASSWORD | SSL | CONNECT_WITH_DB) | REQUIRED_FLAGS | PLUGIN_AUTH_LENENC | CONNECT_ATTRS;
     if login.database.is_some() {
         wanted |= CONNECT_WITH_DB;
     }
-    wanted & (offered | PHASE)
+    wanted & (offered | REQUIRED_FLAGS)
 }
 
 /// Responds to auth switch requests until the server sends OK or ERR. Returns the OK packet and the current scramble.
-async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
+async fn exchange_auth<S: AsyncRead + AsyncWrite + Unpin>(
     packets: &mut Packets<'_, S>,
     secret: &Secret,
     mut scramble: Scramble,
 ) -> Result<(Vec<u8>, Scramble), LoginError> {
-    let mut unanswerable = None;
+    let mut unsupported = None;
     for _ in 0..ROUNDS_MAX {
-        let packet = packets.read(PHASE_MAX).await?;
+        let packet = packets.read(HANDSHAKE_PACKET_MAX).await?;
         match packet.first() {
             Some(0) => return Ok((packet.to_vec(), scramble)),
             Some(0xff) => {
@@ -162,18 +163,21 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
                 return Err(LoginError::Refused(error));
             }
             Some(0xfe) => {
-                let switch = Switch::parse(&packet).ok_or(LoginError::Unexpected("a malformed request to switch"))?;
+                let switch =
+                    AuthSwitch::parse(&packet).ok_or(LoginError::Unexpected("a malformed request to switch"))?;
                 if switch.plugin == native::PLUGIN
                     && let Some(fresh) = switch.scramble.first_chunk()
                 {
                     scramble = *fresh;
                 }
                 // The server tries an account's methods in turn, so a dummy response moves on to the next one.
-                let answer = secret.answer(switch.plugin, switch.scramble).unwrap_or_else(|error| {
-                    unanswerable = Some(error);
-                    Zeroizing::new(vec![0; ed25519::ANSWER_LEN])
-                });
-                packets.write(&answer).await?;
+                let auth_response = secret
+                    .auth_response(switch.plugin, switch.scramble)
+                    .unwrap_or_else(|error| {
+                        unsupported = Some(error);
+                        Zeroizing::new(vec![0; ed25519::ANSWER_LEN])
+                    });
+                packets.write(&auth_response).await?;
             }
             _ => return Err(LoginError::Unexpected("neither OK, ERR nor a request to switch")),
         }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use zeroize::Zeroizing;
 
 /// Maximum packet size in the connection phase. Servers limit it too, and clients stay below 2 KiB.
-pub(crate) const PHASE_MAX: usize = 64 * 1024;
+pub(crate) const HANDSHAKE_PACKET_MAX: usize = 64 * 1024;
 
 /// Longest payload of one packet on the wire.
 const CHUNK_MAX: usize = 0xff_ffff;
@@ -126,10 +126,10 @@ mod tests {
     async fn a_long_packet_and_a_wrong_number_are_refused_before_they_are_read() {
         let (mut here, mut there) = tokio::io::duplex(64);
         here.write_all(&[0xff, 0xff, 0xff, 0]).await.unwrap();
-        let long = Packets::new(&mut there, 0).read(PHASE_MAX).await;
+        let long = Packets::new(&mut there, 0).read(HANDSHAKE_PACKET_MAX).await;
         assert!(matches!(long, Err(PacketError::TooLong { .. })), "{long:?}");
         here.write_all(&[1, 0, 0, 7]).await.unwrap();
-        let wrong = Packets::new(&mut there, 0).read(PHASE_MAX).await;
+        let wrong = Packets::new(&mut there, 0).read(HANDSHAKE_PACKET_MAX).await;
         assert!(
             matches!(wrong, Err(PacketError::OutOfOrder { got: 7, .. })),
             "{wrong:?}"

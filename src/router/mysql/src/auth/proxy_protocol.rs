@@ -37,13 +37,13 @@ impl Proxies {
         &self,
         stream: &mut S,
         address: SocketAddr,
-        patience: Duration,
+        limit: Duration,
     ) -> Option<SocketAddr> {
         if !self.0.iter().any(|network| network.contains(address.ip())) {
             return Some(address);
         }
-        match timeout(patience, read(stream)).await {
-            Ok(Ok(told)) => Some(told.unwrap_or(address)),
+        match timeout(limit, read(stream)).await {
+            Ok(Ok(source)) => Some(source.unwrap_or(address)),
             Ok(Err(error)) => {
                 tracing::debug!(%address, %error, "no PROXY header");
                 None
@@ -145,11 +145,11 @@ fn port(text: &str) -> Option<u16> {
 }
 
 /// The header that passes the client's and the listener's address to a server. Empty if the protocol is off.
-pub(crate) fn announcement(kind: ProxyProtocol, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
+pub(crate) fn proxy_header(kind: ProxyProtocol, from: SocketAddr, to: SocketAddr) -> Vec<u8> {
     match kind {
         ProxyProtocol::None => Vec::new(),
         ProxyProtocol::V1 => line(from, to),
-        ProxyProtocol::V2 => block(from, to),
+        ProxyProtocol::V2 => header_v2(from, to),
     }
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn line(from: SocketAddr, to: SocketAddr) -> Vec<u8> {
 }
 
 /// A header of version 2.
-pub(crate) fn block(from: SocketAddr, to: SocketAddr) -> Vec<u8> {
+pub(crate) fn header_v2(from: SocketAddr, to: SocketAddr) -> Vec<u8> {
     let mut header = SIGNATURE.to_vec();
     header.push(0x21);
     match same_family(from.ip(), to.ip()) {
@@ -172,8 +172,8 @@ pub(crate) fn block(from: SocketAddr, to: SocketAddr) -> Vec<u8> {
         }
         (source, target) => {
             header.extend_from_slice(&[0x21, 0, 36]);
-            header.extend_from_slice(&six(source).octets());
-            header.extend_from_slice(&six(target).octets());
+            header.extend_from_slice(&to_ipv6(source).octets());
+            header.extend_from_slice(&to_ipv6(target).octets());
         }
     }
     header.extend_from_slice(&from.port().to_be_bytes());
@@ -186,11 +186,11 @@ fn same_family(from: IpAddr, to: IpAddr) -> (IpAddr, IpAddr) {
     let both = (from.to_canonical(), to.to_canonical());
     match both {
         (IpAddr::V4(_), IpAddr::V4(_)) => both,
-        (from, to) => (six(from).into(), six(to).into()),
+        (from, to) => (to_ipv6(from).into(), to_ipv6(to).into()),
     }
 }
 
-fn six(address: IpAddr) -> Ipv6Addr {
+fn to_ipv6(address: IpAddr) -> Ipv6Addr {
     match address {
         IpAddr::V4(address) => address.to_ipv6_mapped(),
         IpAddr::V6(address) => address,
@@ -223,7 +223,7 @@ mod tests {
             ("[2001:db8::1]:4567", "10.9.9.9:3306"),
         ] {
             let (from, to) = (address(from), address(to));
-            for mut header in [line(from, to), block(from, to)] {
+            for mut header in [line(from, to), header_v2(from, to)] {
                 header.extend_from_slice(b"next");
                 assert_eq!(reads(&header).await.unwrap(), Some(from));
             }

@@ -16,7 +16,7 @@ pub(crate) struct Response<'a> {
     pub(crate) max_packet: u32,
     pub(crate) collation: u8,
     pub(crate) user: &'a [u8],
-    pub(crate) answer: &'a [u8],
+    pub(crate) auth_response: &'a [u8],
     pub(crate) database: Option<&'a [u8]>,
     pub(crate) plugin: Option<&'a [u8]>,
     /// Length-encoded keys and values, unparsed.
@@ -24,7 +24,7 @@ pub(crate) struct Response<'a> {
 }
 
 /// Whether the packet is a TLS request. The client sends its full response after the TLS handshake.
-pub(crate) fn asks_for_tls(packet: &[u8]) -> bool {
+pub(crate) fn is_tls_request(packet: &[u8]) -> bool {
     packet.len() == HEAD_LEN && capabilities(&mut Fields::new(packet)).is_some_and(|bits| bits & SSL != 0)
 }
 
@@ -39,10 +39,10 @@ impl<'a> Response<'a> {
         let max_packet = fields.u32()?;
         let collation = fields.u8()?;
         fields.take(19)?;
-        let own = fields.u32()?;
-        let own = if low & LONG_PASSWORD == 0 { own } else { 0 };
+        let extended = fields.u32()?;
+        let extended = if low & LONG_PASSWORD == 0 { extended } else { 0 };
         let user = fields.nul()?;
-        let answer = if low & PLUGIN_AUTH_LENENC != 0 {
+        let auth_response = if low & PLUGIN_AUTH_LENENC != 0 {
             fields.bytes()?
         } else if low & SECURE_CONNECTION != 0 {
             let len = fields.u8()?;
@@ -54,11 +54,11 @@ impl<'a> Response<'a> {
         let plugin = (low & PLUGIN_AUTH != 0).then(|| fields.nul_or_rest());
         let attributes = (low & CONNECT_ATTRS != 0).then(|| fields.bytes()).flatten();
         Some(Self {
-            capabilities: low | u64::from(own) << 32,
+            capabilities: low | u64::from(extended) << 32,
             max_packet,
             collation,
             user,
-            answer,
+            auth_response,
             database: named.filter(|name| !name.is_empty()),
             plugin: plugin.filter(|name| !name.is_empty()),
             attributes: attributes.unwrap_or_default(),
@@ -68,14 +68,14 @@ impl<'a> Response<'a> {
     /// Encodes the payload. The capabilities determine which fields are present, and must include those of protocol
     /// 4.1.
     pub(crate) fn packet(&self) -> Vec<u8> {
-        let [a, b, c, d, own @ ..] = self.capabilities.to_le_bytes();
+        let [a, b, c, d, extended @ ..] = self.capabilities.to_le_bytes();
         let mut packet = vec![a, b, c, d];
         packet.extend_from_slice(&self.max_packet.to_le_bytes());
         packet.push(self.collation);
         packet.extend_from_slice(&[0; 19]);
-        packet.extend_from_slice(&own);
+        packet.extend_from_slice(&extended);
         put_nul(&mut packet, self.user);
-        put_bytes(&mut packet, self.answer);
+        put_bytes(&mut packet, self.auth_response);
         if self.capabilities & CONNECT_WITH_DB != 0 {
             put_nul(&mut packet, self.database.unwrap_or_default());
         }
@@ -96,15 +96,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::auth::flags::PHASE;
+    use crate::auth::flags::REQUIRED_FLAGS;
 
     fn response() -> Response<'static> {
         Response {
-            capabilities: PHASE | CONNECT_WITH_DB | CONNECT_ATTRS | PLUGIN_AUTH_LENENC | 5 << 32,
+            capabilities: REQUIRED_FLAGS | CONNECT_WITH_DB | CONNECT_ATTRS | PLUGIN_AUTH_LENENC | 5 << 32,
             max_packet: 1 << 24,
             collation: 45,
             user: b"app",
-            answer: b"01234567890123456789",
+            auth_response: b"01234567890123456789",
             database: Some(b"shop"),
             plugin: Some(b"mysql_native_password"),
             attributes: b"\x04_pid\x011",
@@ -119,11 +119,11 @@ mod tests {
     #[test]
     fn a_request_for_tls_is_the_head_alone() {
         let mut packet = response().packet();
-        assert!(!asks_for_tls(&packet));
+        assert!(!is_tls_request(&packet));
         packet.truncate(32);
-        assert!(!asks_for_tls(&packet));
+        assert!(!is_tls_request(&packet));
         packet[1] |= 8;
-        assert!(asks_for_tls(&packet));
+        assert!(is_tls_request(&packet));
     }
 
     proptest! {
@@ -135,7 +135,7 @@ mod tests {
             if let Some(to) = packet.get_mut(at) {
                 *to = byte;
             }
-            let _ = (Response::parse(&packet), asks_for_tls(&packet));
+            let _ = (Response::parse(&packet), is_tls_request(&packet));
         }
     }
 }

@@ -46,7 +46,7 @@ pub(crate) enum QueryError {
     Packet(#[from] PacketError),
     /// The result exceeds the size limit.
     #[error("a result of more than {RESULT_MAX} bytes")]
-    TooMuch,
+    TooLarge,
     /// The reply violates the protocol.
     #[error("the server's answer is malformed ({0})")]
     Malformed(&'static str),
@@ -107,7 +107,7 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(mut packets: Packets<'_, S>) ->
         }
         size = size.saturating_add(packet.len());
         if size > RESULT_MAX {
-            return Err(QueryError::TooMuch);
+            return Err(QueryError::TooLarge);
         }
         rows.push(row(&packet, columns).ok_or(QueryError::Malformed("a row"))?);
     }

@@ -26,7 +26,7 @@ pub(crate) enum Secret {
     "the server requires the authentication plugin `{plugin}`, which the router does not support; use \
      `mysql_native_password`, or `ed25519` with the user's password in `credentials_file`"
 )]
-pub(crate) struct Unanswerable {
+pub(crate) struct UnsupportedPlugin {
     plugin: String,
 }
 
@@ -41,9 +41,9 @@ impl Secret {
     }
 
     /// Computes the auth response to a server's scramble.
-    pub(crate) fn answer(&self, plugin: &str, scramble: &[u8]) -> Result<Zeroizing<Vec<u8>>, Unanswerable> {
+    pub(crate) fn auth_response(&self, plugin: &str, scramble: &[u8]) -> Result<Zeroizing<Vec<u8>>, UnsupportedPlugin> {
         let native = |stage1: &Stage1| native::answer(stage1, scramble.get(..20).unwrap_or(scramble)).to_vec();
-        let answer = match (plugin, self) {
+        let auth_response = match (plugin, self) {
             (native::PLUGIN, Self::Empty) => Vec::new(),
             (native::PLUGIN, Self::Native(stage1)) => native(stage1),
             (native::PLUGIN, Self::Password(password)) => native(&native::stage1(password)),
@@ -52,12 +52,12 @@ impl Secret {
                 ed25519::answer(password, scramble).to_vec()
             }
             _ => {
-                return Err(Unanswerable {
+                return Err(UnsupportedPlugin {
                     plugin: plugin.to_owned(),
                 });
             }
         };
-        Ok(Zeroizing::new(answer))
+        Ok(Zeroizing::new(auth_response))
     }
 
     /// The hash or public key that the server stores for a client who logged in with this secret.
@@ -70,7 +70,7 @@ impl Secret {
     }
 
     /// A fingerprint that is equal for equal secrets, and cannot be used to log in.
-    pub(crate) fn identity(&self) -> Box<[u8]> {
+    pub(crate) fn fingerprint(&self) -> Box<[u8]> {
         let mut hash = Sha256::new();
         match self {
             Self::Empty => {}
@@ -109,7 +109,7 @@ mod tests {
     fn debug_shows_nothing_and_odd_plugins_are_named() {
         let secret = Secret::password(Zeroizing::new(b"hunter2hunter2".to_vec()));
         assert_eq!(format!("{secret:?}"), "Secret(…)");
-        let error = secret.answer("dialog", b"").unwrap_err();
+        let error = secret.auth_response("dialog", b"").unwrap_err();
         assert!(error.to_string().contains("`dialog`"), "{error}");
     }
 
@@ -117,8 +117,13 @@ mod tests {
     fn a_told_password_and_a_derived_hash_answer_alike() {
         let told = Secret::password(Zeroizing::new(b"secret".to_vec()));
         let derived = Secret::Native(native::stage1(b"secret"));
-        let answers = [told, derived].map(|secret| secret.answer(native::PLUGIN, &[9; 21]).unwrap());
+        let answers = [told, derived].map(|secret| secret.auth_response(native::PLUGIN, &[9; 21]).unwrap());
         assert_eq!(answers[0], answers[1]);
-        assert!(Secret::Empty.answer(native::PLUGIN, &[9; 21]).unwrap().is_empty());
+        assert!(
+            Secret::Empty
+                .auth_response(native::PLUGIN, &[9; 21])
+                .unwrap()
+                .is_empty()
+        );
     }
 }

@@ -10,11 +10,11 @@ use thiserror::Error;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::flags::{DEPRECATE_EOF, PHASE};
+use super::flags::{DEPRECATE_EOF, REQUIRED_FLAGS};
 use super::login::{Accepted, Login, LoginError, login};
 use super::rows::{QueryError, Row, query};
 use super::secret::Secret;
-use crate::door::{DoorError, DoorStream, Visitor};
+use crate::agent_proxy::{AgentProxyError, ProxyStream, RouterIdentity};
 
 /// utf8mb4_general_ci.
 const COLLATION: u8 = 45;
@@ -34,7 +34,7 @@ pub(crate) struct ServiceLogin {
 /// A logged-in connection. Dropped to close it.
 #[derive(Debug)]
 pub(crate) struct Service {
-    stream: DoorStream,
+    stream: ProxyStream,
     accepted: Accepted,
     broken: bool,
 }
@@ -52,11 +52,11 @@ pub(crate) enum ServiceError {
     },
     /// The connection through the agent's proxy failed.
     #[error("{node}: the agent {source}")]
-    Door {
+    Proxy {
         /// Which node.
         node: String,
         /// The cause.
-        source: DoorError,
+        source: AgentProxyError,
     },
     /// The server has no service account, because it was initialised before routers had one, or has another password
     /// for it.
@@ -89,7 +89,7 @@ pub(crate) enum ServiceError {
     Broken,
     /// It took too long.
     #[error("no answer to the router's own {what} within {limit:?}")]
-    TooSlow {
+    Timeout {
         /// The operation that timed out.
         what: &'static str,
         /// The limit.
@@ -105,17 +105,17 @@ impl ServiceError {
 
     /// Whether the server is unresponsive: a timeout, or a refusal in which the agent reports that its server is
     /// stalled.
-    pub(crate) fn is_silence(&self) -> bool {
+    pub(crate) fn is_unresponsive(&self) -> bool {
         match self {
-            Self::Door {
-                source: DoorError::Refused { code, .. },
+            Self::Proxy {
+                source: AgentProxyError::Refused { code, .. },
                 ..
             } => *code == quorate_api::link::RefusalCode::Stalled,
             other => matches!(
                 other,
-                Self::TooSlow { .. }
-                    | Self::Door {
-                        source: DoorError::TooSlow(_),
+                Self::Timeout { .. }
+                    | Self::Proxy {
+                        source: AgentProxyError::Timeout(_),
                         ..
                     }
             ),
@@ -127,8 +127,8 @@ impl ServiceError {
     pub(crate) const fn is_unreachable(&self) -> bool {
         matches!(
             self,
-            Self::Door {
-                source: DoorError::Connect(_),
+            Self::Proxy {
+                source: AgentProxyError::Connect(_),
                 ..
             }
         )
@@ -138,16 +138,16 @@ impl ServiceError {
     pub(crate) const fn is_unidentified(&self) -> bool {
         matches!(
             self,
-            Self::Door {
-                source: DoorError::Tls(_),
+            Self::Proxy {
+                source: AgentProxyError::Tls(_),
                 ..
             }
         )
     }
 
-    pub(crate) fn door(endpoint: &Endpoint, source: DoorError) -> Self {
+    pub(crate) fn proxy(endpoint: &Endpoint, source: AgentProxyError) -> Self {
         let node = endpoint.node.to_string();
-        Self::Door { node, source }
+        Self::Proxy { node, source }
     }
 }
 
@@ -172,7 +172,7 @@ impl ServiceLogin {
         Ok(Login {
             user: self.user.clone(),
             database: None,
-            capabilities: PHASE,
+            capabilities: REQUIRED_FLAGS,
             collation: COLLATION,
             attributes: Vec::new(),
             max_packet: MAX_PACKET,
@@ -184,28 +184,28 @@ impl ServiceLogin {
 impl Service {
     /// Connects through the agent's proxy and logs in. `limit` applies to the login.
     pub(crate) async fn connect(
-        visitor: &Visitor,
+        identity: &RouterIdentity,
         endpoint: &Endpoint,
         epoch: Epoch,
         access: Access,
         account: &ServiceLogin,
         limit: Duration,
     ) -> Result<Self, ServiceError> {
-        let passed = visitor.knock(endpoint, epoch, access).await;
-        let stream = passed.map_err(|source| ServiceError::door(endpoint, source))?;
+        let connected = identity.connect_as_router(endpoint, epoch, access).await;
+        let stream = connected.map_err(|source| ServiceError::proxy(endpoint, source))?;
         Self::log_in(stream, endpoint, account, limit).await
     }
 
     /// Logs in on a stream that the agent's proxy has already admitted.
     pub(crate) async fn log_in(
-        mut stream: DoorStream,
+        mut stream: ProxyStream,
         endpoint: &Endpoint,
         account: &ServiceLogin,
         limit: Duration,
     ) -> Result<Self, ServiceError> {
-        let as_whom = account.login()?;
+        let credentials = account.login()?;
         let node = || endpoint.node.to_string();
-        let accepted = timeout(limit, login(&mut stream, &as_whom, DEPRECATE_EOF)).await;
+        let accepted = timeout(limit, login(&mut stream, &credentials, DEPRECATE_EOF)).await;
         match accepted {
             Ok(Ok(accepted)) => Ok(Self {
                 stream,
@@ -218,7 +218,7 @@ impl Service {
                 server: server.to_string(),
             }),
             Ok(Err(source)) => Err(ServiceError::Login { node: node(), source }),
-            Err(_) => Err(ServiceError::TooSlow { what: "login", limit }),
+            Err(_) => Err(ServiceError::Timeout { what: "login", limit }),
         }
     }
 
@@ -229,11 +229,11 @@ impl Service {
             return Err(ServiceError::Broken);
         }
         match timeout(limit, query(&mut self.stream, sql)).await {
-            Ok(answer) => {
-                self.broken = answer.as_ref().is_err_and(|error| !error.leaves_it_usable());
-                Ok(answer?)
+            Ok(result) => {
+                self.broken = result.as_ref().is_err_and(|error| !error.leaves_it_usable());
+                Ok(result?)
             }
-            Err(_) => Err(ServiceError::TooSlow { what: "query", limit }),
+            Err(_) => Err(ServiceError::Timeout { what: "query", limit }),
         }
     }
 
@@ -248,7 +248,7 @@ impl Service {
     }
 
     /// Returns the idle stream, for a command that is not a query (a binlog dump).
-    pub(crate) fn into_stream(self) -> DoorStream {
+    pub(crate) fn into_stream(self) -> ProxyStream {
         self.stream
     }
 }
@@ -261,18 +261,18 @@ mod tests {
     #[test]
     fn a_refusal_is_an_answer() {
         let limit = Duration::from_secs(1);
-        let door = |source| ServiceError::Door {
+        let proxy = |source| ServiceError::Proxy {
             node: "m1".to_owned(),
             source,
         };
-        assert!(ServiceError::TooSlow { what: "login", limit }.is_silence());
-        assert!(door(DoorError::TooSlow(limit)).is_silence());
-        assert!(!door(DoorError::OtherEpoch(Epoch(1))).is_silence());
+        assert!(ServiceError::Timeout { what: "login", limit }.is_unresponsive());
+        assert!(proxy(AgentProxyError::Timeout(limit)).is_unresponsive());
+        assert!(!proxy(AgentProxyError::OtherEpoch(Epoch(1))).is_unresponsive());
         let unknown = ServiceError::Unknown {
             node: "m1".to_owned(),
             user: "router".to_owned(),
             server: "1045".to_owned(),
         };
-        assert!(!unknown.is_silence());
+        assert!(!unknown.is_unresponsive());
     }
 }

@@ -4,12 +4,12 @@ use super::fields::{Fields, put_nul};
 
 /// An AuthSwitchRequest.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Switch<'a> {
+pub(crate) struct AuthSwitch<'a> {
     pub(crate) plugin: &'a str,
     pub(crate) scramble: &'a [u8],
 }
 
-impl<'a> Switch<'a> {
+impl<'a> AuthSwitch<'a> {
     /// Parses a packet that begins with 0xfe. That byte alone requests pre-4.1 password authentication.
     pub(crate) fn parse(packet: &'a [u8]) -> Option<Self> {
         let mut fields = Fields::new(packet);
@@ -44,13 +44,13 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read() {
-        let switch = Switch {
+        let switch = AuthSwitch {
             plugin: "client_ed25519",
             scramble: &[3; 32],
         };
-        assert_eq!(Switch::parse(&switch.packet()), Some(switch));
-        assert_eq!(Switch::parse(b"\xfe").unwrap().plugin, "mysql_old_password");
-        assert_eq!(Switch::parse(b"\xfeabc"), None);
-        assert_eq!(Switch::parse(b""), None);
+        assert_eq!(AuthSwitch::parse(&switch.packet()), Some(switch));
+        assert_eq!(AuthSwitch::parse(b"\xfe").unwrap().plugin, "mysql_old_password");
+        assert_eq!(AuthSwitch::parse(b"\xfeabc"), None);
+        assert_eq!(AuthSwitch::parse(b""), None);
     }
 }

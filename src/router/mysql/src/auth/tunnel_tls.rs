@@ -19,10 +19,10 @@ use super::fields::put_bytes;
 use super::flags::SSL;
 use super::hello::Hello;
 use super::names;
-use super::packet::{PHASE_MAX, PacketError, Packets};
+use super::packet::{HANDSHAKE_PACKET_MAX, PacketError, Packets};
 use super::pattern::Origin;
-use super::response::{Response, asks_for_tls};
-use super::switch::Switch;
+use super::response::{Response, is_tls_request};
+use super::switch::AuthSwitch;
 use super::withheld::Verifier;
 use crate::wire::ok::{ERR, OK, OkPacket};
 
@@ -54,7 +54,7 @@ where
         return Ok(None);
     }
     let reply = first_packet(client, server, down, tls_request_len).await?;
-    if reply.strip_prefix(&TLS_REQUEST_HEADER).is_some_and(asks_for_tls) {
+    if reply.strip_prefix(&TLS_REQUEST_HEADER).is_some_and(is_tls_request) {
         return Ok(hello);
     }
     send(server, &reply, up).await?;
@@ -143,18 +143,21 @@ impl Upgrade<'_> {
         C: AsyncRead + AsyncWrite + Unpin,
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let mut response = client.read(PHASE_MAX).await?;
+        let mut response = client.read(HANDSHAKE_PACKET_MAX).await?;
         if let Some(capabilities) = response.get_mut(1) {
             *capabilities &= !SSL_BIT;
         }
         server.write(&response).await?;
-        let (user, answer) = Response::parse(&response)
-            .map(|it| (names::user(it.user, it.collation), it.answer.to_vec()))
+        let (user, auth_response) = Response::parse(&response)
+            .map(|it| (names::user(it.user, it.collation), it.auth_response.to_vec()))
             .unwrap_or_default();
         let scramble = self.hello.scramble.to_vec();
-        let mut last = Proof { scramble, answer };
+        let mut last = Proof {
+            scramble,
+            answer: auth_response,
+        };
         loop {
-            let packet = server.read(PHASE_MAX).await?;
+            let packet = server.read(HANDSHAKE_PACKET_MAX).await?;
             match packet.first().copied() {
                 Some(OK) => {
                     let proof = timeout(LOOKUP_TIMEOUT, self.certificate_proof(&user, &last)).await;
@@ -167,9 +170,9 @@ impl Upgrade<'_> {
             if packet.as_slice() == FAST_AUTH_SUCCESS {
                 continue;
             }
-            let reply = client.read(PHASE_MAX).await?;
+            let reply = client.read(HANDSHAKE_PACKET_MAX).await?;
             server.write(&reply).await?;
-            if let Some(switch) = Switch::parse(&packet) {
+            if let Some(switch) = AuthSwitch::parse(&packet) {
                 let len = if switch.plugin == ed25519::PLUGIN {
                     SCRAMBLE_LEN
                 } else {
@@ -204,7 +207,7 @@ impl Upgrade<'_> {
             let listed = match method {
                 Method::Native(hash) => hash.map(Verifier::Native),
                 Method::Ed25519(key) => key.map(Verifier::Ed25519),
-                Method::Nothing | Method::Other(_) => None,
+                Method::NoPassword | Method::Other(_) => None,
             };
             if listed.is_some_and(|it| it.accepts(accepted)) {
                 return listed;
@@ -242,25 +245,25 @@ mod tests {
             status: 2,
             plugin: "mysql_native_password".to_owned(),
         };
-        let ((mut client, mut front), (mut back, mut server)) = (tokio::io::duplex(1), tokio::io::duplex(1));
+        let ((mut client, mut context), (mut back, mut server)) = (tokio::io::duplex(1), tokio::io::duplex(1));
         let (greeting, counter) = (hello.packet(), Counter::noop());
         hello.capabilities |= SSL;
         tokio::join!(
             async { Packets::new(&mut server, 0).write(&greeting).await.unwrap() },
             async {
                 let mut packets = Packets::new(&mut client, 0);
-                assert_eq!(*packets.read(PHASE_MAX).await.unwrap(), hello.packet());
+                assert_eq!(*packets.read(HANDSHAKE_PACKET_MAX).await.unwrap(), hello.packet());
                 packets.write(&[0xff; 32]).await.unwrap();
                 client.write_u8(0x16).await.unwrap();
             },
             async {
                 assert!(
-                    offer(&mut front, &mut back, &counter, &counter)
+                    offer(&mut context, &mut back, &counter, &counter)
                         .await
                         .unwrap()
                         .is_some()
                 );
-                assert_eq!(front.read_u8().await.unwrap(), 0x16);
+                assert_eq!(context.read_u8().await.unwrap(), 0x16);
             }
         );
     }

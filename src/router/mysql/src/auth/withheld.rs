@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::account::Account;
-use super::agents::{Agents, AskError};
+use super::agents::{AgentRequestError, Agents};
 
 /// Maximum number of cached verifiers per account. Few accounts have more than one password.
 const LEARNED_MAX: usize = 8;
@@ -25,34 +25,40 @@ pub(super) enum Verifier {
 }
 
 /// One account's verifiers, learned from successful logins at this router.
-pub(super) struct Withheld {
+pub(super) struct VerifierCache {
     agents: Agents,
     /// Newest first, each with the account version for which it is valid.
     learned: ArcSwap<Vec<(u64, Verifier)>>,
     /// Allows one request at a time, so that a starting connection pool causes only one.
-    asking: Semaphore,
+    request: Semaphore,
 }
 
 impl Verifier {
-    pub(super) fn accepts(&self, Proof { scramble, answer }: &Proof) -> bool {
-        let (scramble, answer) = (scramble.as_slice(), answer.as_slice());
+    pub(super) fn accepts(
+        &self,
+        Proof {
+            scramble,
+            answer: auth_response,
+        }: &Proof,
+    ) -> bool {
+        let (scramble, auth_response) = (scramble.as_slice(), auth_response.as_slice());
         match self {
             Self::Native(hash) => {
-                matches!((answer.try_into(), scramble.try_into()), (Ok(answer), Ok(scramble)) if native::verify(answer, scramble, hash).is_some())
+                matches!((auth_response.try_into(), scramble.try_into()), (Ok(auth_response), Ok(scramble)) if native::verify(auth_response, scramble, hash).is_some())
             }
-            Self::Ed25519(key) => answer
+            Self::Ed25519(key) => auth_response
                 .try_into()
-                .is_ok_and(|answer| ed25519::verify(answer, scramble, key)),
+                .is_ok_and(|auth_response| ed25519::verify(auth_response, scramble, key)),
         }
     }
 }
 
-impl Withheld {
+impl VerifierCache {
     pub(super) fn new(agents: Agents) -> Self {
         Self {
             agents,
             learned: ArcSwap::default(),
-            asking: Semaphore::new(1),
+            request: Semaphore::new(1),
         }
     }
 
@@ -62,17 +68,17 @@ impl Withheld {
         account: &Account,
         proof: &Proof,
         limit: Duration,
-    ) -> Result<Option<Verifier>, AskError> {
+    ) -> Result<Option<Verifier>, AgentRequestError> {
         if let Some(verdict) = self.verdict(account, proof) {
             return Ok(verdict);
         }
-        let mut last = AskError::Queued;
-        let asking = async {
-            let _turn = self.asking.acquire().await;
+        let mut last = AgentRequestError::Queued;
+        let request = async {
+            let _turn = self.request.acquire().await;
             if let Some(verdict) = self.verdict(account, proof) {
                 return verdict;
             }
-            last = AskError::TooSlow;
+            last = AgentRequestError::Timeout;
             let (proven, version) = self
                 .agents
                 .check((&account.user, &account.host), proof, &mut last)
@@ -87,7 +93,7 @@ impl Withheld {
                 .store(Arc::new([new].into_iter().chain(others).take(LEARNED_MAX).collect()));
             Some(verifier)
         };
-        timeout(limit, Box::pin(asking)).await.map_err(|_| last)
+        timeout(limit, Box::pin(request)).await.map_err(|_| last)
     }
 
     /// The verdict from the cache, if there is one: a verifier accepts the proof, or all of the account's passwords are
@@ -105,7 +111,7 @@ impl Withheld {
     }
 }
 
-impl std::fmt::Debug for Withheld {
+impl std::fmt::Debug for VerifierCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Withheld(…)")
     }

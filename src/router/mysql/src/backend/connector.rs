@@ -16,18 +16,18 @@ use super::connection::ConnectionLost;
 use super::error::ConnectError;
 use super::login_facts::Privileges;
 use super::pooled::{Backend, Reservation, Reservations};
+use crate::agent_proxy::{AgentProxyError, ProxyStream, RouterIdentity};
 use crate::auth::login::{Accepted, Login, LoginError, login};
-use crate::auth::proxy_protocol::announcement;
-use crate::door::{DoorError, DoorStream, Visitor};
-use crate::fleet::key::{Fit, PoolKey};
-use crate::fleet::pool::{Grant, NoPlace, Pool};
+use crate::auth::proxy_protocol::proxy_header;
+use crate::fleet::key::{ConnectionProperties, PoolKey};
+use crate::fleet::pool::{AcquireError, Grant, Pool};
 use crate::fleet::positions::Server;
-use crate::fleet::rights::{Grants, Rights};
+use crate::fleet::privileges::{Grants, PrivilegeVersion};
 use crate::session::backend_state::ROLE_OFF;
 use crate::wire::capabilities::Capabilities;
 
 /// Pause between attempts when a server or an account has too many connections.
-const CROWDED_PAUSE: Duration = Duration::from_millis(50);
+const CONNECTION_LIMIT_PAUSE: Duration = Duration::from_millis(50);
 /// Retries at an account's connection limit: the server still counts a connection for a moment after its client has
 /// left.
 const USER_LIMIT_RETRIES: u32 = 4;
@@ -39,7 +39,7 @@ const USER_LIMITS: [u16; 2] = [1203, 1226];
 pub(crate) struct Identity {
     pub(crate) login: Login,
     /// Connections with other privileges are not shared with it.
-    pub(crate) rights: Rights,
+    pub(crate) rights: PrivilegeVersion,
     /// The client's address and the listener's, for the PROXY header.
     pub(crate) addresses: (SocketAddr, SocketAddr),
 }
@@ -56,7 +56,7 @@ pub(crate) struct Target<'a> {
 
 /// Shared by all sessions.
 pub(crate) struct Connector {
-    pub(crate) visitor: Arc<Visitor>,
+    pub(crate) router_identity: Arc<RouterIdentity>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) pool: Arc<Pool<PoolKey, Backend>>,
     pub(crate) config: Live,
@@ -88,16 +88,16 @@ impl Connector {
             let mut retries = 0..USER_LIMIT_RETRIES;
             loop {
                 match self.connect_once(identity, target).await {
-                    Err(ConnectError::Crowded(_)) => {}
+                    Err(ConnectError::TooManyConnections(_)) => {}
                     Err(ConnectError::Refused(error))
                         if USER_LIMITS.contains(&error.code) && retries.next().is_some() => {}
                     connected => return connected,
                 }
-                sleep(CROWDED_PAUSE).await;
+                sleep(CONNECTION_LIMIT_PAUSE).await;
             }
         };
         let connected = timeout(wait, connecting).await;
-        connected.unwrap_or(Err(ConnectError::Place(NoPlace::TooLong(wait))))
+        connected.unwrap_or(Err(ConnectError::Pool(AcquireError::TooLong(wait))))
     }
 
     /// Returns a connection that is at rest to the pool.
@@ -111,15 +111,22 @@ impl Connector {
     }
 
     /// Reads the privileges of a connection that has just logged in.
-    pub(crate) async fn identify(&self, identity: &Identity, backend: &mut Backend) -> Result<Rights, ConnectionLost> {
-        let rights = backend.read_login_facts().await?.map_or(Rights::Nothing, |found| {
-            let account = (identity.login.user.clone(), self.announced_address(identity));
-            Rights::Known {
-                since: self.grants.since(account, found.grants, found.position),
-                grants: found.grants,
-                role: found.has_role,
-            }
-        });
+    pub(crate) async fn identify(
+        &self,
+        identity: &Identity,
+        backend: &mut Backend,
+    ) -> Result<PrivilegeVersion, ConnectionLost> {
+        let rights = backend
+            .read_login_facts()
+            .await?
+            .map_or(PrivilegeVersion::PasswordExpired, |found| {
+                let account = (identity.login.user.clone(), self.announced_address(identity));
+                PrivilegeVersion::Known {
+                    since: self.grants.since(account, found.grants, found.position),
+                    grants: found.grants,
+                    role: found.has_role,
+                }
+            });
         backend.set_rights(rights);
         Ok(rights)
     }
@@ -145,12 +152,12 @@ impl Connector {
 
     fn pool_key(&self, identity: &Identity, target: Target<'_>) -> PoolKey {
         let login = &identity.login;
-        let fit = Fit {
+        let fit = ConnectionProperties {
             node: target.server.node().clone(),
             epoch: target.epoch,
             access: target.access,
             user: login.user.clone(),
-            identity: login.secret.identity(),
+            identity: login.secret.fingerprint(),
             bits: identity.capabilities().pool_bits().bits(),
             collation: login.collation,
             client: self.announced_address(identity),
@@ -165,7 +172,7 @@ impl Connector {
         let mut permit = match self.pool.take(&key).await? {
             Grant::Idle(place, mut backend) => {
                 backend.reuse(place, server);
-                if identity.rights == Rights::Unasked {
+                if identity.rights == PrivilegeVersion::NotQueried {
                     Box::pin(log_in_again(&mut backend, &identity.login)).await?;
                 }
                 return Ok(backend);
@@ -173,27 +180,27 @@ impl Connector {
             Grant::Dial(permit) => permit,
         };
         // Registered only after the wait for the pool, because a waiting session must not keep an epoch from draining.
-        let seat = self.connections.enter_at(epoch, server.node());
-        let seat = seat.ok_or(ConnectError::Ended(epoch))?;
+        let epoch_guard = self.connections.enter_at(epoch, server.node());
+        let epoch_guard = epoch_guard.ok_or(ConnectError::Ended(epoch))?;
         let dialled = tokio::select! {
             biased;
-            dialled = self.dial(identity, target, || permit.waits()) => dialled,
-            () = seat.ended() => Err(ConnectError::Ended(epoch)),
+            dialled = self.dial(identity, target, || permit.awaiting_admission()) => dialled,
+            () = epoch_guard.ended() => Err(ConnectError::Ended(epoch)),
         };
         match dialled {
             Ok((stream, accepted)) => {
-                let mut backend = Backend::new(stream, seat, permit.succeeded(), key, server.clone(), accepted);
+                let mut backend = Backend::new(stream, epoch_guard, permit.succeeded(), key, server.clone(), accepted);
                 backend.number = self.node_number(server.node());
                 backend.connection.state.database = target.database.map(Box::from);
                 Box::pin(self.check_rights(identity, target, &mut backend)).await?;
                 Ok(backend)
             }
             Err(error) => {
-                if let ConnectError::Door { source, .. } = &error {
+                if let ConnectError::Proxy { source, .. } = &error {
                     self.metrics.proxy_failed(source.kind());
                 }
                 match &error {
-                    ConnectError::Crowded(_) => permit.crowded(),
+                    ConnectError::TooManyConnections(_) => permit.server_full(),
                     error if error.may_be_overload() => permit.failed(),
                     _ => drop(permit),
                 }
@@ -208,21 +215,21 @@ impl Connector {
         identity: &Identity,
         target: Target<'_>,
         connected: impl FnOnce(),
-    ) -> Result<(DoorStream, Accepted), ConnectError> {
+    ) -> Result<(ProxyStream, Accepted), ConnectError> {
         let node = target.server.node();
-        let unreachable = |source| ConnectError::Door {
+        let unreachable = |source| ConnectError::Proxy {
             node: node.clone(),
             source,
         };
         let (client, listener) = identity.addresses;
-        let header = announcement(self.config.load().server.proxy_protocol, client, listener);
+        let header = proxy_header(self.config.load().server.proxy_protocol, client, listener);
         let access = (target.access, !header.is_empty());
-        let admitted = self
-            .visitor
-            .wait_at(&target.server.endpoint, target.epoch, access, connected);
+        let admitted =
+            self.router_identity
+                .connect_for_client(&target.server.endpoint, target.epoch, access, connected);
         let mut stream = admitted.await.map_err(unreachable)?;
         let sent = stream.write_all(&header).await;
-        sent.map_err(|error| unreachable(DoorError::Connect(error)))?;
+        sent.map_err(|error| unreachable(AgentProxyError::Connect(error)))?;
         let wanted = Capabilities::towards_server(identity.capabilities()).bits();
         let accepted = login(&mut stream, &identity.login_to(target.database), wanted).await;
         let accepted = accepted.map_err(|error| ConnectError::login(node.clone(), error))?;
@@ -236,7 +243,7 @@ impl Connector {
         target: Target<'_>,
         backend: &mut Backend,
     ) -> Result<(), ConnectError> {
-        if identity.rights == Rights::Unasked {
+        if identity.rights == PrivilegeVersion::NotQueried {
             return Ok(());
         }
         let node = backend.node().clone();
@@ -253,14 +260,14 @@ impl Connector {
             if waited.ok().and_then(|outcome| outcome.first?.number()) != Some(0) {
                 return Err(ConnectError::Behind(node));
             }
-            backend.server.raise(since);
+            backend.server.advance_applied(since);
             let logged_in = backend.log_in(&identity.login_to(target.database)).await;
             logged_in.map_err(|error| ConnectError::login(node.clone(), error))?;
         }
         // A connection with other privileges is not pooled, because they may change back.
         let found = backend.read_login_facts().await.map_err(closed)?;
-        if !found.is_some_and(|Privileges { grants, .. }| identity.rights.are(grants)) {
-            backend.set_rights(Rights::Unasked);
+        if !found.is_some_and(|Privileges { grants, .. }| identity.rights.match_grants(grants)) {
+            backend.set_rights(PrivilegeVersion::NotQueried);
         }
         Ok(())
     }
@@ -274,7 +281,7 @@ async fn log_in_again(backend: &mut Backend, login: &Login) -> Result<(), Connec
         return Err(closed(node, "a closed connection during SET ROLE NONE"));
     }
     let logged_in = backend.log_in(login).await;
-    backend.set_rights(Rights::Unasked);
+    backend.set_rights(PrivilegeVersion::NotQueried);
     logged_in.map_err(|error| ConnectError::login(node, error))
 }
 

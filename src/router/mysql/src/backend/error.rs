@@ -3,10 +3,10 @@
 use quorate_model::{Epoch, NodeId};
 use thiserror::Error;
 
+use crate::agent_proxy::AgentProxyError;
 use crate::auth::login::LoginError;
 use crate::auth::server_error::ServerError;
-use crate::door::DoorError;
-use crate::fleet::pool::NoPlace;
+use crate::fleet::pool::AcquireError;
 
 /// ER_CON_COUNT_ERROR: the server's `max_connections`.
 const TOO_MANY_CONNECTIONS: u16 = 1040;
@@ -15,15 +15,15 @@ const TOO_MANY_CONNECTIONS: u16 = 1040;
 #[derive(Debug, Error)]
 pub(crate) enum ConnectError {
     #[error("{node}: the agent {source}")]
-    Door { node: NodeId, source: DoorError },
+    Proxy { node: NodeId, source: AgentProxyError },
     #[error(transparent)]
-    Place(#[from] NoPlace),
+    Pool(#[from] AcquireError),
     #[error("epoch {0} has ended")]
     Ended(Epoch),
     #[error("{0}")]
     Refused(ServerError),
     #[error("{0} has too many connections")]
-    Crowded(NodeId),
+    TooManyConnections(NodeId),
     #[error("{node}: {source}")]
     Login { node: NodeId, source: LoginError },
     #[error("{0} has not replicated the latest account changes yet")]
@@ -33,9 +33,9 @@ pub(crate) enum ConnectError {
 impl ConnectError {
     pub(crate) fn login(node: NodeId, error: LoginError) -> Self {
         match error {
-            LoginError::Refused(error) if error.code == TOO_MANY_CONNECTIONS => Self::Crowded(node),
+            LoginError::Refused(error) if error.code == TOO_MANY_CONNECTIONS => Self::TooManyConnections(node),
             LoginError::Refused(error) => Self::Refused(error),
-            source @ (LoginError::Unanswerable(_) | LoginError::Packet(_) | LoginError::Unexpected(_)) => {
+            source @ (LoginError::UnsupportedPlugin(_) | LoginError::Packet(_) | LoginError::Unexpected(_)) => {
                 Self::Login { node, source }
             }
         }
@@ -47,8 +47,8 @@ impl ConnectError {
         !matches!(
             self,
             Self::Ended(_)
-                | Self::Door {
-                    source: DoorError::Refused { .. } | DoorError::OtherEpoch(_),
+                | Self::Proxy {
+                    source: AgentProxyError::Refused { .. } | AgentProxyError::OtherEpoch(_),
                     ..
                 }
         )

@@ -110,14 +110,14 @@ impl<S: Stream> Connection<S> {
         let Encoding::Statement(id) = request.encoding else {
             return self.swallow(request.shape()).await.map(drop);
         };
-        let reply = Reply::swallowed(request.shape(), self.state.caches_metadata).gathering(true);
+        let reply = Reply::internal(request.shape(), self.state.caches_metadata).gathering(true);
         let (outcome, _) = self.read_reply(reply).await?;
         self.state.reply_withheld(id, &outcome);
         Ok(())
     }
 
     async fn swallow(&mut self, shape: ReplyShape) -> Result<Outcome, ConnectionLost> {
-        let reply = Reply::swallowed(shape, self.state.caches_metadata);
+        let reply = Reply::internal(shape, self.state.caches_metadata);
         Ok(self.read_reply(reply).await?.0)
     }
 

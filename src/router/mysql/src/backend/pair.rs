@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::connection::{Connection, ConnectionLost};
 use super::connector::{Connector, Identity};
 use super::pooled::Backend;
-use crate::door::DoorStream;
-use crate::fleet::registry::{self, SessionCard};
+use crate::agent_proxy::ProxyStream;
+use crate::fleet::registry::{self, SessionInfo};
 use crate::session::interrupted;
-use crate::session::route::{Side, Standing};
+use crate::session::route::{RoutingState, Side};
 use crate::session::state::{DeferredError, SessionState};
 
 /// Keeps the session's registry entry and state in step with its connections.
@@ -17,11 +17,11 @@ use crate::session::state::{DeferredError, SessionState};
 pub(crate) struct Backends {
     primary: Option<Box<Backend>>,
     replica: Option<Box<Backend>>,
-    card: Arc<SessionCard>,
+    card: Arc<SessionInfo>,
 }
 
 impl Backends {
-    pub(crate) const fn new(card: Arc<SessionCard>) -> Self {
+    pub(crate) const fn new(card: Arc<SessionInfo>) -> Self {
         Self {
             primary: None,
             replica: None,
@@ -41,7 +41,7 @@ impl Backends {
     }
 
     /// The connection on one side; its absence counts as a loss.
-    pub(crate) fn connection(&mut self, side: Side) -> Result<&mut Connection<DoorStream>, ConnectionLost> {
+    pub(crate) fn connection(&mut self, side: Side) -> Result<&mut Connection<ProxyStream>, ConnectionLost> {
         let backend = self.get_mut(side).ok_or(ConnectionLost::Closed)?;
         Ok(&mut backend.connection)
     }
@@ -64,8 +64,8 @@ impl Backends {
     }
 
     /// The input of the routing decision.
-    pub(crate) fn standing<'a>(&self, state: &'a SessionState) -> Standing<'a> {
-        state.standing(self.in_transaction(Side::Primary), self.in_transaction(Side::Replica))
+    pub(crate) fn standing<'a>(&self, state: &'a SessionState) -> RoutingState<'a> {
+        state.routing_state(self.in_transaction(Side::Primary), self.in_transaction(Side::Replica))
     }
 
     /// The session takes on the privileges of a connection to the primary.
@@ -119,7 +119,7 @@ impl Backends {
         // detach.
         if self.is_releasable(side, state)
             && let Some(backend) = self.detach(side, state)
-            && !self.card.is_ordered()
+            && !self.card.has_kill_in_flight()
         {
             connector.release(backend);
         }

@@ -8,12 +8,12 @@ use quorate_router_core::connections::EpochGuard;
 use quorate_router_core::route::Access;
 
 use super::connection::Connection;
+use crate::agent_proxy::{ProxyStream, is_idle};
 use crate::auth::login::{Accepted, Login, LoginError, change_user};
-use crate::door::{DoorStream, is_silent};
-use crate::fleet::key::{Fit, PoolKey};
-use crate::fleet::pool::{Place, Pool, Pooled};
+use crate::fleet::key::{ConnectionProperties, PoolKey};
+use crate::fleet::pool::{Permit, Pool, Pooled};
 use crate::fleet::positions::Server;
-use crate::fleet::rights::Rights;
+use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::backend_state::{BackendState, Role};
 use crate::session::route::Side;
 use crate::wire::capabilities::Capabilities;
@@ -21,7 +21,7 @@ use crate::wire::ok::Status;
 
 /// A connection to a server, logged in as a session's user.
 pub(crate) struct Backend {
-    pub(crate) connection: Connection<DoorStream>,
+    pub(crate) connection: Connection<ProxyStream>,
     pub(crate) server: Arc<Server>,
     /// The node's number in the statistics.
     pub(crate) number: u8,
@@ -32,9 +32,9 @@ pub(crate) struct Backend {
     pub(super) accepted: Accepted,
     key: PoolKey,
     /// None while it is in the pool.
-    place: Option<Place<PoolKey, Self>>,
+    place: Option<Permit<PoolKey, Self>>,
     /// Dropped last, because the epoch counts as drained only once the stream is closed.
-    _seat: EpochGuard,
+    _epoch_guard: EpochGuard,
 }
 
 /// Counts the connections that sessions keep without a pin.
@@ -62,16 +62,16 @@ impl Drop for Reservation {
 
 impl Pooled for Backend {
     fn is_quiet(&self) -> bool {
-        self.connection.inbound.is_empty() && is_silent(&self.connection.stream)
+        self.connection.inbound.is_empty() && is_idle(&self.connection.stream)
     }
 }
 
 impl Backend {
     /// A connection that has just logged in.
     pub(super) fn new(
-        stream: DoorStream,
-        seat: EpochGuard,
-        place: Place<PoolKey, Self>,
+        stream: ProxyStream,
+        epoch_guard: EpochGuard,
+        place: Permit<PoolKey, Self>,
         key: PoolKey,
         server: Arc<Server>,
         accepted: Accepted,
@@ -83,7 +83,7 @@ impl Backend {
         let caches_metadata = Capabilities::from_bits(key.0.bits).has(Capabilities::CACHE_METADATA);
         let state = BackendState::new(side, Status(accepted.status), caches_metadata, server.defaults());
         Self {
-            connection: Connection::new(stream, state, key.0.epoch, seat.epoch_end()),
+            connection: Connection::new(stream, state, key.0.epoch, epoch_guard.epoch_end()),
             server,
             number: 0,
             is_limited: false,
@@ -91,7 +91,7 @@ impl Backend {
             accepted,
             key,
             place: Some(place),
-            _seat: seat,
+            _epoch_guard: epoch_guard,
         }
     }
 
@@ -105,7 +105,7 @@ impl Backend {
     }
 
     /// Hands a pooled connection to a session. `server` is the current record of its node.
-    pub(super) fn reuse(&mut self, place: Place<PoolKey, Self>, server: &Arc<Server>) {
+    pub(super) fn reuse(&mut self, place: Permit<PoolKey, Self>, server: &Arc<Server>) {
         // A live connection leads to the process that currently runs at its address.
         if self.server.endpoint == server.endpoint {
             self.server = server.clone();
@@ -135,33 +135,33 @@ impl Backend {
     }
 
     /// The privileges of its login.
-    pub(crate) const fn rights(&self) -> Rights {
+    pub(crate) const fn rights(&self) -> PrivilegeVersion {
         self.key.1
     }
 
-    pub(super) const fn set_rights(&mut self, rights: Rights) {
+    pub(super) const fn set_rights(&mut self, rights: PrivilegeVersion) {
         self.key.1 = rights;
     }
 
     /// Whether another session waits for a connection to this server.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.place.as_ref().is_some_and(Place::is_wanted)
+        self.place.as_ref().is_some_and(Permit::is_wanted)
     }
 
     /// Returns it to the pool, or closes it if it has privileges that the next login must not get.
     pub(super) fn return_to(mut self: Box<Self>, pool: &Pool<PoolKey, Self>) {
         let state = &self.connection.state;
         let is_shareable = match self.key.1 {
-            Rights::Known { role: true, .. } => state.role == Role::No,
-            Rights::Known { role: false, .. } => state.role != Role::Yes,
-            Rights::Unasked | Rights::Nothing => false,
+            PrivilegeVersion::Known { role: true, .. } => state.role == Role::No,
+            PrivilegeVersion::Known { role: false, .. } => state.role != Role::Yes,
+            PrivilegeVersion::NotQueried | PrivilegeVersion::PasswordExpired => false,
         };
         if !is_shareable || self.is_limited {
             return;
         }
         let has_database = state.database.is_some();
         if self.key.0.has_database != has_database {
-            self.key.0 = Arc::new(Fit {
+            self.key.0 = Arc::new(ConnectionProperties {
                 has_database,
                 ..self.key.0.as_ref().clone()
             });

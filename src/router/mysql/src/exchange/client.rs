@@ -15,7 +15,7 @@ use crate::auth::stream::ClientStream;
 use crate::backend::connection::Stream;
 use crate::wire::capabilities::Dialect;
 use crate::wire::codes::ErrorCode;
-use crate::wire::command::{Command, Upstream};
+use crate::wire::command::{Command, InputScanner};
 use crate::wire::forward::Forward;
 use crate::wire::ok::Status;
 use crate::wire::packet::HEADER_BYTES;
@@ -107,7 +107,7 @@ impl<S: Stream> Client<S> {
             }
             return Ok(());
         }
-        let mut upstream = Upstream::command();
+        let mut upstream = InputScanner::command();
         loop {
             let taken = upstream.advance(&mut self.inbound);
             self.inbound.advance(taken.bytes);

@@ -63,7 +63,7 @@ pub(crate) async fn encode<S: Stream>(
     // A server executes a pipelined command even after it has refused a setting, so a command with lasting effects waits.
     if !connection.state.restore(state)
         && side == Side::Primary
-        && !request.needs.is_undone_by_leaving()
+        && !request.needs.is_undone_by_disconnect()
         && let Some(why) = Box::pin(connection.synchronise()).await?
     {
         return Err(EncodeError::State(why));
@@ -72,7 +72,7 @@ pub(crate) async fn encode<S: Stream>(
     if request.needs.next_transaction && side == Side::Primary {
         backend.queue(TRACK_TRANSACTIONS);
     }
-    if request.needs.facts.has(Facts::ASKS_LAST) && side == Side::Primary && state.last == Side::Replica {
+    if request.needs.facts.has(Facts::NEEDS_LAST_STATEMENT) && side == Side::Primary && state.last == Side::Replica {
         backend.queue(AS_AFTER_A_READ);
     }
     if let Some((sequence, timeout)) = wait {
@@ -95,23 +95,25 @@ fn expected_reply(
 ) -> Reply {
     let request = command.request;
     // The queued settings may change the flags.
-    let status = backend.status.lasting().with_settings_of(state.status);
+    let status = backend.status.persistent().with_settings_of(state.status);
     let mut reply = match request.command {
         Command::StmtPrepare => Reply::prepare(state.reserved, dialect, status).gathering(backend.caches_metadata),
         _ => Reply::new(request.shape(), dialect, status),
     };
     if let Some(known) = cached_columns(backend, state, request) {
-        reply = reply.gathering(true).owing(std::mem::take(&mut known.owed));
+        reply = reply
+            .gathering(true)
+            .with_unsent_definitions(std::mem::take(&mut known.unsent_definitions));
     }
     if request.command == Command::StmtExecute && request.needs.effect == Effect::Read {
         reply = reply.opening_cursor(Execute::parse(command.payload()).is_ok_and(|it| it.cursor & 1 != 0));
     }
-    if request.needs.hold.asks_for_value() {
-        reply = reply.noticing(request.command != Command::Query);
+    if request.needs.hold.needs_result_value() {
+        reply = reply.capturing_first_value(request.command != Command::Query);
     }
     reply = reply.carrying(std::mem::take(&mut state.carried));
     match state.checksum_for(request) {
-        Some(checksum) => reply.checked(checksum),
+        Some(checksum) => reply.with_checksum(checksum),
         None => reply,
     }
 }
@@ -137,7 +139,11 @@ fn has_statement(backend: &mut BackendState, state: &SessionState, id: u32, comm
     let executes = matches!(command, Command::StmtExecute | Command::StmtBulkExecute);
     let statement = state.statements.get(id).filter(|it| executes && !it.held);
     let expected = statement.and_then(|it| it.columns);
-    if backend.statements.get(&id).is_some_and(|it| it.misleads(expected)) {
+    if backend
+        .statements
+        .get(&id)
+        .is_some_and(|it| it.has_stale_metadata(expected))
+    {
         backend.close_statement(id);
     }
     backend.statements.contains_key(&id)
@@ -164,7 +170,7 @@ pub(crate) async fn prepare<S: Stream>(
     let prefix = if statement.needs.is_marked() { &prefix[..] } else { &[] };
     let parts: [&[u8]; 3] = [&[Command::StmtPrepare.byte()], prefix, &statement.text];
     put_command(&mut backend.outbound, 0, &parts);
-    let reply = Reply::swallowed(ReplyShape::Prepare, backend.caches_metadata).gathering(statement.columns.is_some());
+    let reply = Reply::internal(ReplyShape::Prepare, backend.caches_metadata).gathering(statement.columns.is_some());
     if connection.synchronise().await?.is_some() {
         return Err(ConnectionLost::STATE_REFUSED.into());
     }

@@ -5,7 +5,7 @@ use std::io;
 use thiserror::Error;
 
 use crate::backend::connection::ConnectionLost;
-use crate::recover::plan::Answered;
+use crate::recover::plan::ReplyProgress;
 use crate::wire::reply::Reply;
 
 /// Why a session ends.
@@ -48,19 +48,19 @@ impl From<ConnectionLost> for ExchangeError {
 /// How much of a reply the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Delivered {
-    pub(crate) answered: Answered,
+    pub(crate) answered: ReplyProgress,
     /// The sequence id of the next packet.
     pub(crate) next: u8,
 }
 
 impl Delivered {
     pub(crate) const NOTHING: Self = Self {
-        answered: Answered::Nothing,
+        answered: ReplyProgress::Nothing,
         next: 1,
     };
     /// The stream may be inside a packet, so no further packet can be sent.
     pub(crate) const TORN: Self = Self {
-        answered: Answered::TornPacket,
+        answered: ReplyProgress::PartialPacket,
         next: 0,
     };
 
@@ -68,9 +68,9 @@ impl Delivered {
     pub(crate) fn of(reply: &Reply) -> Self {
         Self {
             answered: if reply.is_between_packets() {
-                Answered::Packets
+                ReplyProgress::Packets
             } else {
-                Answered::TornPacket
+                ReplyProgress::PartialPacket
             },
             next: reply.next_sequence(),
         }

@@ -12,12 +12,12 @@ use super::error::{Delivered, ExchangeError};
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::backend::internal::Preamble;
 use crate::fleet::positions::Fleet;
-use crate::fleet::silence::Silence;
+use crate::fleet::stall_detector::StallDetector;
 use crate::session::request::Request;
 use crate::session::route::Side;
 use crate::wire::checksum::Checksum;
 use crate::wire::codes::READ_ONLY_TRANSACTION;
-use crate::wire::command::{ReplyShape, Upstream};
+use crate::wire::command::{InputScanner, ReplyShape};
 use crate::wire::ok::ERR;
 use crate::wire::reply::{Outcome, Progress, Reply};
 
@@ -65,7 +65,7 @@ pub(crate) struct Exchange<'a, C, S> {
     pub(crate) fleet: &'a Fleet,
     /// Aborts the wait for the first reply byte if the server is unresponsive. Set only if another server could run the
     /// command.
-    pub(crate) silence: Option<&'a Silence>,
+    pub(crate) silence: Option<&'a StallDetector>,
 }
 
 impl<C: Stream, S: Stream> Exchange<'_, C, S> {
@@ -76,7 +76,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
             Some(silence) => tokio::select! {
                 biased;
                 started = self.start(clock) => started?,
-                () = silence.outlasts(clock) => return Err(ConnectionLost::Silent.into()),
+                () = silence.timed_out(clock) => return Err(ConnectionLost::Silent.into()),
             },
         };
         let started = match started {
@@ -107,7 +107,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
         let request = self.request;
         self.connection.flush().await?;
         if !request.whole {
-            Box::pin(self.upload(&mut Upstream::command(), request.len)).await?;
+            Box::pin(self.upload(&mut InputScanner::command(), request.len)).await?;
         }
         let preamble = if self.connection.state.internal.is_empty() {
             Preamble::Done
@@ -225,7 +225,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
 
     /// Streams the file of a `LOAD DATA LOCAL`. The command stays at the front of the client's buffer.
     async fn upload_file(&mut self, shift: u8, delivered: &mut Delivered) -> Result<(), ExchangeError> {
-        let mut file = Upstream::file(shift);
+        let mut file = InputScanner::file(shift);
         let rest = self.client.inbound.split_off(self.buffered());
         let command = std::mem::replace(&mut self.client.inbound, rest);
         let sent = self.upload(&mut file, 0).await;
@@ -237,7 +237,7 @@ impl<C: Stream, S: Stream> Exchange<'_, C, S> {
 
     /// Streams the client's input to the server until `upstream` ends, except the first `sent` bytes. If the server is lost, the rest
     /// is read and dropped, because only then does the client read an error.
-    async fn upload(&mut self, upstream: &mut Upstream, mut sent: usize) -> Result<(), ExchangeError> {
+    async fn upload(&mut self, upstream: &mut InputScanner, mut sent: usize) -> Result<(), ExchangeError> {
         let (client, connection) = (&mut *self.client, &mut *self.connection);
         let mut lost = None;
         loop {

@@ -17,8 +17,8 @@ use super::error::{Delivered, ExchangeError};
 use super::relay::{Exchange, Response};
 use crate::backend::connection::{Connection, ConnectionLost};
 use crate::fleet::positions::Fleet;
-use crate::fleet::silence::Silence;
-use crate::recover::plan::Answered;
+use crate::fleet::stall_detector::StallDetector;
+use crate::recover::plan::ReplyProgress;
 use crate::session::backend_state::{BackendState, READ_ONLY, TRACKING};
 use crate::session::defaults::Defaults;
 use crate::session::pins::Pin;
@@ -43,7 +43,7 @@ struct Bench {
     state: SessionState,
     application: DuplexStream,
     server: DuplexStream,
-    silence: Arc<Silence>,
+    silence: Arc<StallDetector>,
 }
 
 fn connection(side: Side) -> (Connection<DuplexStream>, DuplexStream) {
@@ -206,9 +206,9 @@ async fn a_loss_at_any_byte_reports_what_the_client_has() {
             (end, next) = (end + 4 + length as usize, next + 1);
         }
         let answered = match got.len() {
-            0 => Answered::Nothing,
-            len if len == end => Answered::Packets,
-            _ => Answered::TornPacket,
+            0 => ReplyProgress::Nothing,
+            len if len == end => ReplyProgress::Packets,
+            _ => ReplyProgress::PartialPacket,
         };
         assert!(reply.starts_with(&got));
         assert_eq!(delivered, Delivered { answered, next }, "at byte {cut}");

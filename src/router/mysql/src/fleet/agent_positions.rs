@@ -11,7 +11,7 @@ use quorate_router_core::route::Access;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use crate::door::{DoorStream, Passed, Visitor};
+use crate::agent_proxy::{Admitted, ProxyStream, RouterIdentity};
 
 /// Timeout of a request, including the wait for the one before it.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ pub(crate) struct AgentPositions(Mutex<State>);
 struct State {
     /// The epoch and request to which the other fields apply.
     scope: Option<(Epoch, PositionRequest)>,
-    stream: Option<DoorStream>,
+    stream: Option<ProxyStream>,
     /// The agent's release does not support position requests.
     unsupported: bool,
     /// When the last request was sent, and its result.
@@ -35,7 +35,7 @@ impl AgentPositions {
     /// The position from a request sent after `since`; `None` if the agent returns none in time.
     pub(crate) async fn request(
         &self,
-        visitor: &Visitor,
+        visitor: &RouterIdentity,
         endpoint: &Endpoint,
         epoch: Epoch,
         request: PositionRequest,
@@ -71,14 +71,14 @@ impl AgentPositions {
 }
 
 impl State {
-    async fn connect(&mut self, visitor: &Visitor, endpoint: &Endpoint, epoch: Epoch, request: PositionRequest) {
+    async fn connect(&mut self, visitor: &RouterIdentity, endpoint: &Endpoint, epoch: Epoch, request: PositionRequest) {
         let access = match request {
             PositionRequest::Committed => Access::Write,
             PositionRequest::Received => Access::Read,
         };
         match visitor.positions(endpoint, epoch, access).await {
-            Ok(Passed::ToAgent(stream)) => self.stream = Some(stream),
-            Ok(Passed::ToServer(_)) => self.unsupported = true,
+            Ok(Admitted::ToAgent(stream)) => self.stream = Some(stream),
+            Ok(Admitted::ToServer(_)) => self.unsupported = true,
             Err(error) => tracing::debug!(node = %endpoint.node, %error, "cannot connect for a position request"),
         }
     }

@@ -1,6 +1,6 @@
 //! Chooses the server for a read.
 //!
-//! Inputs: a [`View`] and an [`Ask`]; there is no I/O. Rule: a replica is eligible if its lag was measured recently and
+//! Inputs: a [`View`] and an [`ReadRequest`]; there is no I/O. Rule: a replica is eligible if its lag was measured recently and
 //! is within the bound, and it has not just failed. The cheapest eligible server wins, where cost is queued statements
 //! times latency; near-equal ones take turns. A session keeps its server unless another is much cheaper, because moving
 //! costs a connection and a replay of its state. Invariant: an ineligible replica is never chosen.
@@ -16,22 +16,22 @@ use quorate_router_core::fleet_metrics::OnPrimary;
 use super::positions::{Server, View};
 
 /// Poll intervals after which a lag measurement expires; two polls may be lost.
-const LAG_BELIEVED_READINGS: u32 = 3;
+const LAG_TTL_POLLS: u32 = 3;
 /// Minimum lifetime of a lag measurement, since a busy machine delays polls.
-const LAG_BELIEVED_MIN: Duration = Duration::from_millis(500);
+const LAG_TTL_MIN: Duration = Duration::from_millis(500);
 /// Costs within a quarter of the lowest count as equal, which absorbs latency jitter.
-const NEAR: (u64, u64) = (5, 4);
+const TIE_RATIO: (u64, u64) = (5, 4);
 /// The factor by which another server must be cheaper than the attached one.
-const STAY: u64 = 2;
-/// How long a session keeps a replica that it has changed to. Under load, costs swing by more than [`STAY`] between two statements,
+const SWITCH_FACTOR: u64 = 2;
+/// How long a session keeps a replica that it has changed to. Under load, costs swing by more than [`SWITCH_FACTOR`] between two statements,
 /// and each change costs a reset and three statements.
-const SETTLE: Duration = Duration::from_secs(1);
+const SWITCH_COOLDOWN: Duration = Duration::from_secs(1);
 /// Lower latencies are noise of the router's machine. Also used for a server without measurements.
 const LATENCY_FLOOR_US: u64 = 200;
 
 /// The requirements of one read.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ask<'a> {
+pub(crate) struct ReadRequest<'a> {
     pub(crate) now: Moment,
     /// Highest sequence number that the read must see; 0 for none.
     pub(crate) token: u64,
@@ -53,14 +53,14 @@ pub(crate) enum Choice {
     /// This replica. Unless it `covers` the token, the read must first wait for it.
     Replica { server: Arc<Server>, covers: bool },
     /// The primary.
-    Primary(PrimaryBecause),
+    Primary(PrimaryReason),
     /// No server is eligible at present.
-    Nobody,
+    Unavailable,
 }
 
 /// Why a read goes to the primary. Used as a metric label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PrimaryBecause {
+pub(crate) enum PrimaryReason {
     /// The route table lists no replica.
     NoReplicas,
     /// No replica is eligible, and at least one has too much or unknown lag.
@@ -73,7 +73,7 @@ pub(crate) enum PrimaryBecause {
 
 /// Why a replica is not eligible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unfit {
+pub(crate) enum Ineligible {
     /// A connection or connection attempt failed recently.
     Failed,
     /// Its lag has no recent measurement.
@@ -84,9 +84,9 @@ pub(crate) enum Unfit {
 
 /// The evaluation of one replica, for `EXPLAIN ROUTE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Finding {
+pub(crate) struct Evaluation {
     pub(crate) node: NodeId,
-    pub(crate) unfit: Option<Unfit>,
+    pub(crate) ineligible: Option<Ineligible>,
     /// Its cost; lower is better.
     pub(crate) cost: u64,
     /// Whether its known position covers the token.
@@ -96,7 +96,7 @@ pub(crate) struct Finding {
     pub(crate) lag: Option<Duration>,
 }
 
-impl Ask<'_> {
+impl ReadRequest<'_> {
     /// A read with no token, no attached server and the configured limits.
     pub(crate) const fn any(now: Moment, reads: &Reads) -> Self {
         Self {
@@ -113,17 +113,17 @@ impl Ask<'_> {
 }
 
 /// Checks whether `server` is eligible for this read.
-pub(crate) fn judge(server: &Server, ask: &Ask<'_>) -> Result<(), Unfit> {
-    if server.load.is_shunned(ask.now) {
-        return Err(Unfit::Failed);
+pub(crate) fn check_eligible(server: &Server, request: &ReadRequest<'_>) -> Result<(), Ineligible> {
+    if server.load.failed_recently(request.now) {
+        return Err(Ineligible::Failed);
     }
-    let believed = (ask.monitor * LAG_BELIEVED_READINGS).max(LAG_BELIEVED_MIN);
+    let lag_ttl = (request.monitor * LAG_TTL_POLLS).max(LAG_TTL_MIN);
     match server.lag() {
-        Some(measured) if ask.now.since(measured.at) > believed => Err(Unfit::LagUnknown),
-        None => Err(Unfit::LagUnknown),
-        Some(measured) if measured.lag > ask.max_lag => Err(Unfit::Lag {
+        Some(measured) if request.now.since(measured.at) > lag_ttl => Err(Ineligible::LagUnknown),
+        None => Err(Ineligible::LagUnknown),
+        Some(measured) if measured.lag > request.max_lag => Err(Ineligible::Lag {
             lag: measured.lag,
-            bound: ask.max_lag,
+            bound: request.max_lag,
         }),
         Some(_) => Ok(()),
     }
@@ -140,73 +140,78 @@ fn cost(server: &Server, token: u64) -> u64 {
 }
 
 /// Chooses the server, without allocating.
-pub(crate) fn choose(view: &View, ask: &Ask<'_>) -> Choice {
-    let shared = match ask.primary {
+pub(crate) fn choose(view: &View, request: &ReadRequest<'_>) -> Choice {
+    let shared = match request.primary {
         ReadPrimary::Share => view
             .primary
             .as_ref()
-            .filter(|primary| !primary.load.is_shunned(ask.now)),
+            .filter(|primary| !primary.load.failed_recently(request.now)),
         ReadPrimary::Never | ReadPrimary::Fallback => None,
     };
     let fit = || {
         view.replicas
             .iter()
-            .filter(|server| judge(server, ask).is_ok())
+            .filter(|server| check_eligible(server, request).is_ok())
             .chain(shared)
     };
-    let Some(lowest) = fit().map(|server| cost(server, ask.token)).min() else {
-        return fallback(view, ask);
+    let Some(lowest) = fit().map(|server| cost(server, request.token)).min() else {
+        return fallback(view, request);
     };
-    let attached = fit().find(|server| Some(server.node()) == ask.attached);
-    let has_just_moved = ask.moved.is_some_and(|moved| ask.now.since(moved) < SETTLE);
-    let stays = attached.filter(|server| has_just_moved || cost(server, ask.token) <= lowest.saturating_mul(STAY));
-    let near = |server: &&Arc<Server>| cost(server, ask.token).saturating_mul(NEAR.1) <= lowest.saturating_mul(NEAR.0);
+    let attached = fit().find(|server| Some(server.node()) == request.attached);
+    let has_just_moved = request
+        .moved
+        .is_some_and(|moved| request.now.since(moved) < SWITCH_COOLDOWN);
+    let stays =
+        attached.filter(|server| has_just_moved || cost(server, request.token) <= lowest.saturating_mul(SWITCH_FACTOR));
+    let near = |server: &&Arc<Server>| {
+        cost(server, request.token).saturating_mul(TIE_RATIO.1) <= lowest.saturating_mul(TIE_RATIO.0)
+    };
     let server = stays.or_else(|| {
         // Costs change concurrently, so no server may be near `lowest` any more. Any eligible one is taken then.
         let equals = fit().filter(near).count();
-        let turn = ask.turn.checked_rem(equals).unwrap_or_default();
+        let turn = request.turn.checked_rem(equals).unwrap_or_default();
         fit().filter(near).nth(turn).or_else(|| fit().next())
     });
     match (server, shared) {
-        (Some(server), Some(primary)) if Arc::ptr_eq(server, primary) => Choice::Primary(PrimaryBecause::Shared),
+        (Some(server), Some(primary)) if Arc::ptr_eq(server, primary) => Choice::Primary(PrimaryReason::Shared),
         (Some(server), _) => Choice::Replica {
             server: server.clone(),
-            covers: server.applied() >= ask.token,
+            covers: server.applied() >= request.token,
         },
-        (None, _) => fallback(view, ask),
+        (None, _) => fallback(view, request),
     }
 }
 
 /// The choice when no replica is eligible.
-fn fallback(view: &View, ask: &Ask<'_>) -> Choice {
+fn fallback(view: &View, request: &ReadRequest<'_>) -> Choice {
     let because = if view.replicas.is_empty() {
-        PrimaryBecause::NoReplicas
+        PrimaryReason::NoReplicas
     } else if view
         .replicas
         .iter()
-        .all(|server| judge(server, ask) == Err(Unfit::Failed))
+        .all(|server| check_eligible(server, request) == Err(Ineligible::Failed))
     {
-        PrimaryBecause::Failed
+        PrimaryReason::Failed
     } else {
-        PrimaryBecause::Lag
+        PrimaryReason::Lag
     };
-    let allowed = ask.primary != ReadPrimary::Never || because == PrimaryBecause::NoReplicas;
+    let allowed = request.primary != ReadPrimary::Never || because == PrimaryReason::NoReplicas;
     if view.primary.is_some() && allowed {
         Choice::Primary(because)
     } else {
-        Choice::Nobody
+        Choice::Unavailable
     }
 }
 
 /// Evaluates each replica as [`choose`] does, for display.
-pub(crate) fn findings(view: &View, ask: &Ask<'_>) -> Vec<Finding> {
+pub(crate) fn evaluate_replicas(view: &View, request: &ReadRequest<'_>) -> Vec<Evaluation> {
     view.replicas
         .iter()
-        .map(|server| Finding {
+        .map(|server| Evaluation {
             node: server.node().clone(),
-            unfit: judge(server, ask).err(),
-            cost: cost(server, ask.token),
-            covers: server.applied() >= ask.token,
+            ineligible: check_eligible(server, request).err(),
+            cost: cost(server, request.token),
+            covers: server.applied() >= request.token,
             outstanding: server.load.outstanding(),
             latency: server.load.latency(),
             lag: server.lag().map(|measured| measured.lag),
@@ -214,9 +219,9 @@ pub(crate) fn findings(view: &View, ask: &Ask<'_>) -> Vec<Finding> {
         .collect()
 }
 
-impl PrimaryBecause {
+impl PrimaryReason {
     /// The metric label.
-    pub(crate) const fn counted(self) -> OnPrimary {
+    pub(crate) const fn metric_label(self) -> OnPrimary {
         match self {
             Self::NoReplicas => OnPrimary::NoReplicas,
             Self::Lag => OnPrimary::Lag,
@@ -236,7 +241,7 @@ impl PrimaryBecause {
     }
 }
 
-impl fmt::Display for Unfit {
+impl fmt::Display for Ineligible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Failed => f.write_str("a connection to it failed a moment ago"),
@@ -248,10 +253,10 @@ impl fmt::Display for Unfit {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for Evaluation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.unfit {
-            Some(unfit) => write!(f, "{} is not read: {unfit}", self.node),
+        match self.ineligible {
+            Some(ineligible) => write!(f, "{} is not read: {ineligible}", self.node),
             None => write!(
                 f,
                 "{} is fit: cost {} ({} running, {} us to answer{})",

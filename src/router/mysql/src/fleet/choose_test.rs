@@ -38,12 +38,12 @@ fn server(fleet: &Fleet, node: &str) -> Arc<Server> {
 fn healthy(fleet: &Fleet) {
     for server in fleet.view().servers() {
         server.set_lag(Some(Duration::from_millis(20)), NOW);
-        server.load.answered(Duration::from_micros(300));
+        server.load.record_latency(Duration::from_micros(300));
     }
 }
 
-fn ask(turn: usize) -> Ask<'static> {
-    Ask {
+fn ask(turn: usize) -> ReadRequest<'static> {
+    ReadRequest {
         now: NOW,
         token: 0,
         max_lag: Duration::from_secs(1),
@@ -55,11 +55,11 @@ fn ask(turn: usize) -> Ask<'static> {
     }
 }
 
-fn chosen(fleet: &Fleet, ask: &Ask<'_>) -> String {
+fn chosen(fleet: &Fleet, ask: &ReadRequest<'_>) -> String {
     match choose(&fleet.view(), ask) {
         Choice::Replica { server, covers } => format!("{}{}", server.node(), if covers { "" } else { " after a wait" }),
         Choice::Primary(because) => because.text().to_owned(),
-        Choice::Nobody => "nobody".to_owned(),
+        Choice::Unavailable => "nobody".to_owned(),
     }
 }
 
@@ -78,10 +78,10 @@ fn a_slow_server_gets_less_and_a_session_does_not_hop_for_a_trifle() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
     for _ in 0..50 {
-        server(&fleet, "m2").load.answered(Duration::from_micros(550));
+        server(&fleet, "m2").load.record_latency(Duration::from_micros(550));
     }
     let m2 = "m2".into();
-    let attached = Ask {
+    let attached = ReadRequest {
         attached: Some(&m2),
         ..ask(0)
     };
@@ -97,25 +97,25 @@ fn a_session_that_has_just_moved_leaves_only_an_unfit_replica() {
     healthy(&fleet);
     let _busy = [0; 5].map(|_| server(&fleet, "m2").load.begin());
     let m2 = "m2".into();
-    let moved = |ago: Duration| Ask {
+    let moved = |ago: Duration| ReadRequest {
         attached: Some(&m2),
         moved: Some(Moment::from_micros(
             NOW.as_micros() - u64::try_from(ago.as_micros()).unwrap(),
         )),
         ..ask(0)
     };
-    assert_eq!(chosen(&fleet, &moved(SETTLE / 2)), "m2");
-    assert_eq!(chosen(&fleet, &moved(SETTLE)), "m3");
+    assert_eq!(chosen(&fleet, &moved(SWITCH_COOLDOWN / 2)), "m2");
+    assert_eq!(chosen(&fleet, &moved(SWITCH_COOLDOWN)), "m3");
     server(&fleet, "m2").load.failed(NOW);
-    assert_eq!(chosen(&fleet, &moved(SETTLE / 2)), "m3");
+    assert_eq!(chosen(&fleet, &moved(SWITCH_COOLDOWN / 2)), "m3");
 }
 
 #[test]
 fn who_covers_the_token_is_preferred_but_not_run_over() {
     let fleet = fleet(Some("m1"), &["m2", "m3"]);
     healthy(&fleet);
-    server(&fleet, "m3").raise(9);
-    let after_write = Ask { token: 9, ..ask(0) };
+    server(&fleet, "m3").advance_applied(9);
+    let after_write = ReadRequest { token: 9, ..ask(0) };
     assert_eq!(chosen(&fleet, &after_write), "m3");
     let _busy = [0; 2].map(|_| server(&fleet, "m3").load.begin());
     assert_eq!(chosen(&fleet, &after_write), "m2 after a wait");
@@ -136,7 +136,7 @@ fn a_fallback_says_why_and_never_happens_against_the_setting() {
     assert_eq!(chosen(&nobody_reads, &ask(0)), "no replica is within the lag bound");
     server(&nobody_reads, "m2").load.failed(NOW);
     assert_eq!(chosen(&nobody_reads, &ask(0)), "every replica has just failed");
-    let never = Ask {
+    let never = ReadRequest {
         primary: ReadPrimary::Never,
         ..ask(0)
     };
@@ -152,7 +152,7 @@ fn a_fallback_says_why_and_never_happens_against_the_setting() {
 fn a_sharing_primary_is_one_of_the_readers() {
     let fleet = fleet(Some("m1"), &["m2"]);
     healthy(&fleet);
-    let share = |turn| Ask {
+    let share = |turn| ReadRequest {
         primary: ReadPrimary::Share,
         ..ask(turn)
     };
@@ -166,7 +166,7 @@ fn explanations_name_every_replica_and_its_reason() {
     healthy(&fleet);
     server(&fleet, "m3").set_lag(Some(Duration::from_millis(2500)), NOW);
     server(&fleet, "m4").set_lag(None, NOW);
-    let said: Vec<_> = findings(&fleet.view(), &ask(0))
+    let said: Vec<_> = evaluate_replicas(&fleet.view(), &ask(0))
         .iter()
         .map(ToString::to_string)
         .collect();
@@ -198,14 +198,14 @@ proptest! {
             let server = server(&fleet, name);
             let at = Moment::from_micros(NOW.as_micros() - age_ms * 1000);
             server.set_lag(lag_ms.map(Duration::from_millis), at);
-            server.raise(*applied);
-            server.load.answered(Duration::from_micros(*latency_us));
+            server.advance_applied(*applied);
+            server.load.record_latency(Duration::from_micros(*latency_us));
             if *failed {
                 server.load.failed(NOW);
             }
             busy.extend((0..*outstanding).map(|_| server.load.begin()));
         }
-        let ask = Ask { token, primary, ..ask(turn) };
+        let ask = ReadRequest { token, primary, ..ask(turn) };
         let fit: Vec<_> = replicas
             .iter()
             .map(|(lag, age, failed, ..)| lag.is_some_and(|lag| lag <= 1000) && *age <= 500 && !failed)
@@ -216,12 +216,12 @@ proptest! {
                 prop_assert!(fit[at]);
                 prop_assert_eq!(covers, replicas[at].5 >= token);
             }
-            Choice::Primary(PrimaryBecause::Shared) => prop_assert!(open && primary == ReadPrimary::Share),
+            Choice::Primary(PrimaryReason::Shared) => prop_assert!(open && primary == ReadPrimary::Share),
             Choice::Primary(_) => {
                 prop_assert!(open && !fit.contains(&true));
                 prop_assert!(primary != ReadPrimary::Never || names.is_empty());
             }
-            Choice::Nobody => prop_assert!(!fit.contains(&true) && (!open || primary == ReadPrimary::Never)),
+            Choice::Unavailable => prop_assert!(!fit.contains(&true) && (!open || primary == ReadPrimary::Never)),
         }
     }
 }

@@ -7,15 +7,15 @@ use quorate_model::{Epoch, NodeId};
 use quorate_router_core::route::Access;
 
 use super::pooled::Key;
-use super::rights::Rights;
+use super::privileges::PrivilegeVersion;
 
 /// Sessions with equal keys may use each other's connections. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PoolKey(pub(crate) Arc<Fit>, pub(crate) Rights);
+pub(crate) struct PoolKey(pub(crate) Arc<ConnectionProperties>, pub(crate) PrivilegeVersion);
 
 /// The connection properties that must match exactly.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Fit {
+pub(crate) struct ConnectionProperties {
     pub(crate) node: NodeId,
     pub(crate) epoch: Epoch,
     /// The agent's proxy admits a connection either for writing or for reading.

@@ -24,16 +24,16 @@ const BEATS_MAX: usize = 64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Reading {
     /// When the query was sent; the result is from that time or later.
-    pub(crate) asked: Moment,
+    pub(crate) sent_at: Moment,
     /// Highest sequence number: logged on a primary, applied on a replica.
     pub(crate) sequence: u64,
     /// The heartbeat row.
-    pub(crate) beat: Option<Beat>,
+    pub(crate) beat: Option<Heartbeat>,
 }
 
 /// The heartbeat row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Beat {
+pub(crate) struct Heartbeat {
     pub(crate) epoch: Epoch,
     /// The writing primary's wall clock in milliseconds.
     pub(crate) written_ms: u64,
@@ -41,30 +41,30 @@ pub(crate) struct Beat {
 
 /// The history of the primary's positions and heartbeats.
 #[derive(Debug, Default)]
-pub(crate) struct Reference {
+pub(crate) struct PrimaryHistory {
     epoch: Epoch,
     /// Ascending by sequence and by time.
-    marks: VecDeque<Mark>,
-    last_beat: Option<Beat>,
+    marks: VecDeque<PositionSample>,
+    last_beat: Option<Heartbeat>,
     /// The router's clock minus the primary's, at each recent heartbeat. Each sample is too large by the heartbeat's
     /// age.
-    differences_ms: VecDeque<i128>,
+    clock_offsets_ms: VecDeque<i128>,
     closed_since: Option<Moment>,
     closed_total: Duration,
 }
 
 /// A sequence number of the primary, and the last time it was seen there.
 #[derive(Debug, Clone, Copy)]
-struct Mark {
+struct PositionSample {
     sequence: u64,
-    at: Open,
+    at: OpenTime,
 }
 
 /// A time on a clock that stops while no primary is open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Open(Moment);
+struct OpenTime(Moment);
 
-impl Reference {
+impl PrimaryHistory {
     /// Stops the clock: no primary is open.
     pub(crate) const fn closed(&mut self, now: Moment) {
         if self.closed_since.is_none() {
@@ -81,19 +81,19 @@ impl Reference {
 
     /// Records a poll of the primary of `epoch`.
     pub(crate) fn read(&mut self, epoch: Epoch, reading: Reading) {
-        let at = self.open_time(reading.asked);
+        let at = self.open_time(reading.sent_at);
         let went_back = self.marks.back().is_some_and(|mark| mark.sequence > reading.sequence);
         if epoch != self.epoch || went_back {
             // The primary is a different server or was reset, so earlier positions and clock offsets are not
             // comparable.
             self.epoch = epoch;
             self.marks.clear();
-            self.differences_ms.clear();
+            self.clock_offsets_ms.clear();
             self.last_beat = None;
         }
         match self.marks.back_mut() {
             Some(mark) if mark.sequence == reading.sequence => mark.at = mark.at.max(at),
-            Some(_) | None => self.marks.push_back(Mark {
+            Some(_) | None => self.marks.push_back(PositionSample {
                 sequence: reading.sequence,
                 at,
             }),
@@ -106,11 +106,11 @@ impl Reference {
         {
             // The first beat that is seen may have been written long ago.
             if self.last_beat.replace(beat).is_some() {
-                self.differences_ms
+                self.clock_offsets_ms
                     .push_back(millis(at.0) - i128::from(beat.written_ms));
             }
-            if self.differences_ms.len() > BEATS_MAX {
-                self.differences_ms.pop_front();
+            if self.clock_offsets_ms.len() > BEATS_MAX {
+                self.clock_offsets_ms.pop_front();
             }
         }
     }
@@ -125,7 +125,7 @@ impl Reference {
         self.lag_at(reading, self.marks.back()?.at)
     }
 
-    fn lag_at(&self, reading: Reading, now: Open) -> Option<Duration> {
+    fn lag_at(&self, reading: Reading, now: OpenTime) -> Option<Duration> {
         let mark = self.marks.iter().rev().find(|mark| mark.sequence <= reading.sequence);
         let by_sequence = mark.map(|mark| now.0.since(mark.at.0));
         let by_beat = self.by_beat(reading.beat, now);
@@ -135,17 +135,17 @@ impl Reference {
         }
     }
 
-    fn by_beat(&self, beat: Option<Beat>, now: Open) -> Option<Duration> {
+    fn by_beat(&self, beat: Option<Heartbeat>, now: OpenTime) -> Option<Duration> {
         let beat = beat.filter(|beat| beat.epoch == self.epoch)?;
-        let difference = self.differences_ms.iter().min()?;
+        let difference = self.clock_offsets_ms.iter().min()?;
         let lag_ms = millis(now.0) - i128::from(beat.written_ms) - difference;
         Some(Duration::from_millis(u64::try_from(lag_ms).unwrap_or_default()))
     }
 
-    fn open_time(&self, at: Moment) -> Open {
+    fn open_time(&self, at: Moment) -> OpenTime {
         let at = self.closed_since.map_or(at, |closed| at.min(closed));
         let closed_us = u64::try_from(self.closed_total.as_micros()).unwrap_or(u64::MAX);
-        Open(Moment::from_micros(at.as_micros().saturating_sub(closed_us)))
+        OpenTime(Moment::from_micros(at.as_micros().saturating_sub(closed_us)))
     }
 
     fn thin_out(&mut self) {

@@ -10,23 +10,23 @@ fn ms(at: u64) -> Moment {
 
 fn reading(at: u64, sequence: u64, beat: Option<(u64, u64)>) -> Reading {
     Reading {
-        asked: ms(at),
+        sent_at: ms(at),
         sequence,
-        beat: beat.map(|(epoch, written_ms)| Beat {
+        beat: beat.map(|(epoch, written_ms)| Heartbeat {
             epoch: Epoch(epoch),
             written_ms,
         }),
     }
 }
 
-fn lag(reference: &Reference, at: u64, sequence: u64, beat: Option<(u64, u64)>) -> Option<u128> {
+fn lag(reference: &PrimaryHistory, at: u64, sequence: u64, beat: Option<(u64, u64)>) -> Option<u128> {
     let lag = reference.lag(reading(at, sequence, beat), ms(at));
     lag.map(|lag| lag.as_millis())
 }
 
 #[test]
 fn a_replica_is_as_new_as_the_primary_was_when_last_seen_there() {
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     assert_eq!(lag(&reference, 0, S, None), None);
     reference.read(Epoch(1), reading(1000, S + 1, None));
     reference.read(Epoch(1), reading(1100, S + 1, None));
@@ -39,7 +39,7 @@ fn a_replica_is_as_new_as_the_primary_was_when_last_seen_there() {
 
 #[test]
 fn an_idle_primary_leaves_nobody_behind() {
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     for at in 0..1000 {
         reference.read(Epoch(1), reading(at * 100, S + 5, None));
     }
@@ -49,7 +49,7 @@ fn an_idle_primary_leaves_nobody_behind() {
 #[test]
 fn the_heartbeat_tells_what_history_does_not_however_wrong_the_clocks() {
     // The primary's clock is ahead by 7,000,000 ms. A beat a second, seen 30 to 90 ms later.
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     for n in 0..100_u64 {
         let written = n * 1000;
         let seen = written + 30 + (n * 7) % 60;
@@ -64,7 +64,7 @@ fn the_heartbeat_tells_what_history_does_not_however_wrong_the_clocks() {
 #[test]
 fn a_clock_that_was_set_makes_nobody_look_fresh() {
     for jump in [-3_600_000_i64, 3_600_000] {
-        let mut reference = Reference::default();
+        let mut reference = PrimaryHistory::default();
         for n in 0..40_u64 {
             let skew = 10_000_000 + if n < 20 { 0 } else { jump };
             let written = u64::try_from(i64::try_from(n * 1000).unwrap() + skew).unwrap();
@@ -78,7 +78,7 @@ fn a_clock_that_was_set_makes_nobody_look_fresh() {
 
 #[test]
 fn nobody_falls_behind_while_no_primary_is_open() {
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     reference.read(Epoch(1), reading(1000, S + 1, None));
     reference.closed(ms(1050));
     reference.closed(ms(5000));
@@ -92,7 +92,7 @@ fn nobody_falls_behind_while_no_primary_is_open() {
 
 #[test]
 fn a_long_history_is_thinned_out_and_never_flatters() {
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     for n in 0..10_000_u64 {
         reference.read(Epoch(1), reading(n * 100, S + n, None));
     }
@@ -108,7 +108,7 @@ fn a_long_history_is_thinned_out_and_never_flatters() {
 
 #[test]
 fn the_lag_behind_a_lost_primary_does_not_grow() {
-    let mut reference = Reference::default();
+    let mut reference = PrimaryHistory::default();
     assert_eq!(reference.final_lag(reading(0, S, None)), None);
     reference.read(Epoch(1), reading(1000, S, None));
     reference.read(Epoch(1), reading(4000, S + 1, None));

@@ -8,24 +8,24 @@
 //! ```
 
 mod agent_positions;
-pub(crate) mod card;
 pub(crate) mod choose;
-pub(crate) mod credits;
 pub(crate) mod key;
 pub(crate) mod lag;
+pub(crate) mod liveness;
 pub mod monitor;
 pub(crate) mod pool;
 mod pooled;
 pub(crate) mod position;
 pub mod positions;
+pub(crate) mod privileges;
 pub mod processlist;
-pub(crate) mod pulse;
 pub(crate) mod read_index;
 pub mod registry;
 pub(crate) mod replays;
-pub(crate) mod rights;
+pub(crate) mod session_info;
 pub(crate) mod show;
-pub(crate) mod silence;
+pub(crate) mod slow_start;
+pub(crate) mod stall_detector;
 
-mod place;
-mod shelf;
+mod permit;
+mod server_pool;

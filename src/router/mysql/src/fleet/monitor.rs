@@ -26,18 +26,18 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::choose::{Ask, Unfit, judge};
-use super::lag::{Reading, Reference};
-use super::position::{Answer, INDEX_QUERY, QUESTION, Role, parse, parse_index};
+use super::choose::{Ineligible, ReadRequest, check_eligible};
+use super::lag::{PrimaryHistory, Reading};
+use super::position::{INDEX_QUERY, POLL_QUERY, PollResult, Role, parse, parse_index};
 use super::positions::{Fleet, Load, Server};
 use super::registry::Registry;
+use crate::agent_proxy::RouterIdentity;
 use crate::auth::service::{Service, ServiceError, ServiceLogin};
-use crate::door::Visitor;
 
 /// Initial and maximum backoff after a failure.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 /// Timeout of a login or a query. A slower server gets no reads, and the monitor reconnects.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node counts as unresponsive once a request is unanswered for this long. New reads avoid it from about the same
 /// time.
 const OVERDUE: Duration = Duration::from_millis(400);
@@ -55,7 +55,7 @@ pub struct Monitor {
     /// The open connections, by epoch.
     pub connections: Arc<Connections>,
     /// Connects to the agents.
-    pub visitor: Arc<Visitor>,
+    pub visitor: Arc<RouterIdentity>,
     /// The client sessions.
     pub registry: Arc<Registry>,
     /// The configuration, including `service` and `reads`.
@@ -84,11 +84,11 @@ struct Watchers {
 /// The monitor and what its watchers share.
 struct Shared {
     monitor: Monitor,
-    reference: Mutex<Reference>,
+    reference: Mutex<PrimaryHistory>,
 }
 
 /// The failure that makes a watcher reconnect.
-struct Trouble {
+struct PollFailure {
     cause: MonitorFailure,
     why: String,
     /// Whether the server did not answer at all, or could not be reached.
@@ -116,7 +116,7 @@ impl Monitor {
                         break;
                     }
                     let route = routes.borrow_and_update().clone();
-                    shared.take_up(&route, &mut watchers, &stop);
+                    shared.apply_route(&route, &mut watchers, &stop);
                 }
                 () = sleep(GAUGES_EVERY) => shared.set_gauges(),
             }
@@ -128,7 +128,7 @@ impl Monitor {
 }
 
 impl Shared {
-    fn take_up(self: &Arc<Self>, route: &Route, watchers: &mut Watchers, stop: &CancellationToken) {
+    fn apply_route(self: &Arc<Self>, route: &Route, watchers: &mut Watchers, stop: &CancellationToken) {
         let Some(table) = route.table() else {
             return;
         };
@@ -178,47 +178,47 @@ impl Shared {
 
     /// Watches one node until `stop` or the end of the epoch.
     async fn keep_watching(self: Arc<Self>, watch: Watch, stop: CancellationToken) {
-        let mut pause = PAUSE.0;
+        let mut backoff = BACKOFF.0;
         let mut silent_since = None;
         loop {
-            let Some(seat) = self.monitor.connections.enter(watch.epoch) else {
+            let Some(guard) = self.monitor.connections.enter(watch.epoch) else {
                 return;
             };
-            let trouble = tokio::select! {
+            let failure = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = seat.ended() => return,
-                trouble = self.watch(&watch, &mut pause) => trouble,
+                () = guard.ended() => return,
+                failure = self.watch(&watch, &mut backoff) => failure,
             };
-            drop(seat);
+            drop(guard);
             if watch.role == Role::Primary {
                 let now = self.monitor.clock.now();
-                self.monitor.fleet.index.failed(watch.epoch, !trouble.is_silence, now);
+                self.monitor.fleet.index.failed(watch.epoch, !failure.is_silence, now);
             }
-            if trouble.is_silence {
-                self.give_up_silent(&watch, pause, &mut silent_since);
+            if failure.is_silence {
+                self.close_if_unresponsive(&watch, backoff, &mut silent_since);
             } else {
                 silent_since = None;
             }
-            self.monitor.metrics.fleet.monitor_failed(trouble.cause);
+            self.monitor.metrics.fleet.monitor_failed(failure.cause);
             let node = &watch.endpoint.node;
             if let Some(server) = self.server(node) {
                 // The server process may have been replaced, so its known position is no longer valid.
-                self.monitor.fleet.doubt(&server);
+                self.monitor.fleet.invalidate(&server);
                 server.load.failed(self.monitor.clock.now());
             }
             // Warn once per outage, at the second failure: an epoch's first attempt often precedes the opening of the
             // proxy. A successful poll resets the backoff.
-            if pause == PAUSE.0 * 2 {
-                tracing::warn!(%node, why = trouble.why, "position cannot be read; the node is not read from meanwhile");
+            if backoff == BACKOFF.0 * 2 {
+                tracing::warn!(%node, why = failure.why, "position cannot be read; the node is not read from meanwhile");
             } else {
-                tracing::debug!(%node, why = trouble.why, "position cannot be read");
+                tracing::debug!(%node, why = failure.why, "position cannot be read");
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep(pause) => {}
+                () = sleep(backoff) => {}
             }
-            pause = (pause * 2).min(PAUSE.1);
+            backoff = (backoff * 2).min(BACKOFF.1);
         }
     }
 
@@ -226,14 +226,14 @@ impl Shared {
     ///
     /// If no failover is possible, a hung primary keeps its epoch, and its running statements get the same error as new
     /// ones. Without supervisors a hung replica stays in the route table, but its reads must still move.
-    fn give_up_silent(&self, watch: &Watch, pause: Duration, silent_since: &mut Option<Moment>) {
+    fn close_if_unresponsive(&self, watch: &Watch, backoff: Duration, silent_since: &mut Option<Moment>) {
         let (monitor, node, now) = (&self.monitor, &watch.endpoint.node, self.monitor.clock.now());
         // A successful poll resets the backoff, so the initial value marks a new outage.
         let since = match *silent_since {
-            Some(since) if pause != PAUSE.0 => since,
+            Some(since) if backoff != BACKOFF.0 => since,
             _ => *silent_since.insert(now),
         };
-        if watch.role == Role::Replica && now.since(since) > ANSWER_MAX * 2 {
+        if watch.role == Role::Replica && now.since(since) > REPLY_TIMEOUT * 2 {
             monitor.connections.end_at(watch.epoch, node);
         }
         if watch.role == Role::Primary && now.since(since) > monitor.config.load().limits.hold_wait() {
@@ -254,16 +254,23 @@ impl Shared {
             let Some(account) = account(&monitor.config.load()) else {
                 return;
             };
-            let login = Service::connect(&monitor.visitor, &endpoint, epoch, Access::Read, &account, ANSWER_MAX);
-            was_silent = match self.noting_silence(&load, login).await.map(drop) {
-                Err(error) if error.is_silence() || error.is_unreachable() || error.is_unidentified() => {
+            let login = Service::connect(
+                &monitor.visitor,
+                &endpoint,
+                epoch,
+                Access::Read,
+                &account,
+                REPLY_TIMEOUT,
+            );
+            was_silent = match self.with_stall_detection(&load, login).await.map(drop) {
+                Err(error) if error.is_unresponsive() || error.is_unreachable() || error.is_unidentified() => {
                     if was_silent {
                         tracing::warn!(%node, "a replica does not answer: its connections are closed");
                         return monitor.connections.end_at(epoch, node);
                     }
                     // Retrying an immediate connection failure at once would prove too little.
-                    if !error.is_silence() {
-                        sleep(ANSWER_MAX).await;
+                    if !error.is_unresponsive() {
+                        sleep(REPLY_TIMEOUT).await;
                     }
                     true
                 }
@@ -277,20 +284,20 @@ impl Shared {
     }
 
     /// Connects and polls until something fails.
-    async fn watch(&self, watch: &Watch, pause: &mut Duration) -> Trouble {
+    async fn watch(&self, watch: &Watch, backoff: &mut Duration) -> PollFailure {
         let monitor = &self.monitor;
-        let trouble = |cause, why: String| Trouble {
+        let failure = |cause, why: String| PollFailure {
             cause,
             why,
             is_silence: false,
         };
-        let failed = |cause, error: &ServiceError| Trouble {
+        let failed = |cause, error: &ServiceError| PollFailure {
             cause,
             why: error.to_string(),
-            is_silence: error.is_silence() || error.is_unreachable(),
+            is_silence: error.is_unresponsive() || error.is_unreachable(),
         };
         let Some(account) = account(&monitor.config.load()) else {
-            return trouble(MonitorFailure::Connect, "no `service` account is configured".to_owned());
+            return failure(MonitorFailure::Connect, "no `service` account is configured".to_owned());
         };
         let access = match watch.role {
             Role::Primary => Access::Write,
@@ -302,39 +309,41 @@ impl Shared {
             watch.epoch,
             access,
             &account,
-            ANSWER_MAX,
+            REPLY_TIMEOUT,
         )
         .await;
         let mut service = match connected {
             Ok(service) => service,
             Err(error) => return failed(MonitorFailure::Connect, &error),
         };
-        let mut heart = None;
+        let mut liveness_guard = None;
         loop {
             // Fetched before the query, so that the reply cannot be credited to a later `Server` of the same node.
             let Some(server) = self.server(&watch.endpoint.node) else {
-                return trouble(MonitorFailure::Query, "it left the route table".to_owned());
+                return failure(MonitorFailure::Query, "it left the route table".to_owned());
             };
-            let (known, asked) = (server.applied(), monitor.clock.now());
+            let (known, sent_at) = (server.applied(), monitor.clock.now());
             let rows = match self
-                .noting_silence(&server.load, service.rows(&QUESTION, ANSWER_MAX))
+                .with_stall_detection(&server.load, service.rows(&POLL_QUERY, REPLY_TIMEOUT))
                 .await
             {
                 Ok(rows) => rows,
                 Err(error) => return failed(MonitorFailure::Query, &error),
             };
             let now = monitor.clock.now();
-            let Some(answer) = parse(&rows, watch.role, asked) else {
-                return trouble(MonitorFailure::Query, "its answer has no position".to_owned());
+            let Some(answer) = parse(&rows, watch.role, sent_at) else {
+                return failure(MonitorFailure::Query, "its answer has no position".to_owned());
             };
             if answer.reading.sequence < known {
                 let why = format!("it was at {known} and is at {} now", answer.reading.sequence);
-                return trouble(MonitorFailure::WentBack, why);
+                return failure(MonitorFailure::WentBack, why);
             }
-            server.load.answered(now.since(asked));
-            heart.get_or_insert_with(|| server.load.pulse.begin()).beats(asked);
-            self.learn(watch, &server, answer);
-            *pause = PAUSE.0;
+            server.load.record_latency(now.since(sent_at));
+            liveness_guard
+                .get_or_insert_with(|| server.load.liveness.begin())
+                .polled(sent_at);
+            self.record_poll(watch, &server, answer);
+            *backoff = BACKOFF.0;
             if let Err(error) = self.until_next_poll(watch, &server, &mut service).await {
                 return failed(MonitorFailure::Query, &error);
             }
@@ -343,7 +352,7 @@ impl Shared {
 
     /// Runs a request to a node, and notifies the node's reads if it is overdue. That requires a reply from another
     /// server: otherwise the router itself is stalled or partitioned, and the reads have no alternative.
-    async fn noting_silence<T>(
+    async fn with_stall_detection<T>(
         &self,
         load: &Arc<Load>,
         request: impl Future<Output = Result<T, ServiceError>>,
@@ -366,7 +375,10 @@ impl Shared {
             result = request => result,
             never = report => never,
         };
-        if !result.as_ref().is_err_and(|it| it.is_silence() || it.is_unreachable()) {
+        if !result
+            .as_ref()
+            .is_err_and(|it| it.is_unresponsive() || it.is_unreachable())
+        {
             load.silence.answered();
         }
         result
@@ -380,19 +392,19 @@ impl Shared {
             tokio::select! {
                 biased;
                 () = &mut due => return Ok(()),
-                () = server.load.pulse.wanted() => return Ok(()),
+                () = server.load.liveness.poll_requested() => return Ok(()),
                 () = index.requested(), if watch.role == Role::Primary => {}
             }
             let sent = clock.now();
             // The poll reports a reply without a position.
-            let Some(sequence) = parse_index(&service.rows(INDEX_QUERY, ANSWER_MAX).await?) else {
+            let Some(sequence) = parse_index(&service.rows(INDEX_QUERY, REPLY_TIMEOUT).await?) else {
                 return Ok(());
             };
             index.sampled(watch.epoch, sent, sequence, clock.now());
         }
     }
 
-    fn learn(&self, watch: &Watch, server: &Server, answer: Answer) {
+    fn record_poll(&self, watch: &Watch, server: &Server, answer: PollResult) {
         let reading = answer.reading;
         let now = self.monitor.clock.now();
         let lag = match watch.role {
@@ -400,12 +412,12 @@ impl Shared {
                 self.reference().read(watch.epoch, reading);
                 self.monitor.fleet.acknowledged(reading.sequence);
                 let index = &self.monitor.fleet.index;
-                index.sampled(watch.epoch, reading.asked, reading.sequence, now);
+                index.sampled(watch.epoch, reading.sent_at, reading.sequence, now);
                 Some(Duration::ZERO)
             }
             Role::Replica => self.replica_lag(reading, now),
         };
-        server.raise(reading.sequence);
+        server.advance_applied(reading.sequence);
         server.set_defaults(answer.defaults);
         let became_known = server.lag().is_none() && lag.is_some();
         server.set_lag(lag, now);
@@ -432,14 +444,14 @@ impl Shared {
     fn set_gauges(&self) {
         let view = self.monitor.fleet.view();
         let config = self.monitor.config.load();
-        let ask = Ask::any(self.monitor.clock.now(), &config.reads);
+        let ask = ReadRequest::any(self.monitor.clock.now(), &config.reads);
         let mut count = Replicas::default();
         for server in &view.replicas {
-            match judge(server, &ask) {
+            match check_eligible(server, &ask) {
                 Ok(()) => count.fit += 1,
-                Err(Unfit::Lag { .. }) => count.lagging += 1,
-                Err(Unfit::LagUnknown) => count.unknown += 1,
-                Err(Unfit::Failed) => count.failed += 1,
+                Err(Ineligible::Lag { .. }) => count.lagging += 1,
+                Err(Ineligible::LagUnknown) => count.unknown += 1,
+                Err(Ineligible::Failed) => count.failed += 1,
             }
             let lag = server.lag().map_or(Duration::ZERO, |measured| measured.lag);
             count.lag_max = count.lag_max.max(lag);
@@ -452,7 +464,7 @@ impl Shared {
         self.monitor.fleet.view().server(node).cloned()
     }
 
-    fn reference(&self) -> MutexGuard<'_, Reference> {
+    fn reference(&self) -> MutexGuard<'_, PrimaryHistory> {
         self.reference.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

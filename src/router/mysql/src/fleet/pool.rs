@@ -1,10 +1,10 @@
 //! The pool of idle server connections, and the limit on open ones.
 //!
-//! Every connection, idle or in use, holds one of its server's `max_backends` permits ([`Place`]). A session gets, in
+//! Every connection, idle or in use, holds one of its server's `max_backends` permits ([`Permit`]). A session gets, in
 //! this order: a matching idle connection; a free permit to dial; the permit of an idle connection that does not match,
 //! which is closed; or a position in a FIFO queue. Sessions held back by the dial window (see
 //! [`credits`](super::credits)) join the same queue, so after a failover the first connections serve all sessions in
-//! turn. While any session waits, [`Place::is_wanted`] makes the others release their connections after each statement.
+//! turn. While any session waits, [`Permit::is_wanted`] makes the others release their connections after each statement.
 //!
 //! Invariant: no pooled connection outlives its epoch. [`Pool::keep`] drops them when it ends, and none is accepted
 //! later.
@@ -19,9 +19,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use super::place::{Grant, Place};
-pub(crate) use super::pooled::{Key, NoPlace, Pooled};
-use super::shelf::{Counts, Shelf, Waiting};
+pub(crate) use super::permit::{Grant, Permit};
+pub(crate) use super::pooled::{AcquireError, Key, Pooled};
+use super::server_pool::{Counts, ServerPool, Waiting};
 use quorate_router_core::config::Live;
 use quorate_router_core::fleet_metrics::{Granted, NotGranted};
 use quorate_router_core::metrics::Metrics;
@@ -35,7 +35,7 @@ pub(crate) struct Pool<K: Key, B: Pooled> {
     config: Live,
     /// Epochs below this one have ended.
     floor: watch::Receiver<Epoch>,
-    shelves: Mutex<BTreeMap<NodeId, Arc<Shelf<K, B>>>>,
+    server_pools: Mutex<BTreeMap<NodeId, Arc<ServerPool<K, B>>>>,
     counts: Arc<Counts>,
     metrics: Arc<Metrics>,
     clock: Clock,
@@ -47,7 +47,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         Arc::new(Self {
             config,
             floor,
-            shelves: Mutex::default(),
+            server_pools: Mutex::default(),
             counts: Arc::default(),
             metrics,
             clock,
@@ -57,23 +57,23 @@ impl<K: Key, B: Pooled> Pool<K, B> {
     /// Returns a matching idle connection or a permit to open one, waiting if necessary.
     ///
     /// # Errors
-    /// See [`NoPlace`].
-    pub(crate) async fn take(&self, key: &K) -> Result<Grant<K, B>, NoPlace> {
+    /// See [`AcquireError`].
+    pub(crate) async fn take(&self, key: &K) -> Result<Grant<K, B>, AcquireError> {
         let granted = self.wait_for(key).await;
         match &granted {
             Ok(Grant::Idle(..)) => self.metrics.fleet.granted(Granted::Idle),
             Ok(Grant::Dial(_)) => self.metrics.fleet.granted(Granted::Dial),
-            Err(NoPlace::Full(_)) => self.metrics.fleet.not_granted(NotGranted::Full),
-            Err(NoPlace::TooLong(_)) => self.metrics.fleet.not_granted(NotGranted::TooLong),
-            Err(NoPlace::Ended(_)) => self.metrics.fleet.not_granted(NotGranted::Ended),
+            Err(AcquireError::Full(_)) => self.metrics.fleet.not_granted(NotGranted::Full),
+            Err(AcquireError::TooLong(_)) => self.metrics.fleet.not_granted(NotGranted::TooLong),
+            Err(AcquireError::Ended(_)) => self.metrics.fleet.not_granted(NotGranted::Ended),
         }
         granted
     }
 
-    async fn wait_for(&self, key: &K) -> Result<Grant<K, B>, NoPlace> {
-        let shelf = self.shelf(key.node());
+    async fn wait_for(&self, key: &K) -> Result<Grant<K, B>, AcquireError> {
+        let server_pool = self.server_pool(key.node());
         let mut floor = self.floor.clone();
-        let granted = match shelf.take(key)? {
+        let granted = match server_pool.take(key)? {
             Waiting::Granted(grant) => return Ok(grant),
             Waiting::Queued(granted) => granted,
         };
@@ -81,22 +81,22 @@ impl<K: Key, B: Pooled> Pool<K, B> {
         tokio::select! {
             granted = timeout(wait, granted) => match granted {
                 Ok(Ok(grant)) => Ok(grant),
-                Ok(Err(_)) | Err(_) => Err(NoPlace::TooLong(wait)),
+                Ok(Err(_)) | Err(_) => Err(AcquireError::TooLong(wait)),
             },
             // The sender lives as long as the router.
-            _ = floor.wait_for(|floor| key.epoch() < *floor) => Err(NoPlace::Ended(key.epoch())),
+            _ = floor.wait_for(|floor| key.epoch() < *floor) => Err(AcquireError::Ended(key.epoch())),
         }
     }
 
     /// Returns a connection to the pool. It must be idle, outside a transaction, and free of session state that `key`
     /// does not describe.
-    pub(crate) fn put(&self, place: Place<K, B>, key: K, connection: B) {
+    pub(crate) fn put(&self, place: Permit<K, B>, key: K, connection: B) {
         place.put(key, connection, self.clock.now());
     }
 
     /// The number of concurrent dials allowed to a server.
     pub(crate) fn dials(&self, node: &NodeId) -> u32 {
-        self.shelf(node).dials()
+        self.server_pool(node).dials()
     }
 
     /// Idle connections, open connections and waiters, over all servers.
@@ -113,7 +113,7 @@ impl<K: Key, B: Pooled> Pool<K, B> {
                 biased;
                 () = stop.cancelled() => break,
                 Ok(()) = floor.changed() => {
-                    self.cut(*floor.borrow_and_update());
+                    self.drop_ended_epochs(*floor.borrow_and_update());
                 }
                 () = tokio::time::sleep(SWEEP_EVERY) => {
                     let (now, keep) = (self.clock.now(), self.config.load().pool.keep());
@@ -126,34 +126,38 @@ impl<K: Key, B: Pooled> Pool<K, B> {
     }
 
     /// Drops every idle connection of an epoch below `floor`.
-    fn cut(&self, floor: Epoch) {
+    fn drop_ended_epochs(&self, floor: Epoch) {
         self.sweep(|key, _, _| key.epoch() >= floor);
     }
 
     /// Drops the idle connections that fail the predicate, and forgets unused servers.
     fn sweep(&self, keep: impl Fn(&K, &B, quorate_model::Moment) -> bool) {
-        let shelves: Vec<_> = self.lock().values().cloned().collect();
-        for shelf in &shelves {
-            shelf.sweep(&keep);
+        let server_pools: Vec<_> = self.lock().values().cloned().collect();
+        for server_pool in &server_pools {
+            server_pool.sweep(&keep);
         }
-        // The map holds one reference and `shelves` another. Any further one is a permit, or a session acquiring one.
+        // The map holds one reference and `server_pools` another. Any further one is a permit, or a session acquiring one.
         let mut map = self.lock();
-        drop(shelves);
-        map.retain(|_, shelf| Arc::strong_count(shelf) > 1 || !shelf.is_empty());
+        drop(server_pools);
+        map.retain(|_, server_pool| Arc::strong_count(server_pool) > 1 || !server_pool.is_empty());
     }
 
-    fn shelf(&self, node: &NodeId) -> Arc<Shelf<K, B>> {
+    fn server_pool(&self, node: &NodeId) -> Arc<ServerPool<K, B>> {
         let mut map = self.lock();
-        if let Some(shelf) = map.get(node) {
-            return shelf.clone();
+        if let Some(server_pool) = map.get(node) {
+            return server_pool.clone();
         }
-        let shelf = Arc::new(Shelf::new(self.config.clone(), self.floor.clone(), self.counts.clone()));
-        map.insert(node.clone(), shelf.clone());
-        shelf
+        let server_pool = Arc::new(ServerPool::new(
+            self.config.clone(),
+            self.floor.clone(),
+            self.counts.clone(),
+        ));
+        map.insert(node.clone(), server_pool.clone());
+        server_pool
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Shelf<K, B>>>> {
-        self.shelves.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<ServerPool<K, B>>>> {
+        self.server_pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

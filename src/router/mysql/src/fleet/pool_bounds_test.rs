@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use tokio::sync::oneshot;
 
 use super::*;
-use crate::fleet::place::Dial;
+use crate::fleet::permit::Dial;
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -69,7 +69,7 @@ impl Play {
                 match world.try_take(&key) {
                     Ok(Waiting::Granted(grant)) => self.granted(key, grant),
                     Ok(Waiting::Queued(later)) => self.waiting.push((key, later)),
-                    Err(NoPlace::Full(_)) => {}
+                    Err(AcquireError::Full(_)) => {}
                     Err(other) => panic!("{other}"),
                 }
             }
@@ -91,7 +91,7 @@ impl Play {
                     dial.failed();
                 }
             }
-            Step::Waits(at) if !self.dialling.is_empty() => self.dialling[at % dialling].1.waits(),
+            Step::Waits(at) if !self.dialling.is_empty() => self.dialling[at % dialling].1.awaiting_admission(),
             Step::Put(at) if !self.held.is_empty() => {
                 let (key, place, connection) = self.held.remove(at % held);
                 world.pool.put(place, key, connection);
@@ -133,7 +133,7 @@ impl Play {
         let settings = &config.pool;
         let (mut idle_total, mut dialling) = (0, 0);
         for (node, shelf) in self.world.pool.lock().iter() {
-            let is = shelf.figures();
+            let is = shelf.stats();
             idle_total += is.idle;
             dialling += is.dialling;
             assert!(is.open <= most, "{node}: {is:?}");

@@ -47,7 +47,7 @@ impl Drop for Connection {
     }
 }
 
-type TestPlace = Place<TestKey, Connection>;
+type TestPlace = Permit<TestKey, Connection>;
 
 struct World {
     pool: Arc<Pool<TestKey, Connection>>,
@@ -102,8 +102,8 @@ impl World {
         }
     }
 
-    fn try_take(&self, key: &TestKey) -> Result<Waiting<TestKey, Connection>, NoPlace> {
-        self.pool.shelf(key.node()).take(key)
+    fn try_take(&self, key: &TestKey) -> Result<Waiting<TestKey, Connection>, AcquireError> {
+        self.pool.server_pool(key.node()).take(key)
     }
 
     fn set(&self, pool: Pooling) {
@@ -113,7 +113,7 @@ impl World {
 
     fn cut(&self, floor: Epoch) {
         self.floor.send_replace(floor);
-        self.pool.cut(floor);
+        self.pool.drop_ended_epochs(floor);
     }
 }
 
@@ -121,7 +121,7 @@ fn key(node: &str, epoch: u64, user: u8) -> TestKey {
     TestKey(node.into(), Epoch(epoch), user)
 }
 
-fn granted(waiting: Result<Waiting<TestKey, Connection>, NoPlace>) -> Grant<TestKey, Connection> {
+fn granted(waiting: Result<Waiting<TestKey, Connection>, AcquireError>) -> Grant<TestKey, Connection> {
     match waiting {
         Ok(Waiting::Granted(grant)) => grant,
         other => panic!("{other:?}"),
@@ -225,7 +225,7 @@ async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
     let ada = key("m1", 1, 1);
     let _place = granted(world.try_take(&ada));
     let waiting: Vec<_> = (0..4).map(|_| world.try_take(&ada).unwrap()).collect();
-    assert_eq!(world.pool.take(&ada).await.unwrap_err(), NoPlace::Full(4));
+    assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::Full(4));
     drop(waiting);
     let patience = |wait_ms| Pooling {
         wait_ms,
@@ -233,15 +233,15 @@ async fn waits_are_bounded_in_number_and_time_and_end_with_the_epoch() {
         ..Pooling::default()
     };
     world.set(patience(1));
-    assert!(matches!(world.pool.take(&ada).await, Err(NoPlace::TooLong(_))));
+    assert!(matches!(world.pool.take(&ada).await, Err(AcquireError::TooLong(_))));
     world.set(patience(3_600_000));
     let cut = async {
         tokio::task::yield_now().await;
         world.cut(Epoch(2));
     };
     let (taken, ()) = tokio::join!(world.pool.take(&ada), cut);
-    assert_eq!(taken.unwrap_err(), NoPlace::Ended(Epoch(1)));
-    assert_eq!(world.pool.take(&ada).await.unwrap_err(), NoPlace::Ended(Epoch(1)));
+    assert_eq!(taken.unwrap_err(), AcquireError::Ended(Epoch(1)));
+    assert_eq!(world.pool.take(&ada).await.unwrap_err(), AcquireError::Ended(Epoch(1)));
 }
 
 #[tokio::test]
@@ -252,7 +252,7 @@ async fn a_server_with_too_many_connections_makes_sessions_wait_for_each_other()
     let Grant::Dial(refused) = granted(world.try_take(&ada)) else {
         panic!("a place");
     };
-    refused.crowded();
+    refused.server_full();
     let Ok(Waiting::Queued(mut waits)) = world.try_take(&ada) else {
         panic!("it would be refused again");
     };

@@ -25,7 +25,7 @@ pub(crate) trait Pooled: Send + 'static {
 
 /// Why the pool could not provide a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub(crate) enum NoPlace {
+pub(crate) enum AcquireError {
     /// The queue has `waiters_max` sessions already.
     #[error("{0} sessions wait for a connection already (`pool.waiters_max`)")]
     Full(usize),

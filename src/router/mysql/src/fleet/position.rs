@@ -5,11 +5,11 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use quorate_model::{Epoch, Moment};
 
-use super::lag::{Beat, Reading};
+use super::lag::{Heartbeat, Reading};
 use crate::session::defaults::Defaults;
 
 /// Returns one row: the applied position, the binlog position, the latest heartbeat, and the defaults for new sessions.
-pub(crate) static QUESTION: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static POLL_QUERY: LazyLock<String> = LazyLock::new(|| {
     format!(
         "SELECT @@GLOBAL.gtid_slave_pos, @@GLOBAL.gtid_binlog_pos, \
          (SELECT CONCAT(epoch, ':', beat) FROM quorate.heartbeat WHERE id = 1), {}",
@@ -26,15 +26,15 @@ pub(crate) enum Role {
     Replica,
 }
 
-/// The parsed result of `QUESTION`.
+/// The parsed result of `POLL_QUERY`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct PollResult {
     pub(crate) reading: Reading,
     pub(crate) defaults: Defaults,
 }
 
-/// Parses the result of `QUESTION`; `None` if it is malformed.
-pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> Option<Answer> {
+/// Parses the result of `POLL_QUERY`; `None` if it is malformed.
+pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, sent_at: Moment) -> Option<PollResult> {
     let [row] = rows else {
         return None;
     };
@@ -46,11 +46,11 @@ pub(crate) fn parse(rows: &[Vec<Option<Bytes>>], role: Role, asked: Moment) -> O
         Role::Replica => applied,
     };
     let reading = Reading {
-        asked,
+        sent_at,
         sequence: sequence(text(position.as_ref())?),
         beat: beat.as_ref().and_then(|beat| parse_beat(text(Some(beat))?)),
     };
-    Some(Answer {
+    Some(PollResult {
         reading,
         defaults: defaults.as_deref().and_then(Defaults::parse).unwrap_or_default(),
     })
@@ -69,9 +69,9 @@ pub(crate) fn sequence(position: &str) -> u64 {
         .unwrap_or_default()
 }
 
-fn parse_beat(text: &str) -> Option<Beat> {
+fn parse_beat(text: &str) -> Option<Heartbeat> {
     let (epoch, beat) = text.split_once(':')?;
-    Some(Beat {
+    Some(Heartbeat {
         epoch: Epoch(epoch.parse().ok()?),
         written_ms: beat.parse().ok()?,
     })

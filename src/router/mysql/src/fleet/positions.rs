@@ -16,13 +16,13 @@ use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
 
 use super::agent_positions::AgentPositions;
-use super::pulse::Pulse;
+use super::liveness::Liveness;
 use super::read_index::ReadIndex;
-use super::silence::Silence;
+use super::stall_detector::StallDetector;
 use crate::session::defaults::Defaults;
 
 /// How long a failed server is avoided. The supervisors remove it from the route table in about the same time.
-const SHUN: Duration = Duration::from_secs(1);
+const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 /// The newest round trip has a weight of 1/8 in the average, as in TCP.
 const EWMA_SHIFT: u32 = 3;
 /// The largest lag that can be stored, in milliseconds: 4.6 hours.
@@ -79,9 +79,9 @@ pub(crate) struct Server {
 pub(crate) struct Load {
     outstanding: AtomicU32,
     latency_us: AtomicU64,
-    shunned_until_us: AtomicU64,
-    pub(crate) pulse: Arc<Pulse>,
-    pub(crate) silence: Silence,
+    avoid_until_us: AtomicU64,
+    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) silence: StallDetector,
 }
 
 /// A lag and when it was measured.
@@ -118,7 +118,7 @@ impl Fleet {
         self.view.load()
     }
 
-    /// Applies a route table. Only one task may call this; a concurrent [`Fleet::doubt`] is harmless.
+    /// Applies a route table. Only one task may call this; a concurrent [`Fleet::invalidate`] is harmless.
     pub fn follow(&self, table: &RouteTable) {
         let endpoints = table.writable.iter().chain(&table.elected).chain(&table.readable);
         let nodes: BTreeSet<&NodeId> = endpoints.chain(&table.standby).map(|it| &it.node).collect();
@@ -160,7 +160,7 @@ impl Fleet {
 
     /// Replaces `server` with a new `Server` without a known position. Call it when the process may have been replaced:
     /// a connection broke, or its position went back.
-    pub(crate) fn doubt(&self, server: &Arc<Server>) {
+    pub(crate) fn invalidate(&self, server: &Arc<Server>) {
         if !self.view().servers().any(|known| Arc::ptr_eq(known, server)) {
             return;
         }
@@ -197,7 +197,7 @@ impl Fleet {
     }
 
     /// Waits for an epoch after `epoch`, open or not.
-    pub(crate) async fn past(&self, epoch: Epoch) {
+    pub(crate) async fn wait_for_epoch_after(&self, epoch: Epoch) {
         self.until(|view| (view.epoch > epoch).then_some(())).await;
     }
 
@@ -264,7 +264,7 @@ impl Server {
 
     /// Records that the server has applied everything up to `sequence`. The evidence, a successful wait or a poll, must
     /// come from a connection opened to *this* `Server`.
-    pub(crate) fn raise(&self, sequence: u64) {
+    pub(crate) fn advance_applied(&self, sequence: u64) {
         if self.applied() < sequence {
             self.applied.fetch_max(sequence, Ordering::AcqRel);
         }
@@ -305,9 +305,9 @@ impl Load {
         Arc::new(Self {
             outstanding: AtomicU32::new(0),
             latency_us: AtomicU64::new(0),
-            shunned_until_us: AtomicU64::new(0),
-            pulse: Arc::default(),
-            silence: Silence::default(),
+            avoid_until_us: AtomicU64::new(0),
+            liveness: Arc::default(),
+            silence: StallDetector::default(),
         })
     }
 
@@ -324,7 +324,7 @@ impl Load {
 
     /// Records the time to a statement's first reply. An update lost in a race only makes the average adapt more
     /// slowly.
-    pub(crate) fn answered(&self, within: Duration) {
+    pub(crate) fn record_latency(&self, within: Duration) {
         let sample = u64::try_from(within.as_micros()).unwrap_or(u64::MAX).max(1);
         let old = self.latency_us.load(Ordering::Relaxed);
         let new = if old == 0 {
@@ -341,15 +341,15 @@ impl Load {
         Duration::from_micros(self.latency_us.load(Ordering::Relaxed))
     }
 
-    /// Records a failed or broken connection, so that the server is avoided for `SHUN`.
+    /// Records a failed or broken connection, so that the server is avoided for `FAILURE_BACKOFF`.
     pub(crate) fn failed(&self, now: Moment) {
-        let until = now.after(SHUN).as_micros();
-        self.shunned_until_us.fetch_max(until, Ordering::Relaxed);
+        let until = now.after(FAILURE_BACKOFF).as_micros();
+        self.avoid_until_us.fetch_max(until, Ordering::Relaxed);
     }
 
     /// Whether the server failed recently.
-    pub(crate) fn is_shunned(&self, now: Moment) -> bool {
-        self.shunned_until_us.load(Ordering::Relaxed) > now.as_micros()
+    pub(crate) fn failed_recently(&self, now: Moment) -> bool {
+        self.avoid_until_us.load(Ordering::Relaxed) > now.as_micros()
     }
 }
 

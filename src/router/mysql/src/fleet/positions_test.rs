@@ -31,8 +31,8 @@ fn server(fleet: &Fleet, node: &str) -> Arc<Server> {
 fn what_is_known_stays_while_the_node_stays() {
     let fleet = Fleet::new();
     fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
-    server(&fleet, "m2").raise(7);
-    server(&fleet, "m2").raise(5);
+    server(&fleet, "m2").advance_applied(7);
+    server(&fleet, "m2").advance_applied(5);
     fleet.follow(&table(2, Some("m3"), &["m2"]));
     assert_eq!(server(&fleet, "m2").applied(), 7);
     assert_eq!(fleet.view().primary.as_ref().unwrap().node().as_str(), "m3");
@@ -44,10 +44,10 @@ fn a_node_that_comes_back_is_a_stranger_even_to_what_is_still_learned_of_the_for
     let fleet = Fleet::new();
     fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
     let former = server(&fleet, "m2");
-    former.raise(70);
+    former.advance_applied(70);
     fleet.follow(&table(1, Some("m1"), &["m3"]));
     fleet.follow(&table(1, Some("m1"), &["m2", "m3"]));
-    former.raise(80);
+    former.advance_applied(80);
     assert_eq!(server(&fleet, "m2").applied(), 0);
 }
 
@@ -56,15 +56,15 @@ fn a_doubted_server_starts_afresh_and_keeps_its_load() {
     let fleet = Fleet::new();
     fleet.follow(&table(1, Some("m1"), &["m2"]));
     let former = server(&fleet, "m2");
-    former.raise(70);
+    former.advance_applied(70);
     former.set_lag(Some(Duration::ZERO), Moment::from_micros(5_000_000));
     let _statement = former.load.begin();
-    fleet.doubt(&former);
+    fleet.invalidate(&former);
     let fresh = server(&fleet, "m2");
     assert_eq!((fresh.applied(), fresh.lag(), fresh.load.outstanding()), (0, None, 1));
     // A second report about the old `Server` changes nothing.
-    fresh.raise(60);
-    fleet.doubt(&former);
+    fresh.advance_applied(60);
+    fleet.invalidate(&former);
     assert_eq!(server(&fleet, "m2").applied(), 60);
 }
 
@@ -89,9 +89,9 @@ fn latency_follows_slowly_and_outstanding_exactly() {
     let fleet = Fleet::new();
     fleet.follow(&table(1, None, &["m2"]));
     let load = server(&fleet, "m2").load.clone();
-    load.answered(Duration::from_micros(100));
+    load.record_latency(Duration::from_micros(100));
     assert_eq!(load.latency(), Duration::from_micros(100));
-    load.answered(Duration::from_micros(900));
+    load.record_latency(Duration::from_micros(900));
     assert_eq!(load.latency(), Duration::from_micros(200));
     let (a, b) = (load.begin(), load.begin());
     assert_eq!(load.outstanding(), 2);

@@ -14,8 +14,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use quorate_model::{Moment, NodeId};
 
-use super::card::{Backend, Snapshot};
 use super::positions::View;
+use super::session_info::{Backend, Snapshot};
 use crate::auth::rows::{ResultSet, Row};
 
 /// The listener whose sessions use more than one thread.
@@ -126,7 +126,7 @@ pub(crate) fn merge(
 
 /// The row of a session that runs nothing on a server.
 fn waiting_or_idle(session: &Snapshot, columns: usize, now: Moment) -> Row {
-    let (command, state) = match session.doing {
+    let (command, state) = match session.current_command {
         Some(_) => ("Query", "Waiting in the router"),
         None => ("Sleep", ""),
     };
@@ -193,7 +193,7 @@ mod tests {
     fn a_session_is_listed_once_with_its_running_statement() {
         let registry = Registry::new(SESSION_IDS.start);
         let [reading, idle, foreign] = ["app", "app", "other"].map(|user| {
-            let card = registry.enroll(LISTENER, ([127, 0, 0, 1], 5).into(), Moment::ZERO);
+            let card = registry.register(LISTENER, ([127, 0, 0, 1], 5).into(), Moment::ZERO);
             card.set_user(user);
             card
         });

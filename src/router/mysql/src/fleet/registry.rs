@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_model::Moment;
 
-use super::card::Snapshot;
-pub(crate) use super::card::{Backend, Kill, SessionCard};
 use super::processlist::SESSION_IDS;
+use super::session_info::Snapshot;
+pub(crate) use super::session_info::{Backend, Kill, SessionInfo};
 
 /// The number of shards, which reduce lock contention as sessions open and close.
 const SHARDS: usize = 16;
@@ -18,14 +18,14 @@ const SHARDS: usize = 16;
 #[derive(Debug)]
 pub struct Registry {
     next: AtomicU32,
-    shards: [Mutex<BTreeMap<u32, Arc<SessionCard>>>; SHARDS],
+    shards: [Mutex<BTreeMap<u32, Arc<SessionInfo>>>; SHARDS],
 }
 
 /// A session's entry, removed from the registry when dropped.
 #[derive(Debug)]
-pub(crate) struct Enrolled {
+pub(crate) struct Registration {
     registry: Arc<Registry>,
-    card: Arc<SessionCard>,
+    card: Arc<SessionInfo>,
 }
 
 impl Registry {
@@ -38,16 +38,16 @@ impl Registry {
     }
 
     /// Gives a new session its id, one of [`SESSION_IDS`] that is not in use.
-    pub(crate) fn enroll(self: &Arc<Self>, listener: &'static str, address: SocketAddr, now: Moment) -> Enrolled {
+    pub(crate) fn register(self: &Arc<Self>, listener: &'static str, address: SocketAddr, now: Moment) -> Registration {
         loop {
             let id = SESSION_IDS.start | (self.next.fetch_add(1, Ordering::Relaxed) % SESSION_IDS.start);
             let mut shard = self.shard(id);
             if shard.contains_key(&id) {
                 continue;
             }
-            let card = Arc::new(SessionCard::new(id, listener, address, now));
+            let card = Arc::new(SessionInfo::new(id, listener, address, now));
             shard.insert(id, card.clone());
-            return Enrolled {
+            return Registration {
                 registry: self.clone(),
                 card,
             };
@@ -55,13 +55,13 @@ impl Registry {
     }
 
     /// The session with this id.
-    pub(crate) fn find(&self, id: u32) -> Option<Arc<SessionCard>> {
+    pub(crate) fn find(&self, id: u32) -> Option<Arc<SessionInfo>> {
         self.shard(id).get(&id).cloned()
     }
 
     /// The session that is using a server thread.
-    pub(crate) fn owner(&self, thread: &Backend) -> Option<Arc<SessionCard>> {
-        let owns = |card: &&Arc<SessionCard>| card.backends().iter().flatten().any(|it| it == thread);
+    pub(crate) fn owner(&self, thread: &Backend) -> Option<Arc<SessionInfo>> {
+        let owns = |card: &&Arc<SessionInfo>| card.backends().iter().flatten().any(|it| it == thread);
         self.shards
             .iter()
             .find_map(|shard| lock(shard).values().find(owns).cloned())
@@ -84,27 +84,27 @@ impl Registry {
         all
     }
 
-    fn shard(&self, id: u32) -> MutexGuard<'_, BTreeMap<u32, Arc<SessionCard>>> {
+    fn shard(&self, id: u32) -> MutexGuard<'_, BTreeMap<u32, Arc<SessionInfo>>> {
         #[expect(clippy::indexing_slicing, reason = "the remainder is below the length")]
         lock(&self.shards[id as usize % SHARDS])
     }
 }
 
-impl std::ops::Deref for Enrolled {
-    type Target = Arc<SessionCard>;
+impl std::ops::Deref for Registration {
+    type Target = Arc<SessionInfo>;
 
     fn deref(&self) -> &Self::Target {
         &self.card
     }
 }
 
-impl Drop for Enrolled {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.registry.shard(self.card.id).remove(&self.card.id);
     }
 }
 
-fn lock(shard: &Mutex<BTreeMap<u32, Arc<SessionCard>>>) -> MutexGuard<'_, BTreeMap<u32, Arc<SessionCard>>> {
+fn lock(shard: &Mutex<BTreeMap<u32, Arc<SessionInfo>>>) -> MutexGuard<'_, BTreeMap<u32, Arc<SessionInfo>>> {
     shard.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -1,7 +1,7 @@
 //! Checks session ids, kills and snapshots.
 
 use super::*;
-use crate::fleet::card::CAUSE_CHARS;
+use crate::fleet::session_info::CAUSE_CHARS;
 use crate::session::route::Side;
 
 const NOW: Moment = Moment::from_micros(1_000_000);
@@ -13,11 +13,11 @@ fn address() -> SocketAddr {
 #[test]
 fn ids_stay_in_their_range_and_are_never_taken_twice() {
     let registry = Registry::new(u32::MAX);
-    let last = registry.enroll("rw", address(), NOW);
-    let first = registry.enroll("rw", address(), NOW);
+    let last = registry.register("rw", address(), NOW);
+    let first = registry.register("rw", address(), NOW);
     assert_eq!((last.id, first.id), (SESSION_IDS.end - 1, SESSION_IDS.start));
     registry.next.store(u32::MAX, Ordering::Relaxed);
-    assert_eq!(registry.enroll("rw", address(), NOW).id, SESSION_IDS.start + 1);
+    assert_eq!(registry.register("rw", address(), NOW).id, SESSION_IDS.start + 1);
     assert_eq!(registry.count(), 2);
     assert!(registry.find(SESSION_IDS.start + 1).is_none());
 }
@@ -25,7 +25,7 @@ fn ids_stay_in_their_range_and_are_never_taken_twice() {
 #[tokio::test]
 async fn a_kill_reaches_its_session_once_and_the_end_of_a_session_stays() {
     let registry = Registry::new(7);
-    let session = registry.enroll("rw", address(), NOW);
+    let session = registry.register("rw", address(), NOW);
     assert_eq!(session.take_kill(), None);
     registry.find(session.id).unwrap().kill(Kill::Query);
     assert_eq!(session.killed().await, Kill::Query);
@@ -40,22 +40,22 @@ async fn a_kill_reaches_its_session_once_and_the_end_of_a_session_stays() {
 #[tokio::test]
 async fn what_a_kill_has_done_is_known_when_it_is_answered() {
     let registry = Registry::new(7);
-    let session = registry.enroll("rw", address(), NOW);
-    assert_eq!(session.killed_by_order().await, None);
-    let order = registry.find(session.id).unwrap().order();
+    let session = registry.register("rw", address(), NOW);
+    assert_eq!(session.await_pending_kills().await, None);
+    let order = registry.find(session.id).unwrap().begin_kill();
     let refused = async {
         tokio::task::yield_now().await;
         drop(order);
     };
-    assert_eq!(tokio::join!(session.killed_by_order(), refused).0, None);
-    let order = registry.find(session.id).unwrap().order();
+    assert_eq!(tokio::join!(session.await_pending_kills(), refused).0, None);
+    let order = registry.find(session.id).unwrap().begin_kill();
     let carried_out = async {
         tokio::task::yield_now().await;
         registry.find(session.id).unwrap().kill(Kill::Query);
         drop(order);
     };
     assert_eq!(
-        tokio::join!(session.killed_by_order(), carried_out).0,
+        tokio::join!(session.await_pending_kills(), carried_out).0,
         Some(Kill::Query)
     );
     // A `KILL QUERY` that arrives after its command does not affect the next one.
@@ -70,7 +70,7 @@ async fn what_a_kill_has_done_is_known_when_it_is_answered() {
 #[test]
 fn a_card_tells_what_a_person_asks() {
     let registry = Registry::new(1);
-    let session = registry.enroll("rw", address(), NOW);
+    let session = registry.register("rw", address(), NOW);
     session.set_user("app");
     session.set_database("shop");
     session.begin(3, NOW);
@@ -82,7 +82,7 @@ fn a_card_tells_what_a_person_asks() {
     session.set_backend(Side::Primary, Some(thread.clone()));
     let [seen] = <[_; 1]>::try_from(registry.snapshot()).unwrap();
     assert_eq!(
-        (seen.user.as_str(), seen.database.as_str(), seen.doing),
+        (seen.user.as_str(), seen.database.as_str(), seen.current_command),
         ("app", "shop", Some((3, NOW)))
     );
     assert_eq!(seen.backends, [Some(thread), None]);
@@ -92,7 +92,7 @@ fn a_card_tells_what_a_person_asks() {
     session.set_pins(&[], NOW);
     let seen = session.snapshot();
     assert_eq!(
-        (seen.doing, seen.commands, seen.on_replica, seen.pins),
+        (seen.current_command, seen.commands, seen.on_replica, seen.pins),
         (None, 1, 1, Vec::new())
     );
 }

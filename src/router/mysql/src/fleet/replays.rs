@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// The longest that other sessions wait for replays. Most take a few milliseconds.
-const FIRST_WITHIN: Duration = Duration::from_millis(50);
+const PRIORITY_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Counts the sessions with an open transaction that are waiting for a primary or replaying.
 #[derive(Debug)]
@@ -31,12 +31,12 @@ impl Replays {
         Replaying(self.0.clone())
     }
 
-    /// Waits until no replay is pending, for at most `FIRST_WITHIN`.
+    /// Waits until no replay is pending, for at most `PRIORITY_TIMEOUT`.
     pub(crate) async fn settled(&self) {
         if *self.0.borrow() > 0 {
             let mut count = self.0.subscribe();
             // A slower replay may find its ids taken; its client then has to retry the transaction.
-            let _late = timeout(FIRST_WITHIN, count.wait_for(|count| *count == 0)).await;
+            let _late = timeout(PRIORITY_TIMEOUT, count.wait_for(|count| *count == 0)).await;
         }
     }
 }

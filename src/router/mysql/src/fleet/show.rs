@@ -5,11 +5,11 @@ use std::sync::Arc;
 use quorate_model::{Moment, NodeId};
 use quorate_router_core::config::Reads;
 
-use super::card::{Backend, Pin, Snapshot};
-use super::choose::{Ask, judge};
+use super::choose::{ReadRequest, check_eligible};
 use super::pool::{Key, Pool, Pooled};
 use super::positions::{Fleet, Server, View};
 use super::registry::Registry;
+use super::session_info::{Backend, Pin, Snapshot};
 
 /// Columns and rows.
 pub(crate) type Shown = (Vec<&'static str>, Vec<Vec<String>>);
@@ -24,11 +24,11 @@ pub(crate) fn status<K: Key, B: Pooled>(
     now: Moment,
 ) -> Shown {
     let view = fleet.view();
-    let ask = Ask::any(now, reads);
+    let request = ReadRequest::any(now, reads);
     let fit = view
         .replicas
         .iter()
-        .filter(|server| judge(server, &ask).is_ok())
+        .filter(|server| check_eligible(server, &request).is_ok())
         .count();
     let (idle, open, waiting) = pool.counts().read();
     let sessions = registry.snapshot();
@@ -77,7 +77,7 @@ pub(crate) fn routes(fleet: &Fleet, dials: impl Fn(&NodeId) -> u32, reads: &Read
 fn route(view: &View, server: &Server, reads: &Reads, now: Moment) -> Vec<String> {
     let is = |leader: &Option<Arc<Server>>| leader.as_ref().is_some_and(|leader| leader.node() == server.node());
     let (is_primary, is_elected) = (is(&view.primary), is(&view.elected));
-    let read = match judge(server, &Ask::any(now, reads)) {
+    let read = match check_eligible(server, &ReadRequest::any(now, reads)) {
         Ok(()) => "yes".to_owned(),
         Err(unfit) => format!("no: {unfit}"),
     };
@@ -136,7 +136,7 @@ pub(crate) fn sessions(registry: &Registry, only: Option<&str>, now: Moment) -> 
 
 fn session_row(session: &Snapshot, now: Moment) -> Vec<String> {
     let [primary, replica] = &session.backends;
-    let (command, time_ms) = session.doing.map_or_else(
+    let (command, time_ms) = session.current_command.map_or_else(
         || ("Sleep", String::new()),
         |(command, since)| (command_name(command), now.since(since).as_millis().to_string()),
     );
@@ -227,7 +227,7 @@ mod tests {
     fn sessions_name_what_pins_them() {
         let registry = Registry::new(5);
         let client = SocketAddr::from(([127, 0, 0, 1], 9));
-        let session = registry.enroll("rw", client, Moment::from_micros(4_000_000));
+        let session = registry.register("rw", client, Moment::from_micros(4_000_000));
         session.begin(3, Moment::from_micros(8_500_000));
         session.set_pins(
             &[("user lock", "SELECT GET_LOCK('a', 1)")],

@@ -27,7 +27,7 @@ pub(super) enum DumpError {
     Broken(#[from] io::Error),
     /// The query that sets up the dump failed.
     #[error("the binlog could not be requested ({0})")]
-    Ask(#[from] QueryError),
+    Setup(#[from] QueryError),
     /// The search request could not be sent to the agent.
     #[error("the primary's agent could not be queried ({0})")]
     Search(#[from] LinkError),
@@ -59,21 +59,21 @@ pub(super) struct Dump<S> {
 
 /// One event.
 #[derive(Debug)]
-pub(super) struct Piece<'a> {
+pub(super) struct RawEvent<'a> {
     pub(super) event: &'a [u8],
     /// Whether the event is truncated.
-    pub(super) cut: bool,
+    pub(super) truncated: bool,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
     /// Requests all events after a GTID, which the server must have.
     pub(super) async fn of(binlog: Binlog<S>, search: Search) -> Result<Self, DumpError> {
         let stream = match binlog {
-            Binlog::Shown(mut stream) => {
+            Binlog::FromAgent(mut stream) => {
                 link::send(&mut stream, &search).await?;
                 stream
             }
-            Binlog::Whole(mut stream) => {
+            Binlog::FromServer(mut stream) => {
                 let (sql, command) = dump_after(search.after);
                 query(&mut stream, &sql).await?;
                 Packets::new(&mut stream, 0).write(&command).await?;
@@ -94,7 +94,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
     }
 
     /// The next event; none at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Piece<'_>>, DumpError> {
+    pub(super) async fn next(&mut self) -> Result<Option<RawEvent<'_>>, DumpError> {
         let whole = self.packet().await?;
         match self.event.first() {
             Some(0xff) => Err(DumpError::Refused(
@@ -102,9 +102,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
                     .map_or_else(|| "without a reason".to_owned(), |error| error.to_string()),
             )),
             Some(0xfe) if self.event.len() < 9 => Ok(None),
-            _ => Ok(Some(Piece {
+            _ => Ok(Some(RawEvent {
                 event: self.event.get(1..).unwrap_or_default(),
-                cut: whole > self.event.len(),
+                truncated: whole > self.event.len(),
             })),
         }
     }
@@ -127,12 +127,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Dump<S> {
                 if self.buffer.is_empty() {
                     self.fill().await?;
                 }
-                let there = self.buffer.len().min(left);
-                let kept = there.min(EVENT_MAX.saturating_sub(self.event.len()));
+                let available = self.buffer.len().min(left);
+                let kept = available.min(EVENT_MAX.saturating_sub(self.event.len()));
                 self.event
                     .extend_from_slice(self.buffer.get(..kept).unwrap_or_default());
-                self.buffer.advance(there);
-                left = left.saturating_sub(there);
+                self.buffer.advance(available);
+                left = left.saturating_sub(available);
             }
             if len < PACKET_MAX {
                 return Ok(whole);

@@ -21,10 +21,10 @@ pub(crate) mod transaction;
 pub(crate) mod verdict;
 
 mod binlog;
-mod control;
-mod desk;
 mod dump;
 mod one_row;
+mod queries;
+mod resolver_batch;
 mod words;
 
 #[cfg(test)]

@@ -33,11 +33,15 @@ impl Kind {
 
 /// Whether the `WHERE` clause equates every column of `key` with a constant, and its other conditions only narrow the
 /// match.
-pub(super) fn meets_one_row(text: &[u8], key: &[KeyColumn]) -> bool {
+pub(super) fn matches_one_row(text: &[u8], key: &[KeyColumn]) -> bool {
     let Some(conditions) = conditions(text) else {
         return false;
     };
-    let is_fixed = |column: &KeyColumn| conditions.iter().any(|condition| fixes(condition, column));
+    let is_fixed = |column: &KeyColumn| {
+        conditions
+            .iter()
+            .any(|condition| equates_to_constant(condition, column))
+    };
     !key.is_empty() && key.iter().all(is_fixed)
 }
 
@@ -77,9 +81,9 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
 }
 
 /// Whether a condition is `column = constant`, optionally in parentheses.
-fn fixes(condition: &[Word<'_>], column: &KeyColumn) -> bool {
+fn equates_to_constant(condition: &[Word<'_>], column: &KeyColumn) -> bool {
     if let [Word::Sign(b'('), inside @ .., Word::Sign(b')')] = condition {
-        return fixes(inside, column);
+        return equates_to_constant(inside, column);
     }
     let Some(equals) = condition.iter().position(|word| *word == Word::Sign(b'=')) else {
         return false;
@@ -110,7 +114,7 @@ mod tests {
             name: b"id".to_vec(),
             kind: Kind::of("bigint(20) unsigned"),
         };
-        meets_one_row(text.as_bytes(), &[id])
+        matches_one_row(text.as_bytes(), &[id])
     }
 
     #[test]
@@ -149,13 +153,13 @@ mod tests {
             kind: Kind::of(kind),
         };
         let both = [column("a", "int(11)"), column("b", "varchar(20)")];
-        assert!(meets_one_row(b"UPDATE t SET v=1 WHERE a=1 AND b='x'", &both));
-        assert!(!meets_one_row(b"UPDATE t SET v=1 WHERE a=1", &both));
-        assert!(!meets_one_row(b"UPDATE t SET v=1 WHERE a=1 AND b=5", &both));
-        assert!(!meets_one_row(
+        assert!(matches_one_row(b"UPDATE t SET v=1 WHERE a=1 AND b='x'", &both));
+        assert!(!matches_one_row(b"UPDATE t SET v=1 WHERE a=1", &both));
+        assert!(!matches_one_row(b"UPDATE t SET v=1 WHERE a=1 AND b=5", &both));
+        assert!(!matches_one_row(
             b"UPDATE t SET v=1 WHERE d='1.5'",
             &[column("d", "double")]
         ));
-        assert!(!meets_one_row(b"UPDATE t SET v=1 WHERE a=1", &[]));
+        assert!(!matches_one_row(b"UPDATE t SET v=1 WHERE a=1", &[]));
     }
 }

@@ -8,7 +8,7 @@
 
 use super::failure::Failure;
 use super::marker::Mark;
-use super::transaction::{Obstacle, TransactionLog};
+use super::transaction::{ReplayBlocker, TransactionLog};
 use super::verdict::{Subject, Verdict};
 
 /// The command in flight when the server was lost.
@@ -18,7 +18,7 @@ pub(crate) enum InFlight {
     Idle,
     /// A command that is safe to repeat: a read that calls no stored function, `PREPARE`, `SET` of session state,
     /// `SAVEPOINT`, `BEGIN`, or a ping.
-    Harmless,
+    Repeatable,
     /// One statement that writes.
     Write {
         /// How it appears in the binlog.
@@ -27,7 +27,7 @@ pub(crate) enum InFlight {
         repeatable: bool,
     },
     /// Implicitly commits an open transaction, and is otherwise safe to repeat: `BEGIN`, `SET autocommit=1`.
-    Ends,
+    ImplicitCommit,
     /// `COMMIT` without `AND CHAIN`.
     Commit,
     /// `ROLLBACK` of the whole transaction, without `AND CHAIN`.
@@ -40,22 +40,22 @@ pub(crate) enum InFlight {
 
 /// How much of the reply the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answered {
+pub(crate) enum ReplyProgress {
     /// No bytes.
     Nothing,
     /// Some complete packets; an error packet can still follow.
     Packets,
     /// Part of a packet; nothing valid can follow.
-    TornPacket,
+    PartialPacket,
 }
 
 /// The session's state when its server was lost.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Standing<'a> {
+pub(crate) struct LossContext<'a> {
     /// The command in flight.
     pub(crate) in_flight: InFlight,
     /// How much of its reply the client has received.
-    pub(crate) answered: Answered,
+    pub(crate) answered: ReplyProgress,
     /// The open transaction; also an empty one, while `autocommit` is off.
     pub(crate) transaction: Option<&'a TransactionLog>,
     /// The pin that prevents moving the session to another server, if any.
@@ -82,7 +82,7 @@ pub(crate) enum Action {
     /// Reply OK with no affected rows; no lookup is needed. The transaction has ended.
     AnswerOk,
     /// Search the binlog, then call [`after`].
-    Resolve(Then),
+    Resolve(Resolution),
     /// Return the error to the command in flight, or else to the next one. The transaction ends and the session
     /// continues.
     Fail(Failure),
@@ -92,14 +92,14 @@ pub(crate) enum Action {
 
 /// A binlog lookup, and the action for each verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Then {
+pub(crate) struct Resolution {
     /// The kind of write to look up.
     pub(crate) subject: Subject,
     committed: Committed,
     /// The action if the write did not commit.
-    not: Box<Action>,
+    if_not_committed: Box<Action>,
     /// The reason why the session must end after the reply, if any.
-    doom: Option<Failure>,
+    fatal: Option<Failure>,
 }
 
 /// The action if the write committed.
@@ -112,7 +112,7 @@ enum Committed {
     /// The client has part of the reply, and the rest is lost.
     ResultLost,
     /// A statement is durable although its transaction did not commit: it wrote a non-transactional table.
-    PartDurable,
+    PartiallyCommitted,
 }
 
 /// The step that follows a verdict.
@@ -129,38 +129,41 @@ pub(crate) enum Next {
         /// The commit's sequence number, for causal reads.
         seq: u64,
         /// If set, the next command gets this error and the session is closed.
-        doom: Option<Failure>,
+        fatal: Option<Failure>,
     },
     /// Continue with this action, which is never [`Action::Resolve`].
     Do(Action),
 }
 
 /// Chooses the action when the server is lost.
-pub(crate) fn at_loss(standing: Standing<'_>) -> Action {
-    let Standing {
+pub(crate) fn at_loss(context: LossContext<'_>) -> Action {
+    let LossContext {
         pinned, transaction, ..
-    } = standing;
+    } = context;
     let action = match (pinned, transaction) {
-        (Some(pin), _) => held(standing, pin),
-        (None, Some(log)) => within(standing, log),
-        (None, None) => alone(standing),
+        (Some(pin), _) => while_pinned(context, pin),
+        (None, Some(log)) => in_transaction(context, log),
+        (None, None) => outside_transaction(context),
     };
     match action {
-        Action::Resolve(_) if standing.answered == Answered::TornPacket => {
+        Action::Resolve(_) if context.answered == ReplyProgress::PartialPacket => {
             Action::Close(unknown("its reply was cut off"))
         }
-        Action::Fail(failure) if standing.answered == Answered::TornPacket => Action::Close(failure),
+        Action::Fail(failure) if context.answered == ReplyProgress::PartialPacket => Action::Close(failure),
         other => other,
     }
 }
 
 /// Chooses the step that follows a verdict.
-pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
-    let Then {
-        committed, not, doom, ..
-    } = then;
+pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
+    let Resolution {
+        committed,
+        if_not_committed,
+        fatal,
+        ..
+    } = resolution;
     let failure = match (verdict, committed) {
-        (Verdict::NotCommitted, _) => return Next::Do(*not),
+        (Verdict::NotCommitted, _) => return Next::Do(*if_not_committed),
         (
             Verdict::Committed {
                 affected,
@@ -175,17 +178,18 @@ pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
                 last_insert_id,
                 is_generated,
                 seq,
-                doom,
+                fatal,
             };
         }
         (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::RepeatOutside) => {
             return Next::Do(Action::RepeatOutside { seq });
         }
-        (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::PartDurable) => {
-            Failure::Unknown {
-                why: format!("sequence number {seq} changed a table without transactions, the rest is rolled back"),
-            }
-        }
+        (
+            Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. },
+            Committed::PartiallyCommitted,
+        ) => Failure::Unknown {
+            why: format!("sequence number {seq} changed a table without transactions, the rest is rolled back"),
+        },
         (Verdict::Committed { seq, .. }, Committed::ResultLost) => Failure::ResultLost {
             seq,
             why: "the reply was cut off",
@@ -193,24 +197,24 @@ pub(crate) fn after(then: Then, verdict: Verdict) -> Next {
         (Verdict::CommittedUnknownResult { seq, why }, _) => Failure::ResultLost { seq, why },
         (Verdict::Unprovable { why }, _) => Failure::Unknown { why },
     };
-    Next::Do(give_up(failure, doom.as_ref()))
+    Next::Do(give_up(failure, fatal.as_ref()))
 }
 
 /// Recovery of an unpinned session outside a transaction.
-fn alone(standing: Standing<'_>) -> Action {
-    let whole = standing.answered == Answered::Nothing;
-    match standing.in_flight {
+fn outside_transaction(context: LossContext<'_>) -> Action {
+    let nothing_delivered = context.answered == ReplyProgress::Nothing;
+    match context.in_flight {
         InFlight::Idle => Action::Reattach,
-        InFlight::Harmless | InFlight::Ends if whole => Action::Repeat,
-        InFlight::Harmless | InFlight::Ends => Action::Fail(cut_off()),
+        InFlight::Repeatable | InFlight::ImplicitCommit if nothing_delivered => Action::Repeat,
+        InFlight::Repeatable | InFlight::ImplicitCommit => Action::Fail(cut_off()),
         InFlight::Write { mark: Mark::None, .. } | InFlight::Other => Action::Fail(untraceable()),
         InFlight::Write { mark, repeatable } => {
-            let not = if whole && repeatable {
+            let if_not_committed = if nothing_delivered && repeatable {
                 Action::Repeat
             } else {
                 Action::Fail(cut_off())
             };
-            resolve_write(standing, mark, not, None)
+            resolve_write(context, mark, if_not_committed, None)
         }
         // Nothing to commit or to roll back.
         InFlight::Commit | InFlight::Rollback => Action::AnswerOk,
@@ -221,61 +225,61 @@ fn alone(standing: Standing<'_>) -> Action {
 }
 
 /// Recovery of an unpinned session in a transaction.
-fn within(standing: Standing<'_>, log: &TransactionLog) -> Action {
-    let whole = standing.answered == Answered::Nothing;
-    let go_on = || match log.replay() {
+fn in_transaction(context: LossContext<'_>, log: &TransactionLog) -> Action {
+    let nothing_delivered = context.answered == ReplyProgress::Nothing;
+    let replay_or_fail = || match log.replay() {
         Ok(_) => Action::Replay,
         Err(obstacle) => Action::Fail(not_replayed(obstacle)),
     };
-    match standing.in_flight {
+    match context.in_flight {
         InFlight::Idle if log.is_empty() => Action::Reattach,
-        InFlight::Idle => go_on(),
-        InFlight::Harmless if whole => go_on(),
-        InFlight::Harmless => Action::Fail(restart("a result was cut off")),
+        InFlight::Idle => replay_or_fail(),
+        InFlight::Repeatable if nothing_delivered => replay_or_fail(),
+        InFlight::Repeatable => Action::Fail(restart("a result was cut off")),
         // The transaction is uncommitted, but a write to a non-transactional table may be in the binlog already.
         InFlight::Write {
             mark: Mark::Rows,
             repeatable,
-        } => Action::Resolve(Then {
+        } => Action::Resolve(Resolution {
             subject: Subject::Statement {
-                found_rows: standing.found_rows,
+                found_rows: context.found_rows,
             },
-            committed: Committed::PartDurable,
-            not: Box::new(if whole && repeatable {
-                go_on()
+            committed: Committed::PartiallyCommitted,
+            if_not_committed: Box::new(if nothing_delivered && repeatable {
+                replay_or_fail()
             } else {
                 Action::Fail(restart("a reply was cut off"))
             }),
-            doom: None,
+            fatal: None,
         }),
         // DDL commits the preceding statements, and the lookup covers only the DDL itself.
-        InFlight::Write { mark: Mark::Text, .. } if !log.wrote() => alone(standing),
+        InFlight::Write { mark: Mark::Text, .. } if !log.wrote() => outside_transaction(context),
         InFlight::Write { .. } | InFlight::Other => Action::Fail(untraceable()),
-        InFlight::Ends if log.is_empty() => Action::Repeat,
-        InFlight::Ends if !log.wrote() => Action::RepeatOutside { seq: 0 },
-        InFlight::Ends => commit(log, Committed::RepeatOutside, go_on(), None),
-        InFlight::Commit => commit(log, Committed::Answer, go_on(), None),
+        InFlight::ImplicitCommit if log.is_empty() => Action::Repeat,
+        InFlight::ImplicitCommit if !log.wrote() => Action::RepeatOutside { seq: 0 },
+        InFlight::ImplicitCommit => commit(log, Committed::RepeatOutside, replay_or_fail(), None),
+        InFlight::Commit => commit(log, Committed::Answer, replay_or_fail(), None),
         InFlight::Rollback => Action::AnswerOk,
         InFlight::Fetch => Action::Fail(restart("the cursor was lost with its server")),
     }
 }
 
 /// Recovery of a pinned session: the command in flight is settled, and then the session ends.
-fn held(standing: Standing<'_>, pin: &str) -> Action {
+fn while_pinned(context: LossContext<'_>, pin: &str) -> Action {
     let lost = Failure::StateLost { why: pin.to_owned() };
     let close = Action::Close(lost.clone());
-    match (standing.in_flight, standing.transaction) {
+    match (context.in_flight, context.transaction) {
         (InFlight::Write { mark: Mark::None, .. } | InFlight::Other, _) => Action::Close(untraceable()),
         (InFlight::Write { mark: Mark::Text, .. }, Some(log)) if log.wrote() => Action::Close(untraceable()),
         (InFlight::Write { mark: Mark::Rows, .. }, Some(_)) => close,
-        (InFlight::Write { mark, .. }, _) => resolve_write(standing, mark, close, Some(lost)),
-        (InFlight::Commit | InFlight::Ends, Some(log)) if log.wrote() => {
+        (InFlight::Write { mark, .. }, _) => resolve_write(context, mark, close, Some(lost)),
+        (InFlight::Commit | InFlight::ImplicitCommit, Some(log)) if log.wrote() => {
             commit(log, Committed::Answer, close, Some(lost))
         }
         (
             InFlight::Idle
-            | InFlight::Harmless
-            | InFlight::Ends
+            | InFlight::Repeatable
+            | InFlight::ImplicitCommit
             | InFlight::Commit
             | InFlight::Rollback
             | InFlight::Fetch,
@@ -284,46 +288,50 @@ fn held(standing: Standing<'_>, pin: &str) -> Action {
     }
 }
 
-fn commit(log: &TransactionLog, committed: Committed, not: Action, doom: Option<Failure>) -> Action {
+fn commit(log: &TransactionLog, committed: Committed, if_not_committed: Action, fatal: Option<Failure>) -> Action {
     if !log.wrote() {
         return Action::AnswerOk;
     }
-    let untraceable = give_up(untraceable(), doom.as_ref());
+    let untraceable = give_up(untraceable(), fatal.as_ref());
     if !log.wrote_marked() {
         return untraceable;
     }
     // If only unmarked statements changed rows, a missing marker proves nothing.
-    let not = if log.wrote_unmarked() { untraceable } else { not };
-    Action::Resolve(Then {
+    let if_not_committed = if log.wrote_unmarked() {
+        untraceable
+    } else {
+        if_not_committed
+    };
+    Action::Resolve(Resolution {
         subject: Subject::Transaction,
         committed,
-        not: Box::new(not),
-        doom,
+        if_not_committed: Box::new(if_not_committed),
+        fatal,
     })
 }
 
-fn resolve_write(standing: Standing<'_>, mark: Mark, not: Action, doom: Option<Failure>) -> Action {
+fn resolve_write(context: LossContext<'_>, mark: Mark, if_not_committed: Action, fatal: Option<Failure>) -> Action {
     let subject = match mark {
-        Mark::Text => Subject::Definition,
+        Mark::Text => Subject::Ddl,
         Mark::Rows | Mark::None => Subject::Statement {
-            found_rows: standing.found_rows,
+            found_rows: context.found_rows,
         },
     };
-    let committed = match standing.answered {
-        Answered::Nothing => Committed::Answer,
-        Answered::Packets | Answered::TornPacket => Committed::ResultLost,
+    let committed = match context.answered {
+        ReplyProgress::Nothing => Committed::Answer,
+        ReplyProgress::Packets | ReplyProgress::PartialPacket => Committed::ResultLost,
     };
-    Action::Resolve(Then {
+    Action::Resolve(Resolution {
         subject,
         committed,
-        not: Box::new(not),
-        doom,
+        if_not_committed: Box::new(if_not_committed),
+        fatal,
     })
 }
 
 /// Returns the error, and also closes the session if it has lost state.
-fn give_up(failure: Failure, doom: Option<&Failure>) -> Action {
-    if doom.is_some() {
+fn give_up(failure: Failure, fatal: Option<&Failure>) -> Action {
+    if fatal.is_some() {
         Action::Close(failure)
     } else {
         Action::Fail(failure)
@@ -348,7 +356,7 @@ fn restart(why: &str) -> Failure {
     Failure::Retry { why: why.to_owned() }
 }
 
-fn not_replayed(obstacle: Obstacle) -> Failure {
+fn not_replayed(obstacle: ReplayBlocker) -> Failure {
     Failure::Retry {
         why: format!("the primary was lost and the transaction cannot be replayed: {obstacle}"),
     }

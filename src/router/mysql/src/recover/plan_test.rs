@@ -19,22 +19,22 @@ const UNMARKED: InFlight = InFlight::Write {
 };
 const ALL: [InFlight; 11] = [
     InFlight::Idle,
-    InFlight::Harmless,
+    InFlight::Repeatable,
     ROWS,
     LOCAL_FILE,
     TEXT,
     UNMARKED,
-    InFlight::Ends,
+    InFlight::ImplicitCommit,
     InFlight::Commit,
     InFlight::Rollback,
     InFlight::Fetch,
     InFlight::Other,
 ];
 
-fn standing<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) -> Standing<'a> {
-    Standing {
+fn standing<'a>(in_flight: InFlight, transaction: Option<&'a TransactionLog>) -> LossContext<'a> {
+    LossContext {
         in_flight,
-        answered: Answered::Nothing,
+        answered: ReplyProgress::Nothing,
         transaction,
         pinned: None,
         found_rows: false,
@@ -48,7 +48,7 @@ fn log(writes: &[Option<Mark>]) -> TransactionLog {
         log.completed(Completed {
             command: b"\x03x",
             last_insert_id: 0,
-            last_before: 0,
+            previous_insert_id: 0,
             variables: false,
             reply: Some(1),
             write,
@@ -63,7 +63,7 @@ fn log(writes: &[Option<Mark>]) -> TransactionLog {
 }
 
 /// Describes the action, and the step after each verdict.
-fn told(standing: Standing<'_>) -> String {
+fn told(standing: LossContext<'_>) -> String {
     let action = |action: &Action| match action {
         Action::Fail(Failure::Retry { .. }) => "restart".to_owned(),
         Action::Fail(Failure::Interrupted { .. }) => "interrupted".to_owned(),
@@ -78,8 +78,8 @@ fn told(standing: Standing<'_>) -> String {
         return action(&at_loss(standing));
     };
     let next = |verdict| match after(then.clone(), verdict) {
-        Next::Answer { doom: None, .. } => "ok".to_owned(),
-        Next::Answer { doom: Some(_), .. } => "ok, then close".to_owned(),
+        Next::Answer { fatal: None, .. } => "ok".to_owned(),
+        Next::Answer { fatal: Some(_), .. } => "ok, then close".to_owned(),
         Next::Do(next) => action(&next),
     };
     let committed = Verdict::Committed {
@@ -100,11 +100,11 @@ fn told(standing: Standing<'_>) -> String {
 /// A single statement outside a transaction.
 #[test]
 fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
-    let mut partly = standing(InFlight::Harmless, None);
+    let mut partly = standing(InFlight::Repeatable, None);
     assert_eq!(told(partly), "repeat");
-    partly.answered = Answered::Packets;
+    partly.answered = ReplyProgress::Packets;
     assert_eq!(told(partly), "interrupted");
-    partly.answered = Answered::TornPacket;
+    partly.answered = ReplyProgress::PartialPacket;
     assert_eq!(told(partly), "close, told");
     for (in_flight, expected) in [
         (InFlight::Idle, "reattach"),
@@ -120,9 +120,9 @@ fn a_statement_by_itself_is_repeated_only_if_it_has_not_happened() {
         assert_eq!(told(standing(in_flight, None)), expected, "{in_flight:?}");
     }
     let mut returning = standing(ROWS, None);
-    returning.answered = Answered::Packets;
+    returning.answered = ReplyProgress::Packets;
     assert_eq!(told(returning), "? result lost / interrupted / unknown");
-    returning.answered = Answered::TornPacket;
+    returning.answered = ReplyProgress::PartialPacket;
     assert_eq!(told(returning), "close, unknown");
 }
 
@@ -132,7 +132,7 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
     let (fresh, wrote) = (log(&[]), log(&[Some(Mark::Rows)]));
     for (in_flight, before, later) in [
         (InFlight::Idle, "replay", "replay"),
-        (InFlight::Harmless, "replay", "replay"),
+        (InFlight::Repeatable, "replay", "replay"),
         (ROWS, "? unknown / replay / unknown", "? unknown / replay / unknown"),
         (
             LOCAL_FILE,
@@ -142,7 +142,7 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
         (TEXT, "? ok / repeat / unknown", "unknown"),
         (UNMARKED, "unknown", "unknown"),
         (
-            InFlight::Ends,
+            InFlight::ImplicitCommit,
             "repeatoutside { seq: 0 }",
             "? repeatoutside { seq: 5 } / replay / unknown",
         ),
@@ -158,7 +158,7 @@ fn a_transaction_is_replayed_and_its_commit_resolved() {
     let empty = TransactionLog::new(TRANSACTION_BYTES);
     assert_eq!(told(standing(InFlight::Idle, Some(&empty))), "reattach");
     assert_eq!(told(standing(InFlight::Commit, Some(&empty))), "answerok");
-    assert_eq!(told(standing(InFlight::Ends, Some(&empty))), "repeat");
+    assert_eq!(told(standing(InFlight::ImplicitCommit, Some(&empty))), "repeat");
 }
 
 #[test]
@@ -176,10 +176,10 @@ fn a_commit_is_only_denied_if_all_its_rows_could_be_found() {
 #[test]
 fn what_cannot_be_replayed_is_restarted_by_the_client() {
     let mut long = log(&[Some(Mark::Rows)]);
-    long.obstruct(Obstacle::TooLong { bytes_max: 1 });
+    long.mark_unreplayable(ReplayBlocker::TooLong { bytes_max: 1 });
     for (in_flight, expected) in [
         (InFlight::Idle, "restart"),
-        (InFlight::Harmless, "restart"),
+        (InFlight::Repeatable, "restart"),
         (ROWS, "? unknown / restart / unknown"),
         (InFlight::Commit, "? ok / restart / unknown"),
         (InFlight::Rollback, "answerok"),
@@ -194,11 +194,15 @@ fn lost_state_ends_the_session_after_what_was_under_way() {
     let wrote = log(&[Some(Mark::Rows)]);
     for (in_flight, alone, within) in [
         (InFlight::Idle, "close", "close"),
-        (InFlight::Harmless, "close", "close"),
+        (InFlight::Repeatable, "close", "close"),
         (ROWS, "? ok, then close / close / close, unknown", "close"),
         (TEXT, "? ok, then close / close / close, unknown", "close, unknown"),
         (UNMARKED, "close, unknown", "close, unknown"),
-        (InFlight::Ends, "close", "? ok, then close / close / close, unknown"),
+        (
+            InFlight::ImplicitCommit,
+            "close",
+            "? ok, then close / close / close, unknown",
+        ),
         (InFlight::Commit, "close", "? ok, then close / close / close, unknown"),
         (InFlight::Rollback, "close", "close"),
         (InFlight::Other, "close, unknown", "close, unknown"),
@@ -221,15 +225,19 @@ fn never_twice_and_never_a_wrong_ok() {
         for second in marks {
             logs.push(Some(log(&[first, second])));
             let mut obstructed = log(&[first, second]);
-            obstructed.obstruct(Obstacle::PartCommitted);
+            obstructed.mark_unreplayable(ReplayBlocker::PartCommitted);
             logs.push(Some(obstructed));
         }
     }
     for in_flight in ALL {
         for transaction in &logs {
             for pinned in [None, Some("user lock")] {
-                for answered in [Answered::Nothing, Answered::Packets, Answered::TornPacket] {
-                    let standing = Standing {
+                for answered in [
+                    ReplyProgress::Nothing,
+                    ReplyProgress::Packets,
+                    ReplyProgress::PartialPacket,
+                ] {
+                    let standing = LossContext {
                         in_flight,
                         answered,
                         transaction: transaction.as_ref(),
@@ -239,9 +247,9 @@ fn never_twice_and_never_a_wrong_ok() {
                     // Replies of one packet, or of none, have no parts.
                     let has_parts = !matches!(
                         in_flight,
-                        InFlight::Idle | InFlight::Ends | InFlight::Commit | InFlight::Rollback
+                        InFlight::Idle | InFlight::ImplicitCommit | InFlight::Commit | InFlight::Rollback
                     );
-                    if has_parts || answered == Answered::Nothing {
+                    if has_parts || answered == ReplyProgress::Nothing {
                         check(standing);
                     }
                 }
@@ -250,12 +258,12 @@ fn never_twice_and_never_a_wrong_ok() {
     }
 }
 
-fn check(standing: Standing<'_>) {
+fn check(standing: LossContext<'_>) {
     let wrote = standing.transaction.is_some_and(TransactionLog::wrote);
     let may_have_happened = match standing.in_flight {
         InFlight::Write { .. } | InFlight::Other => true,
-        InFlight::Commit | InFlight::Ends => wrote,
-        InFlight::Idle | InFlight::Harmless | InFlight::Rollback | InFlight::Fetch => false,
+        InFlight::Commit | InFlight::ImplicitCommit => wrote,
+        InFlight::Idle | InFlight::Repeatable | InFlight::Rollback | InFlight::Fetch => false,
     };
     let action = at_loss(standing);
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay | Action::RepeatOutside { .. });
@@ -268,10 +276,10 @@ fn check(standing: Standing<'_>) {
         "{standing:?}: {action:?}"
     );
     assert!(
-        !(standing.answered != Answered::Nothing && again(&action)),
+        !(standing.answered != ReplyProgress::Nothing && again(&action)),
         "{standing:?}: {action:?}"
     );
-    let may_go_on = standing.pinned.is_none() && standing.answered != Answered::TornPacket;
+    let may_go_on = standing.pinned.is_none() && standing.answered != ReplyProgress::PartialPacket;
     assert!(
         may_go_on || matches!(action, Action::Close(_) | Action::Resolve(_)),
         "{standing:?}: {action:?}"
@@ -284,16 +292,16 @@ fn check(standing: Standing<'_>) {
     }
 }
 
-fn check_verdicts(standing: Standing<'_>, then: &Then, may_go_on: bool) {
+fn check_verdicts(standing: LossContext<'_>, then: &Resolution, may_go_on: bool) {
     let again = |action: &Action| matches!(action, Action::Repeat | Action::Replay);
-    assert!(standing.answered != Answered::TornPacket, "{standing:?}");
+    assert!(standing.answered != ReplyProgress::PartialPacket, "{standing:?}");
     for verdict in [
         Verdict::CommittedUnknownResult { seq: 1, why: "" },
         Verdict::Unprovable { why: String::new() },
     ] {
         let committed = matches!(verdict, Verdict::CommittedUnknownResult { .. });
         let next = after(then.clone(), verdict);
-        if committed && may_go_on && standing.in_flight == InFlight::Ends {
+        if committed && may_go_on && standing.in_flight == InFlight::ImplicitCommit {
             assert_eq!(
                 next,
                 Next::Do(Action::RepeatOutside { seq: 1 }),
@@ -324,7 +332,7 @@ fn check_verdicts(standing: Standing<'_>, then: &Then, may_go_on: bool) {
             "{standing:?}: {next:?}"
         );
         assert!(may_go_on || matches!(next, Action::Close(_)), "{standing:?}: {next:?}");
-        let sound = standing.pinned.is_none() && standing.answered == Answered::Nothing;
+        let sound = standing.pinned.is_none() && standing.answered == ReplyProgress::Nothing;
         assert!(sound || !again(&next), "{standing:?}: {next:?}");
     }
     let confirmed = after(

@@ -29,17 +29,17 @@ pub(crate) trait Primary: Send + Sync + 'static {
 #[derive(Debug)]
 pub(crate) enum Binlog<S> {
     /// The server's agent, which expects a search request and returns the binlog filtered for it.
-    Shown(S),
+    FromAgent(S),
     /// The server itself, on a connection like that of [`Primary::dial`]. Used if the agent's release has no search
     /// requests.
-    Whole(S),
+    FromServer(S),
 }
 
 /// The limits of a resolution.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     /// How long a question may wait for its verdict.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     /// Most bytes of binlog that are read for one batch of questions.
     pub(crate) scan_bytes_max: u64,
 }

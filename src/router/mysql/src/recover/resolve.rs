@@ -8,27 +8,27 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::desk::{Pending, round};
 use super::primary::{Limits, Primary};
-use super::verdict::{Question, Verdict};
+use super::resolver_batch::{Pending, round};
+use super::verdict::{OutcomeQuery, Verdict};
 
 /// The most questions in one scan. Further senders wait.
 const QUESTIONS_MAX: usize = 1024;
 /// The interval between rounds while questions are pending.
-const PAUSE: Duration = Duration::from_millis(20);
-/// The initial backoff after the primary could not be queried; it doubles up to [`PAUSE`]. It is short because the
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The initial backoff after the primary could not be queried; it doubles up to [`POLL_INTERVAL`]. It is short because the
 /// agent's proxy opens a few milliseconds after the route table changes, and clients are waiting.
 const RETRY: Duration = Duration::from_millis(2);
 
 /// A handle to the resolver task; cheap to clone.
 #[derive(Debug, Clone)]
 pub(crate) struct Resolver {
-    questions: mpsc::Sender<Asked>,
+    questions: mpsc::Sender<ResolveRequest>,
 }
 
 #[derive(Debug)]
-struct Asked {
-    question: Question,
+struct ResolveRequest {
+    question: OutcomeQuery,
     answer: oneshot::Sender<Verdict>,
 }
 
@@ -41,25 +41,25 @@ impl Resolver {
     }
 
     /// Waits for the verdict. Dropping the future withdraws the question.
-    pub(crate) async fn ask(&self, question: Question) -> Verdict {
-        let (answer, heard) = oneshot::channel();
+    pub(crate) async fn resolve(&self, question: OutcomeQuery) -> Verdict {
+        let (answer, receiver) = oneshot::channel();
         let gone = || Verdict::Unprovable {
             why: "the router is shutting down".to_owned(),
         };
-        if self.questions.send(Asked { question, answer }).await.is_err() {
+        if self.questions.send(ResolveRequest { question, answer }).await.is_err() {
             return gone();
         }
-        heard.await.unwrap_or_else(|_| gone())
+        receiver.await.unwrap_or_else(|_| gone())
     }
 }
 
 /// Runs rounds while questions are pending, and otherwise sleeps.
-async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver<Asked>) {
+async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver<ResolveRequest>) {
     let mut pending: Vec<Pending> = Vec::new();
-    let pend = |Asked { question, answer }| Pending {
+    let pend = |ResolveRequest { question, answer }| Pending {
         question,
         answer,
-        until: Instant::now() + limits.patience,
+        until: Instant::now() + limits.timeout,
         why: "no primary was open, or there was no time to read its binlog".to_owned(),
     };
     let (mut pause, mut before) = (RETRY, None);
@@ -89,12 +89,12 @@ async fn serve<P: Primary>(primary: P, limits: Limits, mut asked: mpsc::Receiver
         if epoch != before {
             (pause, before) = (RETRY, epoch);
         }
-        let mut rest = PAUSE;
+        let mut rest = POLL_INTERVAL;
         if let Some(epoch) = epoch {
             // Use only a third of the timeout, so that a hung connection leaves time for another attempt.
-            let asked = timeout(limits.patience / 3, round(&primary, epoch, limits, &mut pending)).await;
+            let asked = timeout(limits.timeout / 3, round(&primary, epoch, limits, &mut pending)).await;
             if let Err(why) = asked.unwrap_or_else(|_| Err("reading the binlog took too long".to_owned())) {
-                (rest, pause) = (pause, (pause * 2).min(PAUSE));
+                (rest, pause) = (pause, (pause * 2).min(POLL_INTERVAL));
                 for pending in &mut pending {
                     pending.why.clone_from(&why);
                 }

@@ -28,7 +28,7 @@ pub(crate) struct TransactionLog {
     bytes_max: usize,
     bytes: usize,
     statements: Vec<Logged>,
-    obstacle: Option<Obstacle>,
+    obstacle: Option<ReplayBlocker>,
     wrote_marked: bool,
     wrote_unmarked: bool,
     used_variables: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Completed<'a> {
     /// As in [`Logged::last_insert_id`].
     pub(crate) last_insert_id: u64,
     /// The value of `LAST_INSERT_ID()` before the command.
-    pub(crate) last_before: u64,
+    pub(crate) previous_insert_id: u64,
     /// How it appears in the binlog, if it may write.
     pub(crate) write: Option<Mark>,
     /// Whether its text may refer to user variables.
@@ -71,7 +71,7 @@ pub(crate) struct Completed<'a> {
 
 /// Why a transaction cannot be replayed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Obstacle {
+pub(crate) enum ReplayBlocker {
     /// It exceeds the log's size limit.
     TooLong {
         /// The limit.
@@ -103,13 +103,13 @@ impl TransactionLog {
         if done.begins || !done.open {
             self.reset();
         } else if done.committed {
-            self.obstruct(Obstacle::PartCommitted);
+            self.mark_unreplayable(ReplayBlocker::PartCommitted);
         }
         if !done.open {
             return;
         }
         if self.is_empty() {
-            self.last_insert_id = done.last_before;
+            self.last_insert_id = done.previous_insert_id;
         }
         match done.write {
             Some(Mark::Rows) => self.wrote_marked = true,
@@ -121,14 +121,14 @@ impl TransactionLog {
     }
 
     /// Sets the insert id of the last statement, whose reply did not contain it.
-    pub(crate) fn told_last_id(&mut self, id: u64) {
+    pub(crate) fn set_last_insert_id(&mut self, id: u64) {
         if let Some(last) = self.statements.last_mut() {
             last.last_insert_id = id;
         }
     }
 
     /// Marks the transaction as not replayable and frees its statements. The first reason is kept.
-    pub(crate) fn obstruct(&mut self, obstacle: Obstacle) {
+    pub(crate) fn mark_unreplayable(&mut self, obstacle: ReplayBlocker) {
         self.obstacle.get_or_insert(obstacle);
         self.statements = Vec::new();
         self.bytes = 0;
@@ -143,7 +143,7 @@ impl TransactionLog {
     /// current values, so an earlier write could silently produce different rows.
     pub(crate) fn settings_changed(&mut self, variable: bool) {
         if self.wrote() && (!variable || self.used_variables) {
-            self.obstruct(Obstacle::Unrepeatable("a write before a change of the settings"));
+            self.mark_unreplayable(ReplayBlocker::Unrepeatable("a write before a change of the settings"));
         }
     }
 
@@ -151,7 +151,7 @@ impl TransactionLog {
     ///
     /// # Errors
     /// The reason why the transaction cannot be replayed.
-    pub(crate) fn replay(&self) -> Result<&[Logged], Obstacle> {
+    pub(crate) fn replay(&self) -> Result<&[Logged], ReplayBlocker> {
         self.obstacle.map_or(Ok(&self.statements), Err)
     }
 
@@ -210,7 +210,7 @@ impl TransactionLog {
         self.bytes = self.bytes.saturating_add(cost);
         if self.bytes > self.bytes_max {
             let bytes_max = self.bytes_max;
-            return self.obstruct(Obstacle::TooLong { bytes_max });
+            return self.mark_unreplayable(ReplayBlocker::TooLong { bytes_max });
         }
         self.statements.push(Logged {
             command: Bytes::copy_from_slice(done.command),
@@ -240,7 +240,7 @@ pub(crate) fn mentions(command: &[u8], id: u64) -> bool {
     is_negative || command.len() > SEARCHED_MAX || has(digits.as_bytes()) || has(bytes)
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for ReplayBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooLong { bytes_max } => write!(f, "it is longer than the {bytes_max} bytes that are kept"),
@@ -258,7 +258,7 @@ mod tests {
         command: b"\x03SELECT NOW()",
         reply: Some(7),
         last_insert_id: 0,
-        last_before: 0,
+        previous_insert_id: 0,
         write: None,
         variables: false,
         begins: false,
@@ -300,7 +300,10 @@ mod tests {
 
     #[test]
     fn the_last_id_before_a_transaction_is_kept() {
-        let at = |last_before, done| Completed { last_before, ..done };
+        let at = |previous_insert_id, done| Completed {
+            previous_insert_id,
+            ..done
+        };
         let log = log(&[at(5, BEGIN), at(5, WRITE), at(9, WRITE)]);
         assert_eq!(log.last_insert_id(), 5);
     }
@@ -340,10 +343,10 @@ mod tests {
             committed: true,
             ..WRITE
         };
-        assert_eq!(log(&[BEGIN, apart]).replay(), Err(Obstacle::PartCommitted));
+        assert_eq!(log(&[BEGIN, apart]).replay(), Err(ReplayBlocker::PartCommitted));
         let mut obstructed = log(&[BEGIN, apart, WRITE]);
-        obstructed.obstruct(Obstacle::Unrepeatable("LOAD DATA LOCAL"));
-        assert_eq!(obstructed.replay(), Err(Obstacle::PartCommitted));
+        obstructed.mark_unreplayable(ReplayBlocker::Unrepeatable("LOAD DATA LOCAL"));
+        assert_eq!(obstructed.replay(), Err(ReplayBlocker::PartCommitted));
         assert!(obstructed.wrote() && !obstructed.is_empty());
     }
 
@@ -381,7 +384,7 @@ mod tests {
         log.completed(WRITE);
         assert!(log.replay().is_ok());
         log.completed(WRITE);
-        assert_eq!(log.replay(), Err(Obstacle::TooLong { bytes_max: 200 }));
+        assert_eq!(log.replay(), Err(ReplayBlocker::TooLong { bytes_max: 200 }));
         assert_eq!((log.statements.capacity(), log.bytes), (0, 0));
         assert!(log.wrote_marked(), "its COMMIT can still be resolved");
         log.reset();

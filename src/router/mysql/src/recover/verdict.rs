@@ -16,12 +16,12 @@ pub(crate) enum Subject {
     /// A transaction's COMMIT, which any of its marked statements proves.
     Transaction,
     /// DDL, which is logged as text instead of rows.
-    Definition,
+    Ddl,
 }
 
 /// A request for the outcome of one interrupted write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Question {
+pub(crate) struct OutcomeQuery {
     /// The key from which the session's marker is derived.
     pub(crate) key: Key,
     /// The highest sequence number that the router had seen, from any session, when it sent the statement.
@@ -37,7 +37,7 @@ pub(crate) struct Question {
     pub(crate) thread: u32,
 }
 
-impl Question {
+impl OutcomeQuery {
     /// Whether the client counts matched rows instead of changed rows.
     pub(crate) const fn counts_matches(&self) -> bool {
         matches!(self.subject, Subject::Statement { found_rows: true })

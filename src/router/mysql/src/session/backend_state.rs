@@ -66,7 +66,7 @@ enum Setup {
 pub(crate) enum Role {
     No,
     /// A procedure or a multi-statement may have enabled one.
-    Perhaps,
+    Maybe,
     Yes,
 }
 
@@ -118,7 +118,7 @@ impl BackendState {
 
     /// Whether the previous session may have left a role enabled; true only once.
     pub(crate) fn take_possible_role(&mut self) -> bool {
-        let perhaps = self.role == Role::Perhaps;
+        let perhaps = self.role == Role::Maybe;
         if perhaps {
             self.role = Role::No;
         }
@@ -128,11 +128,11 @@ impl BackendState {
     /// Queues the session state that the connection lacks. Returns false if the server may refuse some of it.
     pub(crate) fn restore(&mut self, session: &SessionState) -> bool {
         let setup = std::mem::replace(&mut self.setup, Setup::Done);
-        let mut is_sure = setup == Setup::Done || self.initialise(setup, session);
+        let mut cannot_fail = setup == Setup::Done || self.initialise(setup, session);
         if let Some(database) = &session.database
             && (setup == Setup::Reused || self.database.as_ref() != Some(database))
         {
-            is_sure &= self.database.as_ref() == Some(database);
+            cannot_fail &= self.database.as_ref() == Some(database);
             // Select it even if it is already selected: a reset forgets the database's character set, which is used to
             // read files.
             self.select_database(database);
@@ -142,40 +142,40 @@ impl BackendState {
         let wanted = |entry: &&Entry| is_primary || !entry.is(READ_ONLY_KEY);
         for entry in session.journal.since(self.journal_version).filter(wanted) {
             self.queue(&entry.sql);
-            is_sure &= entry.is_sure();
+            cannot_fail &= entry.is_always_accepted();
             if entry.is(ROLE_KEY) {
                 self.role = Role::Yes;
             }
         }
         self.journal_version = session.journal.version();
-        let announced = session.journal.announced();
+        let announced = session.journal.transaction_characteristics();
         if setup != Setup::Done && is_primary && !announced.is_empty() {
             self.queue(TRACK_TRANSACTIONS);
             announced.iter().for_each(|sql| self.queue(sql));
         }
-        is_sure
+        cannot_fail
     }
 
     fn initialise(&mut self, setup: Setup, session: &SessionState) -> bool {
-        let mut is_sure = true;
+        let mut cannot_fail = true;
         if setup == Setup::Reused {
             self.queue_command(&[&[Command::ResetConnection.byte()]], InternalReply::Setup);
             if self.take_possible_role() {
                 self.queue(ROLE_OFF);
-                is_sure = false;
+                cannot_fail = false;
             }
         }
         self.queue(TRACKING);
         for statement in session.defaults.statements(&self.defaults) {
             self.queue(&statement);
-            is_sure = false;
+            cannot_fail = false;
         }
         match (self.side, session.last_insert_id.value) {
             (Side::Replica, _) => self.queue(READ_ONLY),
             (Side::Primary, 0) => {}
             (Side::Primary, id) => self.queue(&format!("SET last_insert_id={id}")),
         }
-        is_sure
+        cannot_fail
     }
 
     /// Queues a switch of the settings under which a text is parsed.

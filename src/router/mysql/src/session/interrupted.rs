@@ -9,7 +9,7 @@ use super::state::{DeferredError, SessionState};
 use super::transaction_log::binlog_mark;
 use crate::recover::failure::Failure;
 use crate::recover::marker::Target;
-use crate::recover::plan::{Action, Answered, InFlight, Standing, at_loss};
+use crate::recover::plan::{Action, InFlight, LossContext, ReplyProgress, at_loss};
 use crate::wire::command::Command;
 
 /// The error for a fetch, outside a transaction, from a replica that was lost.
@@ -21,25 +21,25 @@ pub(crate) const CURSOR_LOST: Failure = Failure::Interrupted {
 pub(crate) fn on_primary(
     state: &SessionState,
     command: &ClientCommand<'_>,
-    answered: Answered,
+    answered: ReplyProgress,
     found_rows: bool,
 ) -> Action {
-    at_loss(Standing {
+    at_loss(LossContext {
         in_flight: in_flight(command),
         answered,
         transaction: state.transaction.as_ref(),
-        pinned: state.pins.vital().map(|pin| pin.name()),
+        pinned: state.pins.first_essential().map(|pin| pin.name()),
         found_rows,
     })
 }
 
 /// The primary was lost between two commands.
 pub(crate) fn while_idle(state: &mut SessionState) {
-    let action = at_loss(Standing {
+    let action = at_loss(LossContext {
         in_flight: InFlight::Idle,
-        answered: Answered::Nothing,
+        answered: ReplyProgress::Nothing,
         transaction: state.transaction.as_ref(),
-        pinned: state.pins.vital().map(|pin| pin.name()),
+        pinned: state.pins.first_essential().map(|pin| pin.name()),
         found_rows: false,
     });
     let (failure, ends_session) = match action {
@@ -59,14 +59,14 @@ pub(crate) fn while_idle(state: &mut SessionState) {
 }
 
 /// A replica was lost during a command.
-pub(crate) fn on_replica(request: &Request, answered: Answered, in_transaction: bool) -> Action {
+pub(crate) fn on_replica(request: &Request, answered: ReplyProgress, in_transaction: bool) -> Action {
     let why = "the replica was lost while it answered";
     match answered {
-        Answered::TornPacket => Action::Close(Failure::Interrupted { why }),
+        ReplyProgress::PartialPacket => Action::Close(Failure::Interrupted { why }),
         _ if in_transaction => Action::Fail(read_only_transaction_lost()),
-        Answered::Nothing if request.command == Command::StmtFetch => Action::Fail(CURSOR_LOST),
-        Answered::Nothing if request.whole => Action::Repeat,
-        Answered::Nothing | Answered::Packets => Action::Fail(Failure::Interrupted { why }),
+        ReplyProgress::Nothing if request.command == Command::StmtFetch => Action::Fail(CURSOR_LOST),
+        ReplyProgress::Nothing if request.whole => Action::Repeat,
+        ReplyProgress::Nothing | ReplyProgress::Packets => Action::Fail(Failure::Interrupted { why }),
     }
 }
 
@@ -86,7 +86,8 @@ pub(crate) fn target(state: &SessionState, command: &ClientCommand<'_>) -> Targe
 
 /// Whether the command commits an open transaction, explicitly or implicitly.
 pub(crate) fn commits(command: &ClientCommand<'_>) -> bool {
-    command.request.needs.effect == Effect::Ddl || matches!(in_flight(command), InFlight::Commit | InFlight::Ends)
+    command.request.needs.effect == Effect::Ddl
+        || matches!(in_flight(command), InFlight::Commit | InFlight::ImplicitCommit)
 }
 
 fn in_flight(command: &ClientCommand<'_>) -> InFlight {
@@ -97,10 +98,12 @@ fn in_flight(command: &ClientCommand<'_>) -> InFlight {
         _ if needs.may_hide_writes() => InFlight::Other,
         (_, Effect::Commit) => InFlight::Commit,
         (_, Effect::Rollback) => InFlight::Rollback,
-        (_, Effect::Read) if whole && (needs.is_repeatable() || needs.facts.only_takes_numbers()) => InFlight::Harmless,
-        (_, Effect::Begin) if whole => InFlight::Ends,
-        (_, Effect::Session) if whole && command.mentions(b"autocommit") => InFlight::Ends,
-        (_, Effect::Savepoint | Effect::Session) if whole => InFlight::Harmless,
+        (_, Effect::Read) if whole && (needs.is_repeatable() || needs.facts.only_takes_sequence_values()) => {
+            InFlight::Repeatable
+        }
+        (_, Effect::Begin) if whole => InFlight::ImplicitCommit,
+        (_, Effect::Session) if whole && command.mentions(b"autocommit") => InFlight::ImplicitCommit,
+        (_, Effect::Savepoint | Effect::Session) if whole => InFlight::Repeatable,
         _ => match binlog_mark(request) {
             Some(mark) if needs.is_marked() => InFlight::Write {
                 mark,

@@ -8,7 +8,7 @@ const ENTRIES_MAX: usize = 256;
 const BYTES_MAX: usize = 64 * 1024;
 
 /// Common settings whose values every server accepts if another server did.
-const SURE: [&str; 22] = [
+const ALWAYS_ACCEPTED: [&str; 22] = [
     "names",
     "charset",
     "var:autocommit",
@@ -49,7 +49,7 @@ const WITHOUT_EFFECT: [&str; 11] = [
 ];
 
 /// The prefix of a statement that applies only to the next transaction.
-const ANNOUNCEMENT: &str = "SET TRANSACTION ";
+const SET_TRANSACTION: &str = "SET TRANSACTION ";
 
 /// One session's settings. A new value replaces the old entry and moves to the end, so that it is replayed after any
 /// setting that could override it.
@@ -59,7 +59,7 @@ pub(crate) struct Journal {
     bytes: usize,
     version: u64,
     /// The `SET TRANSACTION` statements for the next or the open transaction, as the server reports them.
-    announced: Vec<Box<str>>,
+    transaction_characteristics: Vec<Box<str>>,
 }
 
 /// One setting.
@@ -117,26 +117,26 @@ impl Journal {
 
     /// Records the transaction characteristics that the server reports, as statements that would recreate them. Only
     /// the server knows when they expire, since even a table read is a transaction.
-    pub(crate) fn announce(&mut self, characteristics: &[u8]) {
+    pub(crate) fn set_transaction_characteristics(&mut self, characteristics: &[u8]) {
         let text = String::from_utf8_lossy(characteristics);
         let mut statements = text.split(';').map(str::trim).filter(|sql| !sql.is_empty());
         // Any other statement means that the transaction has begun. That statement is the client's own and is not
         // journaled.
-        if statements.clone().all(|sql| sql.starts_with(ANNOUNCEMENT)) {
-            self.announced = statements.by_ref().map(Box::from).collect();
+        if statements.clone().all(|sql| sql.starts_with(SET_TRANSACTION)) {
+            self.transaction_characteristics = statements.by_ref().map(Box::from).collect();
         }
     }
 
     /// The statements to run on another primary before the next transaction, or before replaying the open one.
-    pub(crate) fn announced(&self) -> &[Box<str>] {
-        &self.announced
+    pub(crate) fn transaction_characteristics(&self) -> &[Box<str>] {
+        &self.transaction_characteristics
     }
 
     /// Forgets everything, as COM_RESET_CONNECTION does. The version still increases, so that no connection appears up
     /// to date.
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
-        self.announced.clear();
+        self.transaction_characteristics.clear();
         self.bytes = 0;
         self.version = self.version.saturating_add(1);
     }
@@ -145,9 +145,9 @@ impl Journal {
 impl Entry {
     /// Whether every server accepts this setting. Others can fail on a missing privilege, a missing time zone or a
     /// revoked role.
-    pub(crate) fn is_sure(&self) -> bool {
+    pub(crate) fn is_always_accepted(&self) -> bool {
         let offset = self.is("var:time_zone") && self.sql.contains(['+', '-']);
-        offset || self.key.starts_with("user:") || SURE.contains(&&*self.key)
+        offset || self.key.starts_with("user:") || ALWAYS_ACCEPTED.contains(&&*self.key)
     }
 
     /// Whether this entry has the given key.
@@ -222,15 +222,19 @@ mod tests {
     #[test]
     fn what_is_said_of_a_transaction_holds_until_a_server_says_that_it_is_over() {
         let mut journal = Journal::default();
-        let said = |journal: &Journal| journal.announced().join("|");
-        journal.announce(b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SET TRANSACTION READ ONLY;");
+        let said = |journal: &Journal| journal.transaction_characteristics().join("|");
+        journal.set_transaction_characteristics(
+            b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SET TRANSACTION READ ONLY;",
+        );
         let both = "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE|SET TRANSACTION READ ONLY";
         assert_eq!(said(&journal), both);
-        journal.announce(b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; START TRANSACTION READ ONLY;");
+        journal.set_transaction_characteristics(
+            b"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; START TRANSACTION READ ONLY;",
+        );
         assert_eq!(said(&journal), both, "a replay needs it before its BEGIN");
-        journal.announce(b"");
+        journal.set_transaction_characteristics(b"");
         assert_eq!(said(&journal), "");
-        journal.announce(b"START TRANSACTION;");
+        journal.set_transaction_characteristics(b"START TRANSACTION;");
         assert_eq!(said(&journal), "");
     }
 

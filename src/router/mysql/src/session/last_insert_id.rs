@@ -43,7 +43,7 @@ impl LastInsertId {
             // `UPDATE … SET id=LAST_INSERT_ID(id+1)`.
             Effect::Dml => true,
             Effect::DmlReturning | Effect::Load(_) | Effect::Unknown => false,
-            Effect::Read if gives_value(text) => false,
+            Effect::Read if sets_value(text) => false,
             _ => return,
         };
         if is_current {
@@ -61,7 +61,7 @@ impl LastInsertId {
             _ if !command.request.executes() => {}
             (Effect::Dml, Some((0, _))) => {}
             (Effect::Dml, Some((id, true))) => *self = Self::current(id),
-            (Effect::Dml, _) if !inserts(text) && !gives_value(text) => {}
+            (Effect::Dml, _) if !inserts(text) && !sets_value(text) => {}
             (Effect::Dml | Effect::DmlReturning | Effect::Load(_), Some((id, _))) if is_generated(command, id) => {
                 *self = Self::current(id);
             }
@@ -79,12 +79,12 @@ impl LastInsertId {
     /// Whether this command has set a value that its reply does not contain.
     pub(crate) fn was_set_by(self, command: &ClientCommand<'_>) -> bool {
         self.accuracy == Accuracy::OnServer
-            && (command.request.needs.effect == Effect::DmlReturning || gives_value(command.text()))
+            && (command.request.needs.effect == Effect::DmlReturning || sets_value(command.text()))
     }
 
     /// Whether a command reads a value that was lost with its server.
     pub(crate) fn is_missing_for(self, command: &ClientCommand<'_>) -> bool {
-        self.accuracy == Accuracy::Lost && command.request.executes() && asks(command.text())
+        self.accuracy == Accuracy::Lost && command.request.executes() && reads_value(command.text())
     }
 }
 
@@ -104,13 +104,13 @@ fn calls(text: &[u8]) -> impl Iterator<Item = bool> {
 }
 
 /// Whether a statement may read the last insert id.
-fn asks(text: &[u8]) -> bool {
-    calls(text).any(|gives| !gives) || find(text, b"IDENTITY").is_some()
+fn reads_value(text: &[u8]) -> bool {
+    calls(text).any(|has_argument| !has_argument) || find(text, b"IDENTITY").is_some()
 }
 
 /// Whether a statement calls `LAST_INSERT_ID(expr)`, which sets the value.
-fn gives_value(text: &[u8]) -> bool {
-    calls(text).any(|gives| gives)
+fn sets_value(text: &[u8]) -> bool {
+    calls(text).any(|has_argument| has_argument)
 }
 
 #[cfg(test)]
@@ -119,12 +119,12 @@ mod tests {
 
     #[test]
     fn a_call_with_a_value_is_told_from_a_question() {
-        assert!(gives_value(b"SELECT last_insert_id( 77 )"));
-        assert!(!gives_value(b"SELECT LAST_INSERT_ID ( ), 1"));
-        assert!(!gives_value(b"SELECT @@last_insert_id") && asks(b"SELECT @@last_insert_id"));
-        assert!(!asks(
+        assert!(sets_value(b"SELECT last_insert_id( 77 )"));
+        assert!(!sets_value(b"SELECT LAST_INSERT_ID ( ), 1"));
+        assert!(!sets_value(b"SELECT @@last_insert_id") && reads_value(b"SELECT @@last_insert_id"));
+        assert!(!reads_value(
             b"INSERT INTO t VALUES (1) ON DUPLICATE KEY UPDATE id = LAST_INSERT_ID(id)"
         ));
-        assert!(asks(b"SELECT LAST_INSERT_ID(5), LAST_INSERT_ID()"));
+        assert!(reads_value(b"SELECT LAST_INSERT_ID(5), LAST_INSERT_ID()"));
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_router_core::config::CausalLevel;
 
 use crate::recover::marker::{Mark, mark_of};
-use crate::session::holdings::Hold;
 use crate::session::pins::Pin;
+use crate::session::resources::ResourceChange;
 use crate::sql::hint::{Causal, RouteTo};
 use crate::sql::verdict::{Class, Completion, Facts, Verdict, WriteKind, Xa};
 
@@ -51,22 +51,22 @@ pub(crate) enum Effect {
 
 /// How a statement is handled while a read-only transaction is open on a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Within {
+pub(crate) enum InReadOnlyTransaction {
     /// It belongs to the transaction.
     Part,
     /// It ends the transaction implicitly and may then write, so the replica's transaction can be dropped.
     End,
     /// It runs on the primary, outside the transaction: global settings, accounts, server administration.
-    Beside,
+    Outside,
     /// A multi-statement, whose parts may be any of these.
-    Several,
+    MultiStatement,
 }
 
 /// The routing hints from a statement's comment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Wish {
+pub(crate) struct RoutingHints {
     /// The requested server.
-    pub(crate) place: Option<WishPlace>,
+    pub(crate) place: Option<HintTarget>,
     /// The maximum replica lag.
     pub(crate) max_lag: Option<Duration>,
     /// The causal level.
@@ -77,7 +77,7 @@ pub(crate) struct Wish {
 
 /// The server that a hint requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WishPlace {
+pub(crate) enum HintTarget {
     /// On the primary.
     Primary,
     /// On a replica.
@@ -110,24 +110,24 @@ pub(crate) struct Needs {
     /// Starts a read-only transaction.
     pub(crate) read_only: bool,
     /// Its handling inside a read-only transaction on a replica.
-    pub(crate) within: Within,
+    pub(crate) within: InReadOnlyTransaction,
     /// `KILL` by the router's ids.
     pub(crate) kills: bool,
     /// The connection-scoped resource that it acquires or releases.
-    pub(crate) hold: Hold,
+    pub(crate) hold: ResourceChange,
     /// The pin that it sets.
     pub(crate) pin: Option<Pin>,
     /// The reason for `place`, for display.
     pub(crate) why: &'static str,
     /// Hash of the statement's shape.
     pub(crate) shape: u64,
-    pub(crate) wish: Wish,
+    pub(crate) hints: RoutingHints,
 }
 
 impl Needs {
     /// Whether it calls a routine, or could not be parsed.
     pub(crate) fn may_run_stored_code(&self) -> bool {
-        self.hold == Hold::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
+        self.hold == ResourceChange::Opaque || self.facts.has(Facts::CALLS_ROUTINE)
     }
 
     /// The needs of an unclassified statement.
@@ -139,13 +139,13 @@ impl Needs {
         sees_data: true,
         next_transaction: false,
         read_only: false,
-        within: Within::Part,
+        within: InReadOnlyTransaction::Part,
         kills: false,
-        hold: Hold::None,
+        hold: ResourceChange::None,
         pin: None,
         why: "not understood",
         shape: 0,
-        wish: Wish {
+        hints: RoutingHints {
             place: None,
             max_lag: None,
             causal: None,
@@ -180,7 +180,7 @@ impl Needs {
             pin: pin(verdict),
             why: verdict.why,
             shape: verdict.shape,
-            wish: wish(verdict),
+            hints: hints(verdict),
         }
     }
 
@@ -198,7 +198,7 @@ impl Needs {
     }
 
     /// Whether closing the connection undoes all its effects.
-    pub(crate) const fn is_undone_by_leaving(&self) -> bool {
+    pub(crate) const fn is_undone_by_disconnect(&self) -> bool {
         match self.effect {
             Effect::Read | Effect::Session => !self.facts.has(Facts::MAY_WRITE),
             Effect::Begin | Effect::Rollback | Effect::Savepoint => true,
@@ -210,7 +210,7 @@ impl Needs {
     pub(crate) const fn may_hide_writes(&self) -> bool {
         matches!(self.effect, Effect::Read | Effect::Session)
             && self.facts.has(Facts::MAY_WRITE)
-            && !self.facts.only_takes_numbers()
+            && !self.facts.only_takes_sequence_values()
     }
 
     /// Whether running it twice is the same as once.
@@ -235,15 +235,17 @@ fn effect(class: &Class<'_>) -> Effect {
     }
 }
 
-fn within(verdict: &Verdict<'_>) -> Within {
+fn within(verdict: &Verdict<'_>) -> InReadOnlyTransaction {
     // DDL on temporary tables does not commit implicitly.
     let temporary = [Facts::CREATES_TEMPORARY, Facts::DROPS_TEMPORARY];
     match verdict.class {
-        Class::Begin(begin) if begin.read_only != Some(true) => Within::End,
-        Class::Write(WriteKind::Ddl) if !temporary.iter().any(|fact| verdict.facts.has(*fact)) => Within::End,
-        Class::SetGlobal | Class::SetPassword | Class::Write(WriteKind::Other) => Within::Beside,
-        Class::Multi => Within::Several,
-        _ => Within::Part,
+        Class::Begin(begin) if begin.read_only != Some(true) => InReadOnlyTransaction::End,
+        Class::Write(WriteKind::Ddl) if !temporary.iter().any(|fact| verdict.facts.has(*fact)) => {
+            InReadOnlyTransaction::End
+        }
+        Class::SetGlobal | Class::SetPassword | Class::Write(WriteKind::Other) => InReadOnlyTransaction::Outside,
+        Class::Multi => InReadOnlyTransaction::MultiStatement,
+        _ => InReadOnlyTransaction::Part,
     }
 }
 
@@ -270,41 +272,41 @@ fn pin(verdict: &Verdict<'_>) -> Option<Pin> {
     }
 }
 
-fn hold(verdict: &Verdict<'_>) -> Hold {
+fn hold(verdict: &Verdict<'_>) -> ResourceChange {
     let facts = verdict.facts;
     match verdict.class {
-        Class::UnlockTables => Hold::UnlockTables,
-        Class::Xa(Xa::End) => Hold::EndXa,
-        Class::TextPrepare { .. } => Hold::PrepareText,
-        Class::TextExecute { .. } => Hold::ExecuteText,
-        Class::TextDeallocate { .. } => Hold::ForgetText,
-        Class::Write(WriteKind::Call) | Class::Multi | Class::Unknown => Hold::Opaque,
-        _ if facts.has(Facts::RELEASES_ALL_LOCKS) => Hold::ReleaseLocks,
-        _ if facts.has(Facts::TAKES_USER_LOCK) => Hold::TakeLock(facts.has(Facts::ONE_LOCK_CALL)),
-        _ if facts.has(Facts::ONE_LOCK_CALL) => Hold::ReleaseLock,
-        _ if facts.has(Facts::OPENS_HANDLER) => Hold::OpenHandler,
-        _ if facts.has(Facts::CLOSES_HANDLER) => Hold::CloseHandler,
-        // For writes, see `Holdings::ran`.
+        Class::UnlockTables => ResourceChange::UnlockTables,
+        Class::Xa(Xa::End) => ResourceChange::EndXa,
+        Class::TextPrepare { .. } => ResourceChange::PrepareText,
+        Class::TextExecute { .. } => ResourceChange::ExecuteText,
+        Class::TextDeallocate { .. } => ResourceChange::DeallocateText,
+        Class::Write(WriteKind::Call) | Class::Multi | Class::Unknown => ResourceChange::Opaque,
+        _ if facts.has(Facts::RELEASES_ALL_LOCKS) => ResourceChange::ReleaseLocks,
+        _ if facts.has(Facts::TAKES_USER_LOCK) => ResourceChange::TakeLock(facts.has(Facts::ONE_LOCK_CALL)),
+        _ if facts.has(Facts::ONE_LOCK_CALL) => ResourceChange::ReleaseLock,
+        _ if facts.has(Facts::OPENS_HANDLER) => ResourceChange::OpenHandler,
+        _ if facts.has(Facts::CLOSES_HANDLER) => ResourceChange::CloseHandler,
+        // For writes, see `SessionResources::ran`.
         Class::Read | Class::ReadPrimary | Class::ReadLast | Class::Session | Class::SetGlobal
             if facts.has(Facts::CALLS_ROUTINE) =>
         {
-            Hold::Opaque
+            ResourceChange::Opaque
         }
-        _ => Hold::None,
+        _ => ResourceChange::None,
     }
 }
 
-fn wish(verdict: &Verdict<'_>) -> Wish {
+fn hints(verdict: &Verdict<'_>) -> RoutingHints {
     let Some(hint) = verdict.hint else {
-        return Wish::default();
+        return RoutingHints::default();
     };
     let place = hint.route.map(|route| match route {
-        RouteTo::Primary => WishPlace::Primary,
-        RouteTo::Replica => WishPlace::Replica,
-        RouteTo::Node(name) => WishPlace::Node(node_hash(name)),
-        RouteTo::Last => WishPlace::Last,
+        RouteTo::Primary => HintTarget::Primary,
+        RouteTo::Replica => HintTarget::Replica,
+        RouteTo::Node(name) => HintTarget::Node(node_hash(name)),
+        RouteTo::Last => HintTarget::Last,
     });
-    Wish {
+    RoutingHints {
         place,
         max_lag: hint.max_lag,
         causal: hint.causal,

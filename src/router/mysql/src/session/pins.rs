@@ -70,7 +70,7 @@ impl Pin {
     }
 
     /// Whether all reads must use the pinned connection. A user lock, for example, does not change what a read sees.
-    pub(crate) const fn holds_reads(self) -> bool {
+    pub(crate) const fn forces_reads_to_primary(self) -> bool {
         match self {
             Self::LockedTables
             | Self::XaTransaction
@@ -148,7 +148,9 @@ impl Pins {
         if self.set == 0 {
             return None;
         }
-        Pin::ALL.into_iter().find(|pin| self.has(*pin) && pin.holds_reads())
+        Pin::ALL
+            .into_iter()
+            .find(|pin| self.has(*pin) && pin.forces_reads_to_primary())
     }
 
     /// The first pin that is set.
@@ -158,7 +160,7 @@ impl Pins {
 
     /// The first pin whose state the session cannot continue without. Statistics just start again, as after a server
     /// restart.
-    pub(crate) fn vital(&self) -> Option<Pin> {
+    pub(crate) fn first_essential(&self) -> Option<Pin> {
         Pin::ALL
             .into_iter()
             .find(|pin| self.has(*pin) && *pin != Pin::Measurements)
@@ -187,11 +189,14 @@ mod tests {
         assert_eq!(pins.holding_reads(), None, "a lock does not change what a read sees");
         pins.set(Pin::LockedTables, &"ü".repeat(100));
         assert_eq!(pins.holding_reads(), Some(Pin::LockedTables));
-        assert_eq!(pins.vital(), Some(Pin::UserLock));
+        assert_eq!(pins.first_essential(), Some(Pin::UserLock));
         pins.clear(Pin::LockedTables);
         pins.clear(Pin::UserLock);
         pins.set(Pin::Measurements, "FLUSH STATUS");
-        assert_eq!((pins.holding_reads(), pins.vital()), (Some(Pin::Measurements), None));
+        assert_eq!(
+            (pins.holding_reads(), pins.first_essential()),
+            (Some(Pin::Measurements), None)
+        );
         pins.clear(Pin::Measurements);
         assert!(pins.none() && pins.causes().next().is_none());
     }

@@ -1,10 +1,10 @@
 //! Decides which commands may run in a read-only transaction on a replica. A command that would create session state
 //! there is refused, because that state would be lost when the transaction ends.
 
-use super::needs::{Effect, Within};
+use super::multi_statement::{MultiStatementKind, classify_multi_statement};
+use super::needs::{Effect, InReadOnlyTransaction};
 use super::pins::Pin;
 use super::request::ClientCommand;
-use super::several::{Several, several};
 use super::state::SessionState;
 use crate::sql::set::{Target, effects};
 
@@ -20,13 +20,13 @@ pub(crate) enum Admission {
 pub(crate) fn admit(state: &SessionState, command: &ClientCommand<'_>) -> Admission {
     let needs = &command.request.needs;
     match needs.within {
-        Within::End => return Admission::LeaveReplica,
-        Within::Part | Within::Beside => {}
-        Within::Several => {
-            return match several(command.text(), state.dialect, state.chains) {
-                Several::Read => Admission::Run,
-                Several::EndFirst => Admission::LeaveReplica,
-                Several::Mixed => Admission::Refuse(
+        InReadOnlyTransaction::End => return Admission::LeaveReplica,
+        InReadOnlyTransaction::Part | InReadOnlyTransaction::Outside => {}
+        InReadOnlyTransaction::MultiStatement => {
+            return match classify_multi_statement(command.text(), state.dialect, state.chains) {
+                MultiStatementKind::Read => Admission::Run,
+                MultiStatementKind::EndFirst => Admission::LeaveReplica,
+                MultiStatementKind::Mixed => Admission::Refuse(
                     "several statements in one text run there only if all of them read, or the first one ends the \
                      transaction; send them one by one"
                         .to_owned(),

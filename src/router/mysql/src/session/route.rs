@@ -3,7 +3,7 @@
 //! Inputs: the statement's `Needs`, and the session's transaction state and pins. Rule: transaction state outranks
 //! hints, and hints outrank the classifier. Invariant: no hint sends a write to a replica.
 
-use super::needs::{Effect, Needs, Place, WishPlace, Within};
+use super::needs::{Effect, HintTarget, InReadOnlyTransaction, Needs, Place};
 use super::pins::{Pin, Pins};
 use crate::sql::verdict::Facts;
 
@@ -18,7 +18,7 @@ pub(crate) enum Side {
 
 /// The session state that affects routing.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Standing<'a> {
+pub(crate) struct RoutingState<'a> {
     /// A transaction is open on the primary.
     pub(crate) writing: bool,
     /// A read-only transaction is open on a replica.
@@ -26,7 +26,7 @@ pub(crate) struct Standing<'a> {
     /// When off, every statement is in a transaction.
     pub(crate) autocommit: bool,
     /// `SET TRANSACTION` ran on the primary, and the transaction that it applies to has not ended.
-    pub(crate) announced: bool,
+    pub(crate) has_characteristics: bool,
     pub(crate) pins: &'a Pins,
     /// Where the last statement ran.
     pub(crate) last: Side,
@@ -43,7 +43,7 @@ pub(crate) struct Decision {
 }
 
 /// Routes one statement by the rule in the module documentation.
-pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
+pub(crate) fn decide(needs: &Needs, routing_state: &RoutingState<'_>) -> Decision {
     let primary = |why| Decision {
         side: Side::Primary,
         node: None,
@@ -54,41 +54,45 @@ pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
         node: None,
         why,
     };
-    if standing.reading {
+    if routing_state.reading {
         return match needs.within {
-            Within::End => primary("ends the read-only transaction on the replica"),
-            Within::Beside => primary("runs on the primary, outside the read-only transaction on the replica"),
-            Within::Part | Within::Several => replica("a read-only transaction is open on a replica"),
+            InReadOnlyTransaction::End => primary("ends the read-only transaction on the replica"),
+            InReadOnlyTransaction::Outside => {
+                primary("runs on the primary, outside the read-only transaction on the replica")
+            }
+            InReadOnlyTransaction::Part | InReadOnlyTransaction::MultiStatement => {
+                replica("a read-only transaction is open on a replica")
+            }
         };
     }
-    if standing.writing {
+    if routing_state.writing {
         return primary("a transaction is open");
     }
-    if !standing.autocommit {
+    if !routing_state.autocommit {
         return primary("autocommit is off");
     }
-    if standing.announced {
+    if routing_state.has_characteristics {
         return primary("SET TRANSACTION waits there for its transaction");
     }
-    if let Some(place) = needs.wish.place {
-        return wished(place, needs, standing);
+    if let Some(place) = needs.hints.place {
+        return route_by_hint(place, needs, routing_state);
     }
     match needs.place {
-        Place::WhereLast if standing.last == Side::Replica && asks_for_variable(needs, standing.pins) => {
+        Place::WhereLast if routing_state.last == Side::Replica && reads_pinned_variable(needs, routing_state.pins) => {
             primary(Pin::UserVariable.name())
         }
-        Place::Primary if needs.effect == Effect::Begin && needs.read_only => match standing.pins.first() {
+        Place::Primary if needs.effect == Effect::Begin && needs.read_only => match routing_state.pins.first() {
             // Any statement of the transaction may use or release the pinned state.
             Some(pin) => primary(pin.name()),
             None => replica("a read-only transaction"),
         },
         Place::Primary => primary(needs.why),
         Place::WhereLast => Decision {
-            side: standing.last,
+            side: routing_state.last,
             node: None,
             why: needs.why,
         },
-        Place::Anywhere => match held(needs, standing.pins) {
+        Place::Anywhere => match blocking_pin(needs, routing_state.pins) {
             Some(pin) => primary(pin.name()),
             None => replica(needs.why),
         },
@@ -96,32 +100,32 @@ pub(crate) fn decide(needs: &Needs, standing: &Standing<'_>) -> Decision {
 }
 
 /// The pin for which a read must go to the primary.
-fn held(needs: &Needs, pins: &Pins) -> Option<Pin> {
+fn blocking_pin(needs: &Needs, pins: &Pins) -> Option<Pin> {
     if pins.none() {
         return None;
     }
     pins.holding_reads()
-        .or_else(|| asks_for_variable(needs, pins).then_some(Pin::UserVariable))
+        .or_else(|| reads_pinned_variable(needs, pins).then_some(Pin::UserVariable))
 }
 
 /// Whether it may read a user variable that exists only on the primary; elsewhere it would be NULL.
-fn asks_for_variable(needs: &Needs, pins: &Pins) -> bool {
+fn reads_pinned_variable(needs: &Needs, pins: &Pins) -> bool {
     pins.has(Pin::UserVariable) && needs.facts.has(Facts::READS_USER_VARIABLES)
 }
 
-fn wished(place: WishPlace, needs: &Needs, standing: &Standing<'_>) -> Decision {
+fn route_by_hint(place: HintTarget, needs: &Needs, routing_state: &RoutingState<'_>) -> Decision {
     let reads = needs.effect == Effect::Read || needs.effect == Effect::Begin && needs.read_only;
     let writes = !reads || needs.facts.has(Facts::MAY_WRITE);
     let to = |side, node, why| Decision { side, node, why };
     let begins = needs.effect == Effect::Begin;
     match place {
-        WishPlace::Primary => to(Side::Primary, None, "requested by a hint"),
-        _ if begins && !standing.pins.none() => to(Side::Primary, None, "a pin applies to the whole transaction"),
-        _ if asks_for_variable(needs, standing.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
+        HintTarget::Primary => to(Side::Primary, None, "requested by a hint"),
+        _ if begins && !routing_state.pins.none() => to(Side::Primary, None, "a pin applies to the whole transaction"),
+        _ if reads_pinned_variable(needs, routing_state.pins) => to(Side::Primary, None, Pin::UserVariable.name()),
         _ if writes => to(Side::Primary, None, "a hint cannot send a write to a replica"),
-        WishPlace::Replica => to(Side::Replica, None, "requested by a hint"),
-        WishPlace::Last => to(standing.last, None, "requested by a hint"),
-        WishPlace::Node(node) => to(Side::Replica, Some(node), "a hint names the node"),
+        HintTarget::Replica => to(Side::Replica, None, "requested by a hint"),
+        HintTarget::Last => to(routing_state.last, None, "requested by a hint"),
+        HintTarget::Node(node) => to(Side::Replica, Some(node), "a hint names the node"),
     }
 }
 

@@ -6,23 +6,23 @@ use crate::sql::classify::classify;
 use crate::sql::lex::Dialect;
 
 /// The state of a new session.
-fn rested(pins: &Pins) -> Standing<'_> {
-    Standing {
+fn rested(pins: &Pins) -> RoutingState<'_> {
+    RoutingState {
         writing: false,
         reading: false,
         autocommit: true,
-        announced: false,
+        has_characteristics: false,
         pins,
         last: Side::Primary,
     }
 }
 
-fn decided(text: &str, standing: &Standing<'_>) -> Decision {
+fn decided(text: &str, standing: &RoutingState<'_>) -> Decision {
     let verdict = classify(text.as_bytes(), Dialect::default());
     decide(&Needs::of(text.as_bytes(), &verdict), standing)
 }
 
-fn side(text: &str, standing: &Standing<'_>) -> Side {
+fn side(text: &str, standing: &RoutingState<'_>) -> Side {
     decided(text, standing).side
 }
 
@@ -57,7 +57,7 @@ fn a_session_at_rest_reads_from_replicas_and_writes_to_the_primary() {
 #[test]
 fn without_autocommit_everything_goes_to_the_primary() {
     let pins = Pins::default();
-    let standing = Standing {
+    let standing = RoutingState {
         autocommit: false,
         ..rested(&pins)
     };
@@ -80,7 +80,7 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
     }
     let primary = "/* quorate route to primary */ START TRANSACTION READ ONLY";
     assert_eq!(side(primary, &rested(&pins)), Side::Primary);
-    let inside = Standing {
+    let inside = RoutingState {
         reading: true,
         ..rested(&pins)
     };
@@ -112,8 +112,8 @@ fn a_read_only_transaction_stays_on_one_replica_with_all_that_is_in_it() {
 #[test]
 fn what_set_transaction_announced_happens_where_it_was_said() {
     let pins = Pins::default();
-    let announced = Standing {
-        announced: true,
+    let announced = RoutingState {
+        has_characteristics: true,
         ..rested(&pins)
     };
     for text in [
@@ -143,7 +143,7 @@ fn a_pin_holds_all_of_a_read_only_transaction() {
 fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
     let mut pins = Pins::default();
     pins.set(Pin::UserVariable, "");
-    let standing = Standing {
+    let standing = RoutingState {
         last: Side::Replica,
         ..rested(&pins)
     };
@@ -164,7 +164,7 @@ fn a_variable_that_only_the_primary_knows_is_asked_for_there() {
 #[test]
 fn a_transaction_that_writes_stays_on_the_primary() {
     let pins = Pins::default();
-    let inside = Standing {
+    let inside = RoutingState {
         writing: true,
         last: Side::Replica,
         ..rested(&pins)
@@ -207,7 +207,7 @@ fn reads_that_may_write_or_lock_go_to_the_primary() {
 #[test]
 fn hints_say_where() {
     let pins = Pins::default();
-    let last = Standing {
+    let last = RoutingState {
         last: Side::Replica,
         ..rested(&pins)
     };

@@ -82,7 +82,7 @@ impl Update<'_> {
                 if clock == Clock::Unclear {
                     self.state.pin_for(Pin::Settings, self.command);
                 }
-                let sql = if clock == Clock::Stands {
+                let sql = if clock == Clock::Fixed {
                     set_variable("timestamp", Some(&String::from_utf8_lossy(value)))
                 } else {
                     "SET SESSION timestamp=DEFAULT".to_owned()

@@ -7,14 +7,14 @@ use quorate_model::Moment;
 
 use super::defaults::Defaults;
 use super::diagnostics::Diagnostics;
-use super::holdings::Holdings;
 use super::journal::Journal;
 use super::last_insert_id::LastInsertId;
 use super::needs::{Effect, Needs, Place};
 use super::observed::Observed;
 use super::pins::{Pin, Pins};
 use super::request::{ClientCommand, Encoding, Request};
-use super::route::{Side, Standing};
+use super::resources::SessionResources;
+use super::route::{RoutingState, Side};
 use super::statements::Statements;
 use crate::recover::failure::Failure;
 use crate::recover::marker::Marker;
@@ -23,7 +23,7 @@ use crate::sql::digest;
 use crate::sql::hint::Causal;
 use crate::sql::lex::Dialect;
 use crate::sql::names::TemporaryTables;
-use crate::sql::schemas::{Describes, OF_ITS_CONNECTION, may_describe};
+use crate::sql::schemas::{PER_CONNECTION_REASON, TableScope, may_describe};
 use crate::sql::verdict::{Facts, Verdict};
 use crate::wire::checksum::Checksum;
 use crate::wire::command::ReplyShape;
@@ -36,7 +36,7 @@ pub(crate) struct SessionState {
     pub(crate) defaults: Arc<Defaults>,
     pub(crate) journal: Journal,
     pub(crate) pins: Pins,
-    pub(crate) holdings: Holdings,
+    pub(crate) holdings: SessionResources,
     pub(crate) statements: Statements,
     /// The default database.
     pub(crate) database: Option<Box<str>>,
@@ -108,7 +108,7 @@ impl SessionState {
             defaults: Arc::default(),
             journal: Journal::default(),
             pins: Pins::default(),
-            holdings: Holdings::default(),
+            holdings: SessionResources::default(),
             statements: Statements::default(),
             database,
             is_unpublished: true,
@@ -146,7 +146,7 @@ impl SessionState {
         self.statements.clear();
         self.pins.clear_all();
         self.is_unpublished = true;
-        self.holdings = Holdings::default();
+        self.holdings = SessionResources::default();
         self.cursor = None;
         self.transaction = None;
         self.temporary.clear();
@@ -248,19 +248,19 @@ impl SessionState {
             return Some((Place::Primary, "under sql_auto_is_null a NULL may be the last id"));
         }
         match may_describe(self.database.as_deref()?, text, self.dialect) {
-            Describes::Data => None,
-            Describes::Server => Some((Place::Primary, "the default database describes each server")),
-            Describes::Connection => Some((Place::WhereLast, OF_ITS_CONNECTION)),
+            TableScope::Data => None,
+            TableScope::Server => Some((Place::Primary, "the default database describes each server")),
+            TableScope::Connection => Some((Place::WhereLast, PER_CONNECTION_REASON)),
         }
     }
 
     /// The input of the routing decision, given which connections are in a transaction.
-    pub(crate) fn standing(&self, on_primary: bool, on_replica: bool) -> Standing<'_> {
-        Standing {
+    pub(crate) fn routing_state(&self, on_primary: bool, on_replica: bool) -> RoutingState<'_> {
+        RoutingState {
             writing: on_primary || self.transaction.is_some(),
             reading: on_replica,
             autocommit: self.status.any(Status::AUTOCOMMIT),
-            announced: !self.journal.announced().is_empty(),
+            has_characteristics: !self.journal.transaction_characteristics().is_empty(),
             pins: &self.pins,
             last: self.last,
         }
@@ -268,7 +268,7 @@ impl SessionState {
 
     /// Whether the connection on this side has state that cannot be restored on another.
     pub(crate) fn is_bound_to(&self, side: Side) -> bool {
-        side == Side::Primary && (!self.pins.none() || !self.journal.announced().is_empty())
+        side == Side::Primary && (!self.pins.none() || !self.journal.transaction_characteristics().is_empty())
             || self.cursor == Some(side)
             || self.awaits_follow_up && self.last == side
     }
@@ -331,7 +331,7 @@ impl SessionState {
     pub(crate) fn end_transaction(&mut self) {
         self.transaction = None;
         self.statements.forget_closed();
-        self.journal.announce(&[]);
+        self.journal.set_transaction_characteristics(&[]);
     }
 
     /// A fresh checksum for the next reply, if the command may be part of a transaction on the primary.

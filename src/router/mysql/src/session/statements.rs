@@ -24,7 +24,7 @@ const CLOSED_BYTES_MAX: usize = 1024 * 1024;
 const CLOSED_OVERHEAD: usize = 256;
 
 /// The journal keys of the settings that affect how a statement is parsed.
-const MEANING: [&str; 4] = [
+const PARSING_SETTINGS: [&str; 4] = [
     "var:sql_mode",
     "var:character_set_client",
     "var:character_set_connection",
@@ -37,7 +37,7 @@ const MEANING: [&str; 4] = [
 pub(crate) struct Context {
     /// The default database.
     pub(crate) database: Option<Box<str>>,
-    settings: [Option<Box<str>>; MEANING.len()],
+    settings: [Option<Box<str>>; PARSING_SETTINGS.len()],
 }
 
 impl Context {
@@ -45,13 +45,13 @@ impl Context {
     pub(crate) fn of(database: Option<&str>, journal: &Journal) -> Self {
         Self {
             database: database.map(Box::from),
-            settings: MEANING.map(|key| journal.sql(key).map(Box::from)),
+            settings: PARSING_SETTINGS.map(|key| journal.sql(key).map(Box::from)),
         }
     }
 
     /// The statements that change the settings from `self` to `other`, except for the default database.
     pub(crate) fn settings_for<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a str> {
-        let pairs = self.settings.iter().zip(&other.settings).zip(MEANING);
+        let pairs = self.settings.iter().zip(&other.settings).zip(PARSING_SETTINGS);
         pairs
             .filter(|((from, to), _)| from != to)
             .filter_map(|((_, to), key)| match to {
@@ -129,26 +129,26 @@ pub(crate) struct OnServer {
     /// The checksum of the column definitions that the server last sent, and assumes the client has.
     pub(crate) columns: Option<u128>,
     /// Those definitions, if the client lacks them.
-    pub(crate) owed: Box<[u8]>,
+    pub(crate) unsent_definitions: Box<[u8]>,
 }
 
 impl OnServer {
-    /// A statement just prepared with these column definitions. `told` is the checksum of those that the client has
+    /// A statement just prepared with these column definitions. `client_columns` is the checksum of those that the client has
     /// cached.
-    pub(crate) fn new(id: u32, definitions: Vec<u8>, told: Option<u128>) -> Self {
+    pub(crate) fn new(id: u32, definitions: Vec<u8>, client_columns: Option<u128>) -> Self {
         let columns = columns(&definitions);
-        let lacks = told.is_some() && told != columns;
+        let lacks = client_columns.is_some() && client_columns != columns;
         Self {
             id,
             types_version: 0,
             columns,
-            owed: if lacks { definitions.into() } else { Box::default() },
+            unsent_definitions: if lacks { definitions.into() } else { Box::default() },
         }
     }
 
     /// Whether the server would omit column definitions although the client has since cached different ones.
-    pub(crate) fn misleads(&self, told: Option<u128>) -> bool {
-        self.owed.is_empty() && told.is_some() && told != self.columns
+    pub(crate) fn has_stale_metadata(&self, client_columns: Option<u128>) -> bool {
+        self.unsent_definitions.is_empty() && client_columns.is_some() && client_columns != self.columns
     }
 }
 
@@ -173,7 +173,7 @@ impl Statements {
     }
 
     /// Checks that another statement of this size fits within the limits.
-    pub(crate) fn room(&self, bytes: usize) -> Result<(), Full> {
+    pub(crate) fn check_capacity(&self, bytes: usize) -> Result<(), Full> {
         if self.by_id.len() >= STATEMENTS_MAX {
             Err(Full::Statements)
         } else if self.bytes.saturating_add(bytes) > BYTES_MAX {
@@ -331,18 +331,18 @@ mod tests {
         let mut statements = Statements::default();
         let text = "x".repeat(BYTES_MAX / 4).leak();
         for id in 1..=4 {
-            assert_eq!(statements.room(text.len()), Ok(()));
+            assert_eq!(statements.check_capacity(text.len()), Ok(()));
             statements.insert(id, statement(text));
         }
-        assert_eq!(statements.room(1), Err(Full::Bytes));
+        assert_eq!(statements.check_capacity(1), Err(Full::Bytes));
         statements.remove(2);
-        assert_eq!(statements.room(text.len()), Ok(()), "closing one makes room");
+        assert_eq!(statements.check_capacity(text.len()), Ok(()), "closing one makes room");
         statements.clear();
         for _ in 0..STATEMENTS_MAX {
             let id = statements.reserve();
             statements.insert(id, statement("SELECT 1"));
         }
-        assert_eq!(statements.room(1), Err(Full::Statements));
+        assert_eq!(statements.check_capacity(1), Err(Full::Statements));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::request::{ClientCommand, Encoding, Request};
 use super::state::SessionState;
 use super::statements::Statement;
 use crate::recover::marker::Mark;
-use crate::recover::transaction::{Completed, Obstacle, TRANSACTION_BYTES, TransactionLog};
+use crate::recover::transaction::{Completed, ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
 use crate::sql::classify::classify;
 use crate::sql::verdict::Class;
 use crate::wire::checksum::Checksum;
@@ -38,7 +38,8 @@ pub(super) fn record(
         End::Err { code, .. } => state.transaction.is_some() && !matches!(code, DEADLOCK | CHECK_READ),
     };
     // A sequence value stays allocated even if the transaction is lost, so it is not replayed.
-    let only_takes_number = request.needs.facts.only_takes_numbers() && !text.is_empty() && !command.mentions(b"FROM");
+    let only_takes_number =
+        request.needs.facts.only_takes_sequence_values() && !text.is_empty() && !command.mentions(b"FROM");
     if !open && state.transaction.is_none() || open && only_takes_number {
         return;
     }
@@ -52,21 +53,21 @@ pub(super) fn record(
         .transaction
         .get_or_insert_with(|| TransactionLog::new(TRANSACTION_BYTES));
     if open && !request.whole {
-        log.obstruct(Obstacle::Unrepeatable("a statement of more than 1 MiB"));
+        log.mark_unreplayable(ReplayBlocker::Unrepeatable("a statement of more than 1 MiB"));
     }
     // A replay puts internal statements between the client's.
     if write.is_some() && (command.mentions(b"ROW_COUNT") || command.mentions(b"FOUND_ROWS")) {
-        log.obstruct(Obstacle::Unrepeatable("ROW_COUNT() in a write"));
+        log.mark_unreplayable(ReplayBlocker::Unrepeatable("ROW_COUNT() in a write"));
     }
     if let Some(what) = unrepeatable(&request.needs, request.command) {
-        log.obstruct(Obstacle::Unrepeatable(what));
+        log.mark_unreplayable(ReplayBlocker::Unrepeatable(what));
     }
     let packet = rewritten.as_deref().unwrap_or(command.packet);
     log.completed(Completed {
         command: packet.get(HEADER_BYTES..).unwrap_or_default(),
         reply: checksum.map(Checksum::digest),
         last_insert_id: outcome.last_insert_id,
-        last_before: id_before,
+        previous_insert_id: id_before,
         variables: text.contains(&b'@'),
         write: write.filter(|_| !chains),
         begins: request.needs.effect == Effect::Begin || chains,
@@ -87,14 +88,14 @@ pub(crate) fn record_long_data(state: &mut SessionState, command: &ClientCommand
         return;
     };
     if !command.request.whole {
-        log.obstruct(Obstacle::Unrepeatable("a parameter of more than 1 MiB"));
+        log.mark_unreplayable(ReplayBlocker::Unrepeatable("a parameter of more than 1 MiB"));
     }
     let packet = rewritten.as_deref().unwrap_or(command.packet);
     log.completed(Completed {
         command: packet.get(HEADER_BYTES..).unwrap_or_default(),
         reply: None,
         last_insert_id: 0,
-        last_before: state.last_insert_id.value,
+        previous_insert_id: state.last_insert_id.value,
         write: None,
         variables: false,
         begins: false,
@@ -109,7 +110,9 @@ pub(crate) fn retain_closed(state: &mut SessionState, id: u32, statement: Statem
         && log.replay().is_ok_and(|logged| !logged.is_empty())
         && !state.statements.keep_closed(id, statement)
     {
-        log.obstruct(Obstacle::Unrepeatable("more than 1 MiB of statements that were closed"));
+        log.mark_unreplayable(ReplayBlocker::Unrepeatable(
+            "more than 1 MiB of statements that were closed",
+        ));
     }
 }
 

@@ -2,10 +2,10 @@
 
 use super::backend_state::{BackendState, Role};
 use super::diagnostics::Diagnostics;
-use super::holdings::{Hold, Holdings};
 use super::needs::{Effect, Needs, Place};
 use super::pins::Pin;
 use super::request::ClientCommand;
+use super::resources::{ResourceChange, SessionResources};
 use super::route::Side;
 use super::state::SessionState;
 use super::transaction_log;
@@ -58,7 +58,7 @@ impl Update<'_> {
             self.untracked_assignments();
         }
         if needs.effect == Effect::Unknown {
-            self.backend.role = self.backend.role.max(Role::Perhaps);
+            self.backend.role = self.backend.role.max(Role::Maybe);
         }
         if side == Side::Primary {
             self.connection_state(outcome);
@@ -87,10 +87,10 @@ impl Update<'_> {
         let request = self.command.request;
         let needs = &request.needs;
         if let Some(characteristics) = &outcome.characteristics {
-            self.state.journal.announce(characteristics);
+            self.state.journal.set_transaction_characteristics(characteristics);
         }
         // A failing statement may already have taken a lock or assigned a variable.
-        let took_effect = outcome.end == End::Ok || matches!(needs.hold, Hold::TakeLock(false));
+        let took_effect = outcome.end == End::Ok || matches!(needs.hold, ResourceChange::TakeLock(false));
         if needs.pin == Some(Pin::UserVariable) || took_effect && (needs.pin.is_some() || outcome.state_changed) {
             self.pin(outcome);
         }
@@ -103,10 +103,10 @@ impl Update<'_> {
             self.state.pin_for(Pin::UserVariable, self.command);
         }
         self.state.holdings.ran(needs);
-        if took_effect || needs.hold == Hold::Opaque {
+        if took_effect || needs.hold == ResourceChange::Opaque {
             let holdings = &mut self.state.holdings;
             let released = match needs.hold {
-                Hold::PrepareText | Hold::ExecuteText | Hold::ForgetText => {
+                ResourceChange::PrepareText | ResourceChange::ExecuteText | ResourceChange::DeallocateText => {
                     named_statement(holdings, self.command.text(), self.state.dialect)
                 }
                 hold => holdings.done(hold, outcome.first.and_then(|first| first.number_or_zero())),
@@ -122,7 +122,9 @@ impl Update<'_> {
         let needs = &self.command.request.needs;
         // A stored function or a trigger can set a variable or create a table too.
         let may_run_stored_code = match needs.effect {
-            Effect::Unknown | Effect::Dml | Effect::DmlReturning | Effect::Load(_) => needs.hold != Hold::ForgetText,
+            Effect::Unknown | Effect::Dml | Effect::DmlReturning | Effect::Load(_) => {
+                needs.hold != ResourceChange::DeallocateText
+            }
             Effect::Read => needs.facts.has(Facts::MAY_WRITE),
             _ => false,
         };
@@ -140,17 +142,17 @@ impl Update<'_> {
 }
 
 /// Tracks `PREPARE`, `EXECUTE` and `DEALLOCATE`. Returns the pin that ends, if any.
-fn named_statement(holdings: &mut Holdings, text: &[u8], dialect: Dialect) -> Option<Pin> {
+fn named_statement(holdings: &mut SessionResources, text: &[u8], dialect: Dialect) -> Option<Pin> {
     match classify(text, dialect).class {
         Class::TextPrepare { name, literal } => {
             let opaque = literal.is_none_or(|literal| {
                 let inner = unquote_or_same(literal, dialect);
-                Needs::of(&inner, &classify(&inner, dialect)).hold != Hold::None
+                Needs::of(&inner, &classify(&inner, dialect)).hold != ResourceChange::None
             });
             holdings.prepared(name, opaque);
         }
         Class::TextExecute { name } => holdings.executed(name),
-        Class::TextDeallocate { name } => return holdings.forgot(name),
+        Class::TextDeallocate { name } => return holdings.deallocated(name),
         _ => {}
     }
     None

@@ -48,7 +48,7 @@ impl Session {
         request: &Request,
         began: Moment,
     ) -> Result<Option<Reader>, SessionEnd> {
-        let (split, card, needs) = (self.split.clone(), Arc::clone(&self.card), &request.needs);
+        let (split, card, needs) = (self.split.clone(), Arc::clone(&self.info), &request.needs);
         let mut reads = self.reads();
         let Some(ticket) = split.hold.enter() else {
             let reader = reads.attach_consistent(decision, needs, began, Duration::ZERO).await;
@@ -134,7 +134,7 @@ impl Session {
             let connecting = pin!(self.split.connect_primary(&self.identity, database, &mut problem));
             tokio::select! {
                 biased;
-                kill = self.card.killed() => break Err(Some(kill)),
+                kill = self.info.killed() => break Err(Some(kill)),
                 // Drop the statement: it must not run after anything that the client has done since it disconnected.
                 () = self.client.hung_up() => return Err(SessionEnd::Client(None)),
                 connected = connecting => break Ok(connected),

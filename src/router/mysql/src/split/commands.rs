@@ -40,7 +40,7 @@ impl Session {
             Command::ResetConnection => self.reset(request).await,
             Command::ProcessInfo if request.whole => local::processlist(self, b"SHOW PROCESSLIST").await,
             Command::ProcessKill if request.whole => match process_kill(self.client.payload(request.len)) {
-                Ok(id) => kill::run(self, kill::Order::connection(u64::from(id)), request).await,
+                Ok(id) => kill::run(self, kill::KillRequest::connection(u64::from(id)), request).await,
                 Err(_) => self.send_malformed().await,
             },
             Command::BinlogDump | Command::TableDump => self.tunnel(request).await,
@@ -58,7 +58,7 @@ impl Session {
                 return Box::pin(local::answer(self, request.len)).await;
             }
             Class::Kill(target) => {
-                let order = kill::Order::of(&target, &verdict, dialect, self.card.id);
+                let order = kill::KillRequest::of(&target, &verdict, dialect, self.info.id);
                 return Box::pin(kill::run(self, order, request)).await;
             }
             _ if verdict.facts.has(Facts::LISTS_PROCESSES) => {

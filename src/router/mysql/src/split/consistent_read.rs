@@ -31,12 +31,12 @@ const PRIMARY_TIMEOUT: Duration = Duration::from_millis(250);
 impl ReadRouter<'_> {
     /// The level that applies to a statement.
     pub(super) fn level(&self, needs: &Needs) -> Causal {
-        needs.wish.causal.unwrap_or(self.state.causal)
+        needs.hints.causal.unwrap_or(self.state.causal)
     }
 
     /// Why a read goes to the primary although a replica may be available.
     pub(super) fn prefers_primary(&self, needs: &Needs) -> Option<OnPrimary> {
-        if needs.wish.place.is_some() || self.only_replicas(needs) {
+        if needs.hints.place.is_some() || self.only_replicas(needs) {
             return None;
         }
         // `SET GLOBAL` changes only the primary.
@@ -69,7 +69,7 @@ impl ReadRouter<'_> {
         {
             return Some(Reader::Primary);
         }
-        let reader = self.attach_fit(decision, needs).await?;
+        let reader = self.attach_eligible(decision, needs).await?;
         if !matches!(reader, Reader::Replica { .. }) || !needs.sees_data {
             return Some(reader);
         }
@@ -103,7 +103,7 @@ impl ReadRouter<'_> {
         if !matches!(step, Step::Read(_)) && read.level.spans_routers() {
             self.split.metrics.sessions.read_downgraded();
         }
-        let sequence = sequence.max(self.must_see(needs));
+        let sequence = sequence.max(self.required_sequence(needs));
         let wait = (self.backends.get(Side::Replica)?.server.applied() < sequence).then_some(sequence);
         Some(Reader::Replica { wait })
     }
@@ -145,7 +145,7 @@ impl ReadRouter<'_> {
         if view.primary_lost && view.standby > 1 {
             return None;
         }
-        let (visitor, request) = (&self.split.connector.visitor, PositionRequest::Received);
+        let (visitor, request) = (&self.split.connector.router_identity, PositionRequest::Received);
         let requests = view.replicas.iter();
         let requests = requests.map(|server| {
             server
@@ -175,7 +175,7 @@ impl ReadRouter<'_> {
         };
         let (server, request) = (&backend.server, PositionRequest::Committed);
         let committed = server.agent.request(
-            &split.connector.visitor,
+            &split.connector.router_identity,
             &server.endpoint,
             backend.connection.epoch,
             request,

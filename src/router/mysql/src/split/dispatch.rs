@@ -15,7 +15,7 @@ use crate::exchange::error::{Delivered, ExchangeError, SessionEnd};
 use crate::exchange::relay::{Exchange, Response};
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
-use crate::recover::plan::Answered;
+use crate::recover::plan::ReplyProgress;
 use crate::session::follow_up::required;
 use crate::session::read_only::{Admission, admit};
 use crate::session::request::Request;
@@ -42,14 +42,14 @@ impl Session {
             return Ok(None);
         }
         let (mut request, mut only_primary, mut behind) = (*request, false, false);
-        let mut left_silent = false;
+        let mut left_unresponsive = false;
         for _ in 0..ATTEMPTS_MAX {
             let mut decision = decide(&request.needs, &self.backends.standing(&self.state));
             if only_primary {
                 decision.side = Side::Primary;
             }
             // Leave an unresponsive replica only once, so that slow replicas cannot use up the attempts.
-            let is_movable = !left_silent && self.reads().is_movable(&decision, &request.needs);
+            let is_movable = !left_unresponsive && self.reads().is_movable(&decision, &request.needs);
             let began = self.split.clock.now();
             let Some((side, wait)) = self.attach(&decision, &request).await? else {
                 return Ok(None);
@@ -97,7 +97,7 @@ impl Session {
                 Ok(Response::StateRefused(_)) => only_primary = true,
                 Err(ExchangeError::Client(error)) => return Err(error.into()),
                 Err(ExchangeError::Server(lost, delivered)) => {
-                    left_silent |= matches!(lost, ConnectionLost::Silent);
+                    left_unresponsive |= matches!(lost, ConnectionLost::Silent);
                     if Box::pin(self.recover(&request, side, (lost, delivered), seen)).await? == Retry::No {
                         return Ok(None);
                     }
@@ -149,7 +149,9 @@ impl Session {
             }
         };
         match (&response, wait) {
-            (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => backend.server.raise(sequence),
+            (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => {
+                backend.server.advance_applied(sequence)
+            }
             // A `START TRANSACTION` pipelined after the wait has run and would keep the session on this replica, so
             // that case closes below.
             (Response::Behind, _) if !backend.connection.state.in_transaction() => {}
@@ -199,7 +201,7 @@ impl Session {
         let (split, Some(backend)) = (&self.split, self.backends.get(side)) else {
             return;
         };
-        backend.server.load.answered(took);
+        backend.server.load.record_latency(took);
         if !request.executes() {
             return;
         }
@@ -216,14 +218,14 @@ impl Session {
         };
         let digest = || self.state.digest(&self.state.command(request, &self.client.inbound));
         let live = split.live();
-        let thread = usize::try_from(self.card.id).unwrap_or_default() % live.threads.max(1);
+        let thread = usize::try_from(self.info.id).unwrap_or_default() % live.threads.max(1);
         split.digests.record(thread, &sample, || digest().into());
         if took >= live.limits.slow_statement() {
             split.slow.record(SlowStatement {
                 at: sample.at,
                 took,
                 rows: sample.rows,
-                session: u64::from(self.card.id),
+                session: u64::from(self.info.id),
                 node: backend.node().as_str().into(),
                 shape: sample.shape,
                 text: digest().into(),
@@ -249,7 +251,7 @@ impl Session {
     /// The statement fails, and the session ends, because its stored code may have changed session state too.
     async fn refuse_lock(&mut self, delivered: Delivered) -> SessionEnd {
         let failure = Failure::LocksOnReplica;
-        if delivered.answered == Answered::TornPacket {
+        if delivered.answered == ReplyProgress::PartialPacket {
             return SessionEnd::Truncated(failure.to_string());
         }
         self.client.sequence = delivered.next;

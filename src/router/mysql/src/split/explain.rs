@@ -3,7 +3,7 @@
 use quorate_router_core::fleet_metrics::OnPrimary;
 
 use super::reads::ReadRouter;
-use crate::fleet::choose::{Choice, findings};
+use crate::fleet::choose::{Choice, evaluate_replicas};
 use crate::fleet::show::Shown;
 use crate::session::route::{Side, decide};
 use crate::sql::classify::classify;
@@ -16,7 +16,7 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
     let decision = decide(&needs, &reads.backends.standing(reads.state));
     let live = reads.split.live();
     let view = reads.split.fleet.view();
-    let ask = reads.requirements(&needs, &live, 0);
+    let request = reads.requirements(&needs, &live, 0);
     let choice = match decision.side {
         Side::Primary => None,
         Side::Replica => Some(match reads.required_replica(&decision, &needs) {
@@ -24,7 +24,7 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
                 server: backend.server.clone(),
                 covers: true,
             },
-            None => reads.choose(&view, &ask, &decision, &needs),
+            None => reads.choose(&view, &request, &decision, &needs),
         }),
     };
     let mut rows: Vec<Vec<String>> = Vec::new();
@@ -59,10 +59,10 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
             format!("replica {}{wait}", server.node())
         }
         Some(Choice::Primary(because)) => format!("primary, since {}", because.text()),
-        Some(Choice::Nobody) if reads.only_replicas(&needs) => {
+        Some(Choice::Unavailable) if reads.only_replicas(&needs) => {
             "held until a replica is fit, since `reads.primary` is `never`".to_owned()
         }
-        Some(Choice::Nobody) | None => "primary".to_owned(),
+        Some(Choice::Unavailable) | None => "primary".to_owned(),
     };
     let primary = view.primary.as_ref().map_or_else(
         || "none is open: statements are held".to_owned(),
@@ -73,9 +73,9 @@ pub(super) fn explain(reads: &ReadRouter<'_>, statement: &[u8]) -> Shown {
     row("epoch", view.epoch.to_string());
     row(
         "causal reads",
-        format!("{}, must see 0-1-{}", reads.state.causal.name(), ask.token),
+        format!("{}, must see 0-1-{}", reads.state.causal.name(), request.token),
     );
-    for finding in findings(&view, &ask) {
+    for finding in evaluate_replicas(&view, &request) {
         row(&format!("replica {}", finding.node), finding.to_string());
     }
     (vec!["item", "value"], rows)

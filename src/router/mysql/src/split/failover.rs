@@ -14,9 +14,9 @@ use crate::exchange::error::{Delivered, SessionEnd};
 use crate::fleet::positions::Server;
 use crate::fleet::registry::Kill;
 use crate::recover::failure::Failure;
-use crate::recover::plan::{Action, Answered, Next};
+use crate::recover::plan::{Action, Next, ReplyProgress};
 use crate::recover::shape::returned_column;
-use crate::recover::verdict::Question;
+use crate::recover::verdict::OutcomeQuery;
 use crate::session::interrupted;
 use crate::session::request::Request;
 use crate::session::route::Side;
@@ -65,7 +65,7 @@ impl Session {
         seen: u64,
     ) -> Result<Retry, SessionEnd> {
         tracing::debug!(
-            session = self.card.id,
+            session = self.info.id,
             ?side,
             ?lost,
             "a server was lost during a command"
@@ -80,9 +80,9 @@ impl Session {
         self.end_if_killed(origin.as_ref(), &lost).await?;
         if let Some(Origin { server, .. }) = origin.as_ref().filter(|_| !epoch_ended) {
             server.load.failed(self.split.clock.now());
-            self.split.fleet.doubt(server);
+            self.split.fleet.invalidate(server);
         }
-        if side == Side::Primary && request.is_auxiliary() && delivered.answered == Answered::Nothing {
+        if side == Side::Primary && request.is_auxiliary() && delivered.answered == ReplyProgress::Nothing {
             // Drivers ignore errors of such commands, so the next statement reports the transaction's outcome.
             interrupted::while_idle(&mut self.state);
             return Ok(Retry::Yes);
@@ -96,17 +96,17 @@ impl Session {
             Side::Primary => interrupted::on_primary(&self.state, &command, delivered.answered, found_rows),
             Side::Replica => interrupted::on_replica(request, delivered.answered, in_transaction),
         };
-        let retry = if let Action::Resolve(then) = action {
+        let retry = if let Action::Resolve(resolution) = action {
             let (epoch, thread) = origin.map(|it| (it.epoch, it.thread)).unwrap_or_default();
-            let question = Question {
+            let question = OutcomeQuery {
                 key: self.state.key,
                 after: seen,
-                subject: then.subject,
+                subject: resolution.subject,
                 target: interrupted::target(&self.state, &command),
                 epoch,
                 thread,
             };
-            let next = outcome::look_up(self, then, question).await?;
+            let next = outcome::look_up(self, resolution, question).await?;
             self.conclude(request, next, delivered).await?
         } else {
             self.act(action, delivered).await?
@@ -145,8 +145,8 @@ impl Session {
         let is_running = tokio::select! {
             biased;
             () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
-            () = split.fleet.past(*epoch) => false,
-            is_running = server.load.pulse.lives_on(split.clock) => is_running,
+            () = split.fleet.wait_for_epoch_after(*epoch) => false,
+            is_running = server.load.liveness.is_still_running(split.clock) => is_running,
         };
         if is_running && split.fleet.view().epoch == *epoch {
             return Err(SessionEnd::Killed);
@@ -156,7 +156,9 @@ impl Session {
 
     /// Any KILL through this router that may explain a lost connection or an interrupted statement.
     pub(super) async fn pending_kill(&self) -> Option<Kill> {
-        timeout(KILL_REPLY_TIMEOUT, self.card.killed_by_order()).await.ok()?
+        timeout(KILL_REPLY_TIMEOUT, self.info.await_pending_kills())
+            .await
+            .ok()?
     }
 
     /// Acts on the binlog's verdict about an interrupted write.
@@ -166,17 +168,17 @@ impl Session {
             .metrics
             .sessions
             .resolved(matches!(next, Next::Answer { .. }));
-        let (affected_rows, last_insert_id, seq, doom) = match next {
+        let (affected_rows, last_insert_id, seq, fatal) = match next {
             Next::Answer {
                 affected,
                 last_insert_id,
                 is_generated,
                 seq,
-                doom,
+                fatal,
             } => {
                 let logged = Some((last_insert_id, is_generated));
                 self.state.last_insert_id.recovered(&command, logged);
-                (affected, last_insert_id, seq, doom)
+                (affected, last_insert_id, seq, fatal)
             }
             Next::Do(action) => {
                 if matches!(action, Action::Fail(Failure::ResultLost { .. })) {
@@ -211,7 +213,7 @@ impl Session {
         let state_lost = request.needs.pin.map(|pin| Failure::StateLost {
             why: pin.name().to_owned(),
         });
-        if let Some(failure) = doom.or(state_lost) {
+        if let Some(failure) = fatal.or(state_lost) {
             let ends_session = true;
             self.state.deferred = Some(DeferredError { failure, ends_session });
         }

@@ -3,7 +3,7 @@
 
 use super::session::Session;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
-use crate::recover::transaction::{Obstacle, TRANSACTION_BYTES, TransactionLog};
+use crate::recover::transaction::{ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
 use crate::session::backend_state::TRACKING;
 use crate::session::follow_up::{FollowUp, names_tracking};
 use crate::session::last_insert_id::LastInsertId;
@@ -95,7 +95,7 @@ impl<S: Stream> Queries<'_, S> {
         if let Some(log) = &mut self.state.transaction
             && self.command.request.needs.effect == Effect::DmlReturning
         {
-            log.told_last_id(self.state.last_insert_id.value);
+            log.set_last_insert_id(self.state.last_insert_id.value);
         }
         Ok(())
     }
@@ -128,12 +128,12 @@ impl<S: Stream> Queries<'_, S> {
             self.update().pin(outcome);
         }
         let Some(status) = outcome.status else { return };
-        self.state.status = status.lasting();
+        self.state.status = status.persistent();
         if !status.any(Status::IN_TRANS) {
             self.state.transaction = None;
         } else if self.state.transaction.is_none() {
             let mut log = TransactionLog::new(TRANSACTION_BYTES);
-            log.obstruct(Obstacle::Unrepeatable(
+            log.mark_unreplayable(ReplayBlocker::Unrepeatable(
                 "a statement that failed after it began the transaction",
             ));
             self.state.transaction = Some(log);

@@ -9,12 +9,12 @@ use super::session::Session;
 use crate::backend::internal::Refusal;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::processlist::server_thread;
-use crate::fleet::registry::{Backend as Thread, Kill as Signal, SessionCard};
+use crate::fleet::registry::{Backend as Thread, Kill as Signal, SessionInfo};
 use crate::session::needs::Needs;
 use crate::session::request::Request;
 use crate::session::route::Side;
 use crate::sql::classify::classify;
-use crate::sql::kill::question;
+use crate::sql::kill::evaluation_query;
 use crate::sql::lex::Dialect;
 use crate::sql::verdict::{Class, Facts, Kill, KillTarget, Verdict};
 use crate::wire::codes::{NO_SUCH_THREAD, NOT_OWNER, NOT_SUPPORTED, QUERY_INTERRUPTED, UNKNOWN_ERROR};
@@ -22,7 +22,7 @@ use crate::wire::statement::{Types, execute_types, only_integer};
 
 /// A parsed `KILL` request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Order {
+pub(super) struct KillRequest {
     target: Target,
     query: bool,
     soft: bool,
@@ -40,7 +40,7 @@ enum Target {
     User,
 }
 
-impl Order {
+impl KillRequest {
     /// COM_PROCESS_KILL.
     pub(super) const fn connection(id: u64) -> Self {
         Self {
@@ -65,7 +65,7 @@ impl Order {
                 Target::Unsupported
             }
             KillTarget::Expression(text) => {
-                question(text, dialect, own).map_or(Target::Unsupported, Target::Expression)
+                evaluation_query(text, dialect, own).map_or(Target::Unsupported, Target::Expression)
             }
             KillTarget::QueryId => Target::QueryId,
             KillTarget::User(_) => Target::User,
@@ -89,8 +89,12 @@ impl Order {
 }
 
 /// Runs the KILL in `request`. The servers check the user's privileges.
-pub(super) async fn run(session: &mut Session, order: Order, mut request: Request) -> Result<(), SessionEnd> {
-    let id = match &order.target {
+pub(super) async fn run(
+    session: &mut Session,
+    kill_request: KillRequest,
+    mut request: Request,
+) -> Result<(), SessionEnd> {
+    let id = match &kill_request.target {
         Target::Id(id) => *id,
         Target::Expression(sql) => match evaluate(session, sql).await? {
             Some(id) => id,
@@ -102,7 +106,7 @@ pub(super) async fn run(session: &mut Session, order: Order, mut request: Reques
             return Ok(session.client.send_error(NOT_SUPPORTED, text).await?);
         }
         Target::QueryId | Target::User => {
-            if order.target == Target::User {
+            if kill_request.target == Target::User {
                 let command = session.state.command(&request, &session.client.inbound);
                 query_replicas(session, command.text()).await;
             }
@@ -112,11 +116,11 @@ pub(super) async fn run(session: &mut Session, order: Order, mut request: Reques
     };
     let registry = &session.split.registry;
     let thread = server_thread(id, &session.split.fleet.view());
-    let card = u32::try_from(id).ok().and_then(|id| registry.find(id));
-    let result = match (card.or_else(|| registry.owner(thread.as_ref()?)), thread) {
-        (Some(card), _) if card.id == session.card.id => return session.send_killed(order.signal()).await,
-        (Some(card), _) => kill_session(session, &card, &order).await,
-        (None, Some(thread)) => kill_thread(session, &thread, &order, || true).await,
+    let info = u32::try_from(id).ok().and_then(|id| registry.find(id));
+    let result = match (info.or_else(|| registry.owner(thread.as_ref()?)), thread) {
+        (Some(info), _) if info.id == session.info.id => return session.send_killed(kill_request.signal()).await,
+        (Some(info), _) => kill_session(session, &info, &kill_request).await,
+        (None, Some(thread)) => kill_thread(session, &thread, &kill_request, || true).await,
         (None, None) => Err((NO_SUCH_THREAD, String::new())),
     };
     // A server's message would contain its own id.
@@ -140,8 +144,8 @@ pub(super) async fn run_prepared(session: &mut Session, id: u32, request: Reques
     let Class::Kill(kill) = verdict.class else {
         return Ok(false);
     };
-    let mut order = Order::of(&kill, &verdict, dialect, session.card.id);
-    if order.target == Target::QueryId {
+    let mut kill_request = KillRequest::of(&kill, &verdict, dialect, session.info.id);
+    if kill_request.target == Target::QueryId {
         return Ok(false);
     }
     if statement.parameters > 0 {
@@ -152,38 +156,42 @@ pub(super) async fn run_prepared(session: &mut Session, id: u32, request: Reques
         if let Types::Bound(types) = types {
             statement.bind(types);
         }
-        order.target = match (kill.target, parameter) {
+        kill_request.target = match (kill.target, parameter) {
             (KillTarget::Expression(b"?"), Some(id)) => Target::Id(u64::try_from(id).unwrap_or_default()),
             _ => Target::Unsupported,
         };
     }
-    run(session, order, request).await.map(|()| true)
+    run(session, kill_request, request).await.map(|()| true)
 }
 
 /// Kills another session of this router, on its servers and wherever it waits.
-async fn kill_session(session: &mut Session, card: &Arc<SessionCard>, order: &Order) -> Result<(), Refusal> {
-    let _in_progress = card.order();
-    let threads = card.backends();
-    if threads.iter().all(Option::is_none) && card.snapshot().user != session.identity.login.user {
-        return kill_unattached(session, card, order).await;
+async fn kill_session(
+    session: &mut Session,
+    info: &Arc<SessionInfo>,
+    kill_request: &KillRequest,
+) -> Result<(), Refusal> {
+    let _in_progress = info.begin_kill();
+    let threads = info.backends();
+    if threads.iter().all(Option::is_none) && info.snapshot().user != session.identity.login.user {
+        return kill_unattached(session, info, kill_request).await;
     }
     for thread in threads.iter().flatten() {
-        let is_attached = || card.backends().iter().flatten().any(|now| now == thread);
-        match kill_thread(session, thread, order, is_attached).await {
+        let is_attached = || info.backends().iter().flatten().any(|now| now == thread);
+        match kill_thread(session, thread, kill_request, is_attached).await {
             Ok(()) | Err((NO_SUCH_THREAD, _)) => {}
             Err(refusal) => return Err(refusal),
         }
     }
-    card.kill(order.signal());
+    info.kill(kill_request.signal());
     Ok(())
 }
 
 /// Kills another user's session that has no server connection. No server can check the privilege, so the router does.
-async fn kill_unattached(session: &Session, card: &SessionCard, order: &Order) -> Result<(), Refusal> {
+async fn kill_unattached(session: &Session, info: &SessionInfo, kill_request: &KillRequest) -> Result<(), Refusal> {
     if !super::local::account(session).await.is_some_and(|it| it.kills_others) {
         return Err((NOT_OWNER, String::new()));
     }
-    card.kill(order.signal());
+    info.kill(kill_request.signal());
     Ok(())
 }
 
@@ -192,10 +200,10 @@ async fn kill_unattached(session: &Session, card: &SessionCard, order: &Order) -
 async fn kill_thread(
     session: &mut Session,
     thread: &Thread,
-    order: &Order,
+    kill_request: &KillRequest,
     due: impl Fn() -> bool + Sync,
 ) -> Result<(), Refusal> {
-    let sql = order.statement(thread);
+    let sql = kill_request.statement(thread);
     let Some(side) = side_of(session, &thread.node) else {
         return query_server(session, &thread.node, sql.as_bytes(), &due)
             .await
@@ -215,8 +223,8 @@ async fn kill_thread(
 }
 
 fn side_of(session: &Session, node: &NodeId) -> Option<Side> {
-    let is_there = |side: &Side| session.backends.get(*side).is_some_and(|it| it.node() == node);
-    [Side::Primary, Side::Replica].into_iter().find(is_there)
+    let is_on_node = |side: &Side| session.backends.get(*side).is_some_and(|it| it.node() == node);
+    [Side::Primary, Side::Replica].into_iter().find(is_on_node)
 }
 
 /// Evaluates the id on the primary, which has the session's variables. None if the client has received an error.

@@ -40,7 +40,7 @@ pub(super) async fn answer(session: &mut Session, len: usize) -> Result<(), Sess
             show(session, what, only)
         }
         Class::ConnectionId { column } => {
-            return send_number(session, &String::from_utf8_lossy(column), u64::from(session.card.id)).await;
+            return send_number(session, &String::from_utf8_lossy(column), u64::from(session.info.id)).await;
         }
         _ => return Ok(()),
     };
@@ -171,7 +171,7 @@ pub(super) async fn query_server(
 /// The session's account, as the router last read it.
 pub(super) async fn account(session: &Session) -> Option<Arc<Account>> {
     let front = &session.split.front;
-    let accounts = front.accounts.any(front.patience()).await.ok()?;
+    let accounts = front.accounts.any(front.lookup_timeout()).await.ok()?;
     accounts
         .find(&session.identity.login.user, &session.peer.origin)
         .cloned()
@@ -199,7 +199,7 @@ fn show(session: &Session, what: ShowQuorate, only: Option<&str>) -> Shown {
         }
         ShowQuorate::Pins => {
             let row = |(pin, cause): (Pin, &str)| {
-                let held = if pin.holds_reads() {
+                let held = if pin.forces_reads_to_primary() {
                     "everything"
                 } else {
                     "its connection to the primary"

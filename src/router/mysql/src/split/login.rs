@@ -6,11 +6,11 @@ use quorate_router_core::route::Access;
 
 use super::session::Session;
 use crate::auth::greet::change;
-use crate::auth::patience::GreetError;
+use crate::auth::handshake_budget::GreetError;
 use crate::backend::connector::Target;
 use crate::exchange::error::SessionEnd;
-use crate::fleet::choose::{Ask, judge};
-use crate::fleet::rights::Rights;
+use crate::fleet::choose::{ReadRequest, check_eligible};
+use crate::fleet::privileges::PrivilegeVersion;
 use crate::session::needs::Effect;
 use crate::session::request::Request;
 use crate::session::route::Side;
@@ -25,9 +25,9 @@ const REFUSED_LOGINS_MAX: u32 = 3;
 impl Session {
     /// Logs an authenticated client in on a server, which makes the final decision, and sends the result.
     pub(super) async fn log_in(&mut self) -> Result<(), SessionEnd> {
-        self.card.set_user(&self.identity.login.user);
+        self.info.set_user(&self.identity.login.user);
         self.publish();
-        self.identity.rights = Rights::Unasked;
+        self.identity.rights = PrivilegeVersion::NotQueried;
         let side = if self.log_in_at_replica().await {
             Side::Replica
         } else if self.attach_primary(false).await? {
@@ -52,7 +52,7 @@ impl Session {
     fn start_state(&mut self, side: Side) {
         if let Some(backend) = self.backends.get(side) {
             let connection = &backend.connection.state;
-            self.state.status = connection.status.lasting();
+            self.state.status = connection.status.persistent();
             self.state
                 .start_with(connection.defaults.clone(), self.identity.login.collation);
         }
@@ -71,9 +71,9 @@ impl Session {
         self.backends.lose(Side::Primary, &mut self.state);
         // The grants are unknown. A server that has reached the next epoch has all of this one, and using the session
         // id as the hash keeps other sessions off these connections.
-        self.identity.rights = Rights::Known {
+        self.identity.rights = PrivilegeVersion::Known {
             since: epoch.next().first_seq(),
-            grants: u128::from(self.card.id),
+            grants: u128::from(self.info.id),
             role: false,
         };
     }
@@ -93,7 +93,7 @@ impl Session {
                 access: Access::Read,
                 database: self.state.database.as_deref(),
             };
-            if judge(server, &Ask::any(now, &split.live().reads)).is_ok()
+            if check_eligible(server, &ReadRequest::any(now, &split.live().reads)).is_ok()
                 && let Ok(mut backend) = split.connector.connect(&self.identity, target).await
                 && let Ok(rights) = split.connector.identify(&self.identity, &mut backend).await
             {
@@ -160,7 +160,7 @@ impl Session {
                 self.refused_logins = self.refused_logins.saturating_add(1);
                 return Ok(());
             }
-            Err(GreetError::Unread(_)) => return Ok(()),
+            Err(GreetError::AccountsUnavailable(_)) => return Ok(()),
             Err(error) => return Err(SessionEnd::Reported(error.to_string())),
         };
         for side in [Side::Primary, Side::Replica] {

@@ -10,8 +10,8 @@ use super::session::Session;
 use crate::backend::pooled::Backend;
 use crate::exchange::error::SessionEnd;
 use crate::fleet::registry::Kill;
-use crate::recover::plan::{Action, Next, Then, after};
-use crate::recover::verdict::Question;
+use crate::recover::plan::{Action, Next, Resolution, after};
+use crate::recover::verdict::OutcomeQuery;
 use crate::session::route::Side;
 
 /// The result of an attempt to connect.
@@ -24,14 +24,18 @@ enum Attempt {
 }
 
 /// Waits for the verdict and returns the next step.
-pub(super) async fn look_up(session: &mut Session, then: Then, question: Question) -> Result<Next, SessionEnd> {
+pub(super) async fn look_up(
+    session: &mut Session,
+    resolution: Resolution,
+    question: OutcomeQuery,
+) -> Result<Next, SessionEnd> {
     let (split, epoch) = (session.split.clone(), question.epoch);
-    let mut lookup = pin!(async { after(then, split.resolver.ask(question).await) });
+    let mut lookup = pin!(async { after(resolution, split.resolver.resolve(question).await) });
     // A pinned session ends here and needs no other server.
     let mut ticket = session
         .state
         .pins
-        .vital()
+        .first_essential()
         .is_none()
         .then(|| split.hold.enter())
         .flatten();
@@ -53,7 +57,7 @@ pub(super) async fn look_up(session: &mut Session, then: Then, question: Questio
         tokio::select! {
             biased;
             () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
-            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            Kill::Connection = session.info.killed() => return Err(SessionEnd::Killed),
             decided = &mut lookup => next = Some(decided),
             side = session.backends.unusable() => session.backends.close(side, &mut session.state),
         }
@@ -72,7 +76,7 @@ async fn connect(
     let (split, is_decided) = (&session.split, next.is_some());
     let mut connecting = pin!(async {
         if !is_decided {
-            split.fleet.past(epoch).await;
+            split.fleet.wait_for_epoch_after(epoch).await;
         }
         let database = session.state.database.as_deref();
         split.connect_primary(&session.identity, database, &mut None).await
@@ -81,7 +85,7 @@ async fn connect(
         tokio::select! {
             biased;
             () = split.stopped.cancelled() => return Err(SessionEnd::Stopped),
-            Kill::Connection = session.card.killed() => return Err(SessionEnd::Killed),
+            Kill::Connection = session.info.killed() => return Err(SessionEnd::Killed),
             decided = &mut lookup, if next.is_none() => {
                 if !needs_server(next.insert(decided)) || split.fleet.view().epoch <= epoch {
                     return Ok(Attempt::Interrupted);

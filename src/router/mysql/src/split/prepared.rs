@@ -6,11 +6,11 @@ use super::kill;
 use super::session::Session;
 use crate::exchange::encode::prepare;
 use crate::exchange::error::SessionEnd;
-use crate::session::holdings::Hold;
 use crate::session::interrupted::CURSOR_LOST;
-use crate::session::needs::{Effect, Needs, Place, Wish};
+use crate::session::needs::{Effect, Needs, Place, RoutingHints};
 use crate::session::pins::Pin;
 use crate::session::request::{Encoding, Request};
+use crate::session::resources::ResourceChange;
 use crate::session::route::Side;
 use crate::session::statements::{Context, OnServer, Statement, columns};
 use crate::session::transaction_log::{record_long_data, retain_closed};
@@ -27,7 +27,7 @@ const CLOSES_BYTES_MAX: usize = 4096;
 
 impl Session {
     pub(super) async fn prepare(&mut self, mut request: Request) -> Result<(), SessionEnd> {
-        if let Err(full) = self.state.statements.room(request.len) {
+        if let Err(full) = self.state.statements.check_capacity(request.len) {
             return Ok(self.client.send_error(TOO_MANY_STATEMENTS, &full.to_string()).await?);
         }
         if !request.whole {
@@ -44,7 +44,7 @@ impl Session {
             effect: Effect::Read,
             place: self.state.required_place(&needs, &text).map_or(needs.place, |it| it.0),
             pin: None,
-            hold: Hold::None,
+            hold: ResourceChange::None,
             ..needs
         };
         let Some((side, outcome)) = self.dispatch(&request).await? else {
@@ -104,7 +104,7 @@ impl Session {
             return Ok(());
         }
         if !request.whole {
-            (request.needs.place, request.needs.wish) = (Place::Primary, Wish::default());
+            (request.needs.place, request.needs.hints) = (Place::Primary, RoutingHints::default());
             Box::pin(self.prepare_for_streaming(id)).await?;
         }
         let reply = self.dispatch(&request).await?;

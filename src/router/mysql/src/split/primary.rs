@@ -8,17 +8,17 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::Endpoint;
 use quorate_router_core::route::Access;
 
+use crate::agent_proxy::{Admitted, ProxyStream, RouterIdentity};
 use crate::auth::service::{Service, ServiceError, ServiceLogin};
-use crate::door::{DoorStream, Passed, Visitor};
 use crate::fleet::positions::Fleet;
 use crate::recover::primary::{Binlog, Primary};
 
 /// The timeout of one login.
-const LOGIN_MAX: Duration = Duration::from_secs(2);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The open primary, accessed with the router's service account.
 pub(crate) struct OpenPrimary {
-    pub(crate) visitor: Arc<Visitor>,
+    pub(crate) visitor: Arc<RouterIdentity>,
     pub(crate) fleet: Arc<Fleet>,
     pub(crate) account: ServiceLogin,
 }
@@ -34,29 +34,36 @@ impl OpenPrimary {
 }
 
 impl Primary for OpenPrimary {
-    type Stream = DoorStream;
+    type Stream = ProxyStream;
 
     async fn open(&self) -> Epoch {
         let (_, epoch) = self.fleet.open().await;
         epoch
     }
 
-    async fn dial(&self) -> io::Result<DoorStream> {
+    async fn dial(&self) -> io::Result<ProxyStream> {
         let (endpoint, epoch) = self.endpoint()?;
-        Service::connect(&self.visitor, &endpoint, epoch, Access::Write, &self.account, LOGIN_MAX)
-            .await
-            .map(Service::into_stream)
-            .map_err(io::Error::other)
+        Service::connect(
+            &self.visitor,
+            &endpoint,
+            epoch,
+            Access::Write,
+            &self.account,
+            LOGIN_TIMEOUT,
+        )
+        .await
+        .map(Service::into_stream)
+        .map_err(io::Error::other)
     }
 
-    async fn binlog(&self) -> io::Result<Binlog<DoorStream>> {
+    async fn binlog(&self) -> io::Result<Binlog<ProxyStream>> {
         let (endpoint, epoch) = self.endpoint()?;
         let passed = self.visitor.search(&endpoint, epoch).await;
-        match passed.map_err(|error| io::Error::other(ServiceError::door(&endpoint, error)))? {
-            Passed::ToAgent(stream) => Ok(Binlog::Shown(stream)),
-            Passed::ToServer(stream) => Service::log_in(stream, &endpoint, &self.account, LOGIN_MAX)
+        match passed.map_err(|error| io::Error::other(ServiceError::proxy(&endpoint, error)))? {
+            Admitted::ToAgent(stream) => Ok(Binlog::FromAgent(stream)),
+            Admitted::ToServer(stream) => Service::log_in(stream, &endpoint, &self.account, LOGIN_TIMEOUT)
                 .await
-                .map(|service| Binlog::Whole(service.into_stream()))
+                .map(|service| Binlog::FromServer(service.into_stream()))
                 .map_err(io::Error::other),
         }
     }

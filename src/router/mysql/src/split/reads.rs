@@ -13,10 +13,10 @@ use crate::backend::connector::{Identity, Target};
 use crate::backend::error::ConnectError;
 use crate::backend::pair::Backends;
 use crate::backend::pooled::Backend;
-use crate::fleet::choose::{Ask, Choice, choose, findings};
+use crate::fleet::choose::{Choice, ReadRequest, choose, evaluate_replicas};
 use crate::fleet::positions::{Server, View};
-use crate::fleet::rights::Rights;
-use crate::session::needs::{Effect, Needs, Place, WishPlace, node_hash};
+use crate::fleet::privileges::PrivilegeVersion;
+use crate::session::needs::{Effect, HintTarget, Needs, Place, node_hash};
 use crate::session::route::{Decision, Side};
 use crate::session::state::SessionState;
 use crate::sql::hint::Causal;
@@ -49,7 +49,7 @@ impl ReadRouter<'_> {
         if self.required_replica(decision, needs).is_some() {
             return Some(Reader::Replica { wait: None });
         }
-        if self.identity.rights == Rights::Nothing {
+        if self.identity.rights == PrivilegeVersion::PasswordExpired {
             return Some(Reader::Primary);
         }
         self.attach_consistent(decision, needs, began, self.failover_grace())
@@ -96,22 +96,22 @@ impl ReadRouter<'_> {
     }
 
     /// The sequence number that a read must see, apart from the read index.
-    pub(super) fn must_see(&self, needs: &Needs) -> u64 {
+    pub(super) fn required_sequence(&self, needs: &Needs) -> u64 {
         let seen = match self.level(needs) {
             Causal::None => 0,
             Causal::Session | Causal::Cluster | Causal::Strict => self.state.token,
             Causal::Global => self.state.token.max(self.split.fleet.watermark()),
         };
-        seen.max(needs.wish.token.unwrap_or_default())
+        seen.max(needs.hints.token.unwrap_or_default())
     }
 
     /// A statement's requirements for choosing a replica.
-    pub(super) fn requirements(&self, needs: &Needs, live: &Config, turn: usize) -> Ask<'_> {
+    pub(super) fn requirements(&self, needs: &Needs, live: &Config, turn: usize) -> ReadRequest<'_> {
         let attached = self.backends.get(Side::Replica).map(Backend::node);
-        Ask {
+        ReadRequest {
             now: self.split.clock.now(),
-            token: self.must_see(needs),
-            max_lag: needs.wish.max_lag.unwrap_or_else(|| live.reads.max_lag()),
+            token: self.required_sequence(needs),
+            max_lag: needs.hints.max_lag.unwrap_or_else(|| live.reads.max_lag()),
             monitor: live.reads.monitor(),
             primary: live.reads.primary,
             attached: attached.or_else(|| self.state.observed.replica().map(Server::node)),
@@ -121,17 +121,17 @@ impl ReadRouter<'_> {
     }
 
     /// The replica that a hint names, even if it is not eligible, or else the best server.
-    pub(super) fn choose(&self, view: &View, ask: &Ask<'_>, decision: &Decision, needs: &Needs) -> Choice {
+    pub(super) fn choose(&self, view: &View, request: &ReadRequest<'_>, decision: &Decision, needs: &Needs) -> Choice {
         let hash = |server: &Server| node_hash(server.node().as_str().as_bytes());
         let last = self.backends.get(Side::Replica);
-        let last = last.filter(|_| needs.wish.place == Some(WishPlace::Last));
+        let last = last.filter(|_| needs.hints.place == Some(HintTarget::Last));
         let named = decision.node.or_else(|| last.map(|backend| hash(&backend.server)));
         match named.and_then(|named| view.replicas.iter().find(|server| hash(server) == named)) {
             Some(server) => Choice::Replica {
                 server: server.clone(),
-                covers: server.applied() >= ask.token,
+                covers: server.applied() >= request.token,
             },
-            None => choose(view, ask),
+            None => choose(view, request),
         }
     }
 
@@ -142,28 +142,28 @@ impl ReadRouter<'_> {
     }
 
     /// Attaches a server by lag, load and the session's token; none if no server may take the read now.
-    pub(super) async fn attach_fit(&mut self, decision: &Decision, needs: &Needs) -> Option<Reader> {
+    pub(super) async fn attach_eligible(&mut self, decision: &Decision, needs: &Needs) -> Option<Reader> {
         for _ in 0..REPLICAS_MAX {
             let (choice, token, epoch) = {
                 let (view, live) = (self.split.fleet.view(), self.split.live());
-                let ask = self.requirements(needs, &live, self.split.next_turn());
-                (self.choose(&view, &ask, decision, needs), ask.token, view.epoch)
+                let request = self.requirements(needs, &live, self.split.next_turn());
+                (self.choose(&view, &request, decision, needs), request.token, view.epoch)
             };
             match choice {
                 Choice::Replica { server, covers } => {
                     let attached = self.backends.get(Side::Replica);
                     if attached.is_some_and(|it| Arc::ptr_eq(&it.server, &server))
-                        || Box::pin(self.attach_unless_silent(&server, epoch, decision)).await
+                        || Box::pin(self.attach_unless_stalled(&server, epoch, decision)).await
                     {
                         let wait = (!covers).then_some(token);
                         return Some(Reader::Replica { wait });
                     }
                 }
                 Choice::Primary(because) => {
-                    self.split.metrics.fleet.read_on_primary(because.counted());
+                    self.split.metrics.fleet.read_on_primary(because.metric_label());
                     return Some(Reader::Primary);
                 }
-                Choice::Nobody => break,
+                Choice::Unavailable => break,
             }
         }
         let open = self.split.fleet.view().primary.is_some();
@@ -178,11 +178,11 @@ impl ReadRouter<'_> {
     /// Explains why no server takes a read.
     pub(super) fn why_no_server(&self, needs: &Needs) -> String {
         let (live, view) = (self.split.live(), self.split.fleet.view());
-        let found = findings(&view, &self.requirements(needs, &live, 0));
+        let found = evaluate_replicas(&view, &self.requirements(needs, &live, 0));
         if found.is_empty() {
             return self.split.why_closed();
         }
-        if found.iter().any(|finding| finding.unfit.is_none()) && self.split.fleet.index.state().outage.is_some() {
+        if found.iter().any(|finding| finding.ineligible.is_none()) && self.split.fleet.index.state().outage.is_some() {
             let level = self.level(needs).name();
             return format!(
                 "a read at consistency level `{level}` needs the primary's position, and no primary answers"
@@ -198,12 +198,12 @@ impl ReadRouter<'_> {
     }
 
     /// Attaches a replica. Gives up before the dial's timeout if it becomes unresponsive, unless a hint names it.
-    async fn attach_unless_silent(&mut self, server: &Arc<Server>, epoch: Epoch, decision: &Decision) -> bool {
+    async fn attach_unless_stalled(&mut self, server: &Arc<Server>, epoch: Epoch, decision: &Decision) -> bool {
         let clock = self.split.clock;
         tokio::select! {
             biased;
             attached = self.attach_replica(server, epoch) => attached,
-            () = server.load.silence.outlasts(clock), if decision.node.is_none() => {
+            () = server.load.silence.timed_out(clock), if decision.node.is_none() => {
                 server.load.failed(clock.now());
                 false
             }

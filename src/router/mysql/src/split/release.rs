@@ -26,14 +26,14 @@ const RELEASE_LOCKS: &[u8] = b"SELECT RELEASE_ALL_LOCKS() LIMIT 1";
 
 /// When a connection is released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Occasion {
+pub(super) enum ReleaseTrigger {
     /// Soon after a reply, for a waiting session.
     Replied,
     /// The client has paused, so there is time to save its diagnostics.
     Idle,
 }
 
-impl Occasion {
+impl ReleaseTrigger {
     pub(super) fn after(idle: Duration) -> Self {
         if idle < CONDITIONS_GRACE {
             Self::Replied
@@ -52,15 +52,15 @@ pub(super) struct Release<'a> {
 
 impl Release<'_> {
     /// Releases the connection on one side, unless the session needs it.
-    pub(super) async fn run(mut self, side: Side, occasion: Occasion) {
+    pub(super) async fn run(mut self, side: Side, trigger: ReleaseTrigger) {
         let replica = self.backends.get(side).filter(|_| side == Side::Replica);
         let prepared = match replica.map(|backend| backend.server.load.clone()) {
-            None => self.prepare(side, occasion).await,
+            None => self.prepare(side, trigger).await,
             // The client's next command waits for this.
             Some(load) => tokio::select! {
                 biased;
-                prepared = self.prepare(side, occasion) => prepared,
-                () = load.silence.outlasts(Clock) => Err(ConnectionLost::Silent),
+                prepared = self.prepare(side, trigger) => prepared,
+                () = load.silence.timed_out(Clock) => Err(ConnectionLost::Silent),
             },
         };
         match prepared {
@@ -72,7 +72,7 @@ impl Release<'_> {
 
     /// Releases both connections when the session ends. A pooled connection is reset only by its next user, so its user
     /// locks are released here.
-    pub(super) async fn finally(self) {
+    pub(super) async fn at_session_end(self) {
         self.backends.release(Side::Replica, self.state, self.connector);
         let holdings = &self.state.holdings;
         if (holdings.may_hold_locks() || holdings.may_have_fired_triggers())
@@ -86,17 +86,17 @@ impl Release<'_> {
     }
 
     /// Saves the connection's state in the session. False if the session must keep the connection.
-    async fn prepare(&mut self, side: Side, occasion: Occasion) -> Result<bool, ConnectionLost> {
+    async fn prepare(&mut self, side: Side, trigger: ReleaseTrigger) -> Result<bool, ConnectionLost> {
         let has_diagnostics = self.state.last == side && self.state.running_since != Moment::ZERO;
         let has_conditions = has_diagnostics && matches!(self.state.diagnostics, Diagnostics::Conditions);
         if !self.backends.is_releasable(side, self.state)
-            || has_conditions && occasion == Occasion::Replied
+            || has_conditions && trigger == ReleaseTrigger::Replied
             || self.reserve(side)
         {
             return Ok(false);
         }
         let (connection, state) = (self.backends.connection(side)?, &mut *self.state);
-        if has_diagnostics && occasion == Occasion::Idle && !matches!(state.diagnostics, Diagnostics::Saved(_)) {
+        if has_diagnostics && trigger == ReleaseTrigger::Idle && !matches!(state.diagnostics, Diagnostics::Saved(_)) {
             connection.state.restore(state);
             state.diagnostics = save_diagnostics(connection, has_conditions).await?;
         }

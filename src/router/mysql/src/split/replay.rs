@@ -190,8 +190,8 @@ impl<S: Stream> Replay<'_, S> {
         if shape == ReplyShape::None {
             return Ok(Replied::default());
         }
-        let reply = Reply::swallowed(shape, caches).gathering(caches);
-        let reply = reply.checked(Box::new(Checksum::new()));
+        let reply = Reply::internal(shape, caches).gathering(caches);
+        let reply = reply.with_checksum(Box::new(Checksum::new()));
         let (outcome, checksum) = self.connection.read_reply(reply).await?;
         if let Encoding::Statement(id) = encoding {
             let id = self.state.statements.resolve(id);

@@ -34,7 +34,7 @@ impl Split {
         let Some(address) = self.proxies.origin(&mut client, address, timeout).await else {
             return;
         };
-        let card = self.registry.enroll(LISTENER, address, self.clock.now());
+        let card = self.registry.register(LISTENER, address, self.clock.now());
         let peer = Peer {
             origin: match self.live().server.proxy_protocol {
                 ProxyProtocol::None => Origin::socket(),

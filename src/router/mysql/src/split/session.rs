@@ -13,7 +13,7 @@ use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
 use super::reads::ReadRouter;
-use super::release::{Occasion, Release};
+use super::release::{Release, ReleaseTrigger};
 use super::shared::Split;
 use crate::auth::greet::Greeted;
 use crate::auth::peer::Peer;
@@ -23,9 +23,9 @@ use crate::backend::connector::Identity;
 use crate::backend::pair::Backends;
 use crate::exchange::client::Client;
 use crate::exchange::error::SessionEnd;
-use crate::fleet::registry::{Enrolled, Kill};
+use crate::fleet::privileges::PrivilegeVersion;
+use crate::fleet::registry::{Kill, Registration};
 use crate::fleet::replays::Replaying;
-use crate::fleet::rights::Rights;
 use crate::recover::failure::Failure;
 use crate::session::request::{BUFFERED_BYTES_MAX, Request};
 use crate::session::route::Side;
@@ -42,7 +42,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// One client's session.
 pub(super) struct Session {
     pub(super) split: Arc<Split>,
-    pub(super) card: Enrolled,
+    pub(super) info: Registration,
     pub(super) client: Client<ClientStream<TcpStream>>,
     pub(super) identity: Identity,
     pub(super) state: SessionState,
@@ -75,10 +75,10 @@ enum Event {
 }
 
 impl Session {
-    pub(super) fn new(split: Arc<Split>, greeted: Greeted<TcpStream>, card: Enrolled, peer: Peer) -> Self {
+    pub(super) fn new(split: Arc<Split>, greeted: Greeted<TcpStream>, info: Registration, peer: Peer) -> Self {
         let identity = Identity {
             login: greeted.login,
-            rights: Rights::Unasked,
+            rights: PrivilegeVersion::NotQueried,
             addresses: peer.addresses,
         };
         let mut client = Client::new(greeted.stream, Dialect::of(identity.capabilities()));
@@ -92,13 +92,13 @@ impl Session {
                 idle: Box::pin(sleep(split.live().pool.idle().min(IDLE_CHECK))),
                 is_parked: false,
             },
-            backends: Backends::new(Arc::clone(&card)),
+            backends: Backends::new(Arc::clone(&info)),
             state: SessionState::new(key, database, causal),
             scramble: greeted.scramble,
             refused_logins: 0,
             replaying: None,
             split,
-            card,
+            info,
             client,
             identity,
             peer,
@@ -122,10 +122,10 @@ impl Session {
         if self.split.stopped.is_cancelled() {
             return Err(SessionEnd::Stopped);
         }
-        self.card.begin(request.command.byte(), self.split.clock.now());
+        self.info.begin(request.command.byte(), self.split.clock.now());
         if let Some(deferred) = self.state.deferred.take_if(|it| it.applies_to(&request)) {
             self.send_failure(&deferred.failure).await?;
-            self.card.end(Side::Primary);
+            self.info.end(Side::Primary);
             if deferred.ends_session {
                 return Err(SessionEnd::Reported(deferred.failure.to_string()));
             }
@@ -138,12 +138,12 @@ impl Session {
         let result = self.command(request).await;
         self.replaying = None;
         self.publish();
-        self.card.end(self.state.last);
+        self.info.end(self.state.last);
         result?;
         if request.whole {
             self.client.skip(request.len, true).await?;
         }
-        self.release_wanted(Occasion::Replied).await;
+        self.release_wanted(ReleaseTrigger::Replied).await;
         Ok(())
     }
 
@@ -191,7 +191,7 @@ impl Session {
             biased;
             read = self.client.fill() => Event::Input(read),
             (side, lost) = self.backends.lost() => Event::Lost(side, lost),
-            kill = self.card.killed() => Event::Killed(kill),
+            kill = self.info.killed() => Event::Killed(kill),
             () = self.wakeups.stopped.as_mut() => Event::Stop,
             () = self.wakeups.stopping.as_mut(), if may_end => Event::Stop,
             () = self.wakeups.idle.as_mut(), if may_release => Event::Idle,
@@ -202,11 +202,11 @@ impl Session {
     async fn idle(&mut self, since: Instant) {
         let (now, due) = (Instant::now(), since + self.split.live().pool.idle());
         if now < due {
-            self.release_wanted(Occasion::after(now - since)).await;
+            self.release_wanted(ReleaseTrigger::after(now - since)).await;
             return self.wakeups.idle.as_mut().reset(due.min(now + IDLE_CHECK));
         }
         for side in [Side::Primary, Side::Replica] {
-            self.release().run(side, Occasion::Idle).await;
+            self.release().run(side, ReleaseTrigger::Idle).await;
             if let Ok(connection) = self.backends.connection(side) {
                 connection.shrink();
             }
@@ -217,7 +217,7 @@ impl Session {
     }
 
     /// Gives up the connections that other sessions wait for.
-    async fn release_wanted(&mut self, occasion: Occasion) {
+    async fn release_wanted(&mut self, occasion: ReleaseTrigger) {
         for side in [Side::Primary, Side::Replica] {
             if self.backends.get(side).is_some_and(|backend| backend.is_wanted()) {
                 Box::pin(self.release().run(side, occasion)).await;
@@ -226,13 +226,13 @@ impl Session {
     }
 
     async fn close(mut self, end: &SessionEnd) {
-        tracing::debug!(session = self.card.id, %end, "a session ends");
+        tracing::debug!(session = self.info.id, %end, "a session ends");
         if matches!(end, SessionEnd::Stopped) && self.is_logging_in() {
             let text = "quorate router: this router is being stopped; connect again";
             let _gone = timeout(CLOSE_TIMEOUT, self.client.send_error(SERVER_SHUTDOWN, text)).await;
         }
         if matches!(end, SessionEnd::Client(None) | SessionEnd::Stopped) {
-            let _closed_instead = timeout(CLOSE_TIMEOUT, self.release().finally()).await;
+            let _closed_instead = timeout(CLOSE_TIMEOUT, self.release().at_session_end()).await;
         }
         for side in [Side::Primary, Side::Replica] {
             self.backends.close(side, &mut self.state);
@@ -268,8 +268,8 @@ impl Session {
     pub(super) fn publish(&mut self) {
         if std::mem::take(&mut self.state.is_unpublished) {
             let pins = self.state.pins.causes().map(|(pin, cause)| (pin.name(), cause));
-            self.card.set_pins(&pins.collect::<Vec<_>>(), self.split.clock.now());
-            self.card
+            self.info.set_pins(&pins.collect::<Vec<_>>(), self.split.clock.now());
+            self.info
                 .set_database(self.state.database.as_deref().unwrap_or_default());
         }
     }

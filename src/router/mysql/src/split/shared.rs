@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::auth::front::Front;
+use crate::auth::context::HandshakeContext;
 use crate::auth::proxy_protocol::Proxies;
 use crate::auth::server_error::ServerError;
 use crate::backend::connector::{Connector, Identity, Target};
@@ -46,7 +46,7 @@ pub struct Split {
     pub(super) costs: Costs,
     pub(super) slow: SlowStatements,
     /// Authenticates clients.
-    pub front: Front,
+    pub front: HandshakeContext,
     /// The clients that send a PROXY header.
     pub(super) proxies: Proxies,
     /// The round-robin counter for replicas of equal cost.
@@ -64,7 +64,7 @@ impl Split {
     }
 
     pub(super) fn name(&self) -> &str {
-        self.connector.visitor.router.as_str()
+        self.connector.router_identity.router.as_str()
     }
 
     pub(super) fn next_turn(&self) -> usize {
@@ -104,7 +104,7 @@ impl Split {
 
     /// Explains why a session got no connection to a primary. An unreachable agent is the cause, whichever wait ended first.
     pub(super) fn why_no_primary(&self, problem: Option<String>) -> String {
-        let (view, visitor) = (self.fleet.view(), &self.connector.visitor);
+        let (view, visitor) = (self.fleet.view(), &self.connector.router_identity);
         let (Some(node), epoch) = (view.primary.as_ref().map(|it| it.node()), view.epoch) else {
             return problem.unwrap_or_else(|| self.why_closed());
         };
@@ -121,7 +121,7 @@ impl Split {
 
     /// Explains why the route table has no primary.
     pub(super) fn why_closed(&self) -> String {
-        self.connector.visitor.why_closed(&self.routes.borrow())
+        self.connector.router_identity.why_closed(&self.routes.borrow())
     }
 
     pub(super) fn why_hold_is_full(&self) -> String {

@@ -17,21 +17,21 @@ use tokio_util::task::TaskTracker;
 
 use super::primary::OpenPrimary;
 use super::shared::Split;
+use crate::agent_proxy::RouterIdentity;
 use crate::auth::accounts::{Accounts, Source, accounts};
 use crate::auth::agents::Agents;
+use crate::auth::context::HandshakeContext;
 use crate::auth::credentials::Credentials;
-use crate::auth::front::Front;
 use crate::auth::lockout::Lockout;
 use crate::auth::proxy_protocol::Proxies;
 use crate::auth::service::ServiceLogin;
 use crate::backend::connector::Connector;
 use crate::backend::pooled::Reservations;
-use crate::door::Visitor;
 use crate::fleet::pool::Pool;
 use crate::fleet::positions::Fleet;
+use crate::fleet::privileges::Grants;
 use crate::fleet::registry::Registry;
 use crate::fleet::replays::Replays;
-use crate::fleet::rights::Grants;
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
 use crate::stats::costs::Costs;
@@ -45,9 +45,9 @@ const COLLATION: u8 = 45;
 const SCAN_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The parts of the router that the read/write listener depends on.
-pub struct Around<'a> {
+pub struct Dependencies<'a> {
     /// Connects to the agents.
-    pub visitor: &'a Arc<Visitor>,
+    pub visitor: &'a Arc<RouterIdentity>,
     /// The current route.
     pub routes: &'a watch::Receiver<Route>,
     /// The open connections, by epoch.
@@ -116,84 +116,84 @@ impl ClientFiles {
 }
 
 /// Creates the read/write listener and starts its background tasks.
-pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, around: &Around<'_>) -> Arc<Split> {
+pub fn start(config: &Config, service: &ServiceAccount, files: ClientFiles, deps: &Dependencies<'_>) -> Arc<Split> {
     let account = ServiceLogin {
         user: service.user.clone(),
         password_file: service.password_file.clone(),
     };
-    let (accounts, keeper) = accounts();
+    let (accounts, refresher) = accounts();
     let source = Source {
         agents: Agents {
-            visitor: around.visitor.clone(),
-            routes: around.routes.clone(),
+            identity: deps.visitor.clone(),
+            routes: deps.routes.clone(),
         },
         account: account.clone(),
         every: service.refresh(),
     };
-    around.tasks.spawn(keeper.run(source, around.stop.clone()));
+    deps.tasks.spawn(refresher.run(source, deps.stop.clone()));
     let resolver = Resolver::start(
         OpenPrimary {
-            visitor: around.visitor.clone(),
-            fleet: around.fleet.clone(),
+            visitor: deps.visitor.clone(),
+            fleet: deps.fleet.clone(),
             account,
         },
         Limits {
-            patience: config.limits.hold_wait(),
+            timeout: config.limits.hold_wait(),
             scan_bytes_max: SCAN_BYTES_MAX,
         },
-        around.tasks,
-        around.stop.clone(),
+        deps.tasks,
+        deps.stop.clone(),
     );
     let pool = Pool::new(
-        around.config.clone(),
-        around.connections.floor(),
-        around.metrics.clone(),
-        around.clock,
+        deps.config.clone(),
+        deps.connections.floor(),
+        deps.metrics.clone(),
+        deps.clock,
     );
-    around.tasks.spawn(pool.clone().keep(around.stop.clone()));
+    deps.tasks.spawn(pool.clone().keep(deps.stop.clone()));
     Arc::new(Split {
         connector: Connector {
-            visitor: around.visitor.clone(),
-            connections: around.connections.clone(),
+            router_identity: deps.visitor.clone(),
+            connections: deps.connections.clone(),
             pool,
-            config: around.config.clone(),
-            metrics: around.metrics.clone(),
+            config: deps.config.clone(),
+            metrics: deps.metrics.clone(),
             grants: Grants::default(),
             reservations: Reservations::default(),
             nodes: Mutex::default(),
         },
-        routes: around.routes.clone(),
-        hold: around.hold.clone(),
+        routes: deps.routes.clone(),
+        hold: deps.hold.clone(),
         replays: Replays::default(),
-        metrics: around.metrics.clone(),
-        clock: around.clock,
-        fleet: around.fleet.clone(),
-        registry: around.registry.clone(),
+        metrics: deps.metrics.clone(),
+        clock: deps.clock,
+        fleet: deps.fleet.clone(),
+        registry: deps.registry.clone(),
         resolver,
         digests: Digests::new(config.threads, DIGESTS_MAX_DEFAULT),
         costs: Costs::new(),
         slow: SlowStatements::default(),
-        front: front(config, accounts, files, around),
+        front: front(config, accounts, files, deps),
         proxies: Proxies::of(config),
         turn: AtomicUsize::new(0),
-        stopping: around.stopping.clone(),
-        stopped: around.stopped.clone(),
+        stopping: deps.stopping.clone(),
+        stopped: deps.stopped.clone(),
     })
 }
 
 /// Builds the client authenticator.
-fn front(config: &Config, accounts: Accounts, files: ClientFiles, around: &Around<'_>) -> Front {
+fn front(config: &Config, accounts: Accounts, files: ClientFiles, deps: &Dependencies<'_>) -> HandshakeContext {
     let offered = Capabilities::offered(Capabilities::from_parts(u32::MAX, u32::MAX), false, config.local_infile);
     if let Some(tls) = &files.tls {
-        around.tasks.spawn(tls.clone().keep_fresh(around.stop.clone()));
+        deps.tasks.spawn(tls.clone().keep_fresh(deps.stop.clone()));
     }
-    Front {
+    HandshakeContext {
         accounts,
         credentials: files.credentials,
-        lockout: Some(Lockout::new(around.visitor.clone(), around.routes.clone())),
+        lockout: Some(Lockout::new(deps.visitor.clone(), deps.routes.clone())),
         tls: files.tls,
         offered: offered.bits(),
         collation: COLLATION,
-        config: around.config.clone(),
+        config: deps.config.clone(),
     }
 }

@@ -55,7 +55,7 @@ fn decide<'a>(text: &'a [u8], dialect: Dialect, scan: &mut Scan<'a>) -> Decision
         return (Class::Multi, "several statements");
     }
     if scan.facts.has(Facts::TAKES_USER_LOCK) || scan.facts.has(Facts::RELEASES_USER_LOCK) {
-        locks::note(text, dialect, scan);
+        locks::note_single_lock_call(text, dialect, scan);
     }
     if scan.verb == SELECT {
         return select(text, dialect, scan);
@@ -178,7 +178,7 @@ pub(super) fn statement<'a>(verb: u64, lexer: &mut Lexer<'a>, scan: &mut Scan<'a
 /// Classifies a read by the facts of the scan.
 pub(super) fn read<'a>(scan: &mut Scan<'a>) -> Decision<'a> {
     if scan.primary.is_some() && scan.last.is_some() {
-        scan.facts.add(Facts::ASKS_LAST);
+        scan.facts.add(Facts::NEEDS_LAST_STATEMENT);
     }
     if let Some(why) = scan.primary {
         return (Class::ReadPrimary, why);

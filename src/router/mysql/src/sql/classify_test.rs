@@ -42,7 +42,7 @@ fn reads_that_belong_to_the_last_statement() {
     let asks = |text: &str| {
         classify(text.as_bytes(), Dialect::default())
             .facts
-            .has(Facts::ASKS_LAST)
+            .has(Facts::NEEDS_LAST_STATEMENT)
     };
     assert!(asks("SELECT ROW_COUNT(), LAST_INSERT_ID()") && asks("SELECT @@identity, @@warning_count"));
     assert!(!asks("SELECT ROW_COUNT()") && !asks("SELECT LAST_INSERT_ID()"));

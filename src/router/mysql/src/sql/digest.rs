@@ -121,27 +121,27 @@ impl<S: Sink> Shaper<S> {
         match token.kind {
             Kind::Number | Kind::Text | Kind::Param => {
                 if token.kind != Kind::Number {
-                    self.settle();
+                    self.flush_pending();
                 }
                 self.sign = None;
-                self.settle_comma();
+                self.flush_pending_comma();
                 self.mix(LITERAL);
                 self.sink.put(Kind::Param, b"?");
                 self.expect = Expect::Nothing;
             }
             Kind::Op if matches!(token.text, b"-" | b"+") && !self.after_operand() => {
-                self.settle();
+                self.flush_pending();
                 self.sign = token.text.first().copied();
                 return;
             }
             Kind::Word => {
-                self.settle();
+                self.flush_pending();
                 self.word(token, key);
             }
             Kind::Open => self.open(),
             Kind::Close => self.close(),
             Kind::Comma => {
-                self.settle();
+                self.flush_pending();
                 if let Expect::Comma(row) = self.expect {
                     self.expect = Expect::Row(row);
                 } else {
@@ -150,7 +150,7 @@ impl<S: Sink> Shaper<S> {
             }
             Kind::Semicolon => {}
             Kind::Quoted | Kind::UserVar | Kind::SysVar => {
-                self.settle();
+                self.flush_pending();
                 self.not_literal();
                 let name = token.name().unwrap_or(token.text);
                 self.mix_word(name, super::word::key(name));
@@ -158,7 +158,7 @@ impl<S: Sink> Shaper<S> {
                 self.expect = Expect::Nothing;
             }
             Kind::Dot | Kind::Assign | Kind::Op => {
-                self.settle();
+                self.flush_pending();
                 self.not_literal();
                 self.punctuation(token);
             }
@@ -168,7 +168,7 @@ impl<S: Sink> Shaper<S> {
 
     /// The hash of everything pushed.
     pub(super) fn finish(&mut self) -> u64 {
-        self.settle();
+        self.flush_pending();
         let mut hash = self.hash;
         if let Some(list) = self.list.take() {
             hash ^= list.outer.rotate_left(32);
@@ -222,7 +222,7 @@ impl<S: Sink> Shaper<S> {
     fn open(&mut self) {
         let expect = self.expect;
         if self.list.is_some() || matches!(expect, Expect::Nothing | Expect::Comma(_)) {
-            self.settle();
+            self.flush_pending();
             if let Some(list) = &mut self.list {
                 list.depth = list.depth.saturating_add(1);
                 list.literal = false;
@@ -250,7 +250,7 @@ impl<S: Sink> Shaper<S> {
     }
 
     fn close(&mut self) {
-        self.settle();
+        self.flush_pending();
         self.expect = Expect::Nothing;
         match self.list {
             Some(list) if list.depth == 0 => {
@@ -307,8 +307,8 @@ impl<S: Sink> Shaper<S> {
 
     /// Adds a pending comma or sign to the digest, because the token that would have absorbed it did not follow.
     #[inline]
-    fn settle(&mut self) {
-        self.settle_comma();
+    fn flush_pending(&mut self) {
+        self.flush_pending_comma();
         if let Some(sign) = self.sign.take() {
             self.not_literal();
             self.mix(u64::from(sign));
@@ -317,7 +317,7 @@ impl<S: Sink> Shaper<S> {
     }
 
     #[inline]
-    fn settle_comma(&mut self) {
+    fn flush_pending_comma(&mut self) {
         if let Expect::Row(_) = self.expect {
             self.expect = Expect::Nothing;
             self.mix(u64::from(b','));

@@ -16,7 +16,7 @@ pub(super) enum Call {
     /// Must run on the primary, and running it twice may write twice.
     Writes(&'static str),
     /// Takes the next value of a sequence.
-    Numbers,
+    NextSequenceValue,
     /// Must run where the previous statement ran.
     Last(&'static str),
     /// `GET_LOCK`.
@@ -39,7 +39,7 @@ const SPECIAL: [(&str, Call); 18] = [
     ("LAST_INSERT_ID", Call::Primary("LAST_INSERT_ID()")),
     ("LOAD_FILE", Call::Primary("reads a file of the server")),
     ("MASTER_POS_WAIT", Call::Primary("waits for a position")),
-    ("NEXTVAL", Call::Numbers),
+    ("NEXTVAL", Call::NextSequenceValue),
     ("RELEASE_ALL_LOCKS", Call::ReleasesLock),
     ("RELEASE_LOCK", Call::ReleasesLock),
     ("ROW_COUNT", Call::Last("ROW_COUNT()")),

@@ -29,7 +29,7 @@ fn user<'a>(lexer: &Lexer<'a>) -> Option<KillTarget<'a>> {
 fn id<'a>(lexer: &mut Lexer<'a>, by_query_id: bool) -> Option<KillTarget<'a>> {
     let rest = lexer.rest().trim_ascii();
     let expression = rest.strip_suffix(b";").unwrap_or(rest);
-    let own = own_id(lexer.clone()).is_some_and(|behind| behind.at_end());
+    let own = own_id(lexer.clone()).is_some_and(|after| after.at_end());
     let token = lexer.next()?;
     if by_query_id {
         return Some(KillTarget::QueryId);
@@ -52,17 +52,17 @@ fn own_id(mut lexer: Lexer<'_>) -> Option<Lexer<'_>> {
 
 /// Builds the query with which a server evaluates a KILL's expression, with `own` substituted for `CONNECTION_ID()`.
 /// Returns `None` for an expression with a subquery, which servers refuse too.
-pub(crate) fn question(expression: &[u8], dialect: Dialect, own: u32) -> Option<Vec<u8>> {
+pub(crate) fn evaluation_query(expression: &[u8], dialect: Dialect, own: u32) -> Option<Vec<u8>> {
     let mut sql = b"SELECT CAST(".to_vec();
     let mut lexer = Lexer::new(expression, dialect);
     let mut copied = 0;
     loop {
         let start = expression.len().saturating_sub(lexer.rest().len());
-        if let Some(behind) = own_id(lexer.clone()) {
+        if let Some(after) = own_id(lexer.clone()) {
             sql.extend_from_slice(expression.get(copied..start)?);
             sql.extend_from_slice(format!(" {own}").as_bytes());
-            copied = expression.len().saturating_sub(behind.rest().len());
-            lexer = behind;
+            copied = expression.len().saturating_sub(after.rest().len());
+            lexer = after;
             continue;
         }
         match lexer.next() {
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn an_expression_is_asked_with_the_routers_own_id() {
         let asked = |text: &str| {
-            let sql = question(text.as_bytes(), Dialect::default(), 7)?;
+            let sql = evaluation_query(text.as_bytes(), Dialect::default(), 7)?;
             Some(String::from_utf8(sql).unwrap())
         };
         assert_eq!(asked("@id").unwrap(), "SELECT CAST(@id\nAS SIGNED)");

@@ -11,7 +11,7 @@ const CALLS: [&str; 3] = ["GET_LOCK", "RELEASE_LOCK", "RELEASE_ALL_LOCKS"];
 
 /// Records whether the statement is exactly one lock call, so that its result shows the lock's state:
 /// `SELECT call(…) [[AS] alias]` or `DO RELEASE_ALL_LOCKS()`.
-pub(super) fn note(text: &[u8], dialect: Dialect, scan: &mut Scan<'_>) {
+pub(super) fn note_single_lock_call(text: &[u8], dialect: Dialect, scan: &mut Scan<'_>) {
     let mut lexer = Lexer::new(text, dialect);
     let selects = lexer.eat("SELECT");
     if !selects && !lexer.eat("DO") {

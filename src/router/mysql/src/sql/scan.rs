@@ -4,7 +4,7 @@ use super::digest::Shaper;
 use super::functions::{self, Call};
 use super::hint::{self, Hint};
 use super::lex::{Charset, Dialect, Kind, Lexer, Token};
-use super::schemas::{Describes, OF_ITS_CONNECTION, describes};
+use super::schemas::{PER_CONNECTION_REASON, TableScope, describes};
 use super::variables;
 use super::verdict::Facts;
 use super::word::{constant, is, key};
@@ -139,9 +139,9 @@ impl<'a> Pass<'a> {
         self.shaper.push(&token, key);
         if self.last1.kind == Kind::Dot {
             match describes(self.last2.text, token.text) {
-                Describes::Data => {}
-                Describes::Server => self.primary("describes the primary"),
-                Describes::Connection => self.call(Call::Last(OF_ITS_CONNECTION)),
+                TableScope::Data => {}
+                TableScope::Server => self.primary("describes the primary"),
+                TableScope::Connection => self.call(Call::Last(PER_CONNECTION_REASON)),
             }
         }
         if self.semicolon && token.kind != Kind::Semicolon {
@@ -199,9 +199,9 @@ impl<'a> Pass<'a> {
             UPDATE if after == FOR => self.primary("SELECT … FOR UPDATE"),
             SHARE if after == FOR => self.primary("SELECT … FOR SHARE"),
             MODE if after == SHARE => self.primary("SELECT … LOCK IN SHARE MODE"),
-            FOR if after == VALUE && self.last2.key == NEXT => self.call(Call::Numbers),
+            FOR if after == VALUE && self.last2.key == NEXT => self.call(Call::NextSequenceValue),
             FOR if after == VALUE && self.last2.key == PREVIOUS => self.primary("the last value of a sequence"),
-            NEXTVAL if self.last1.kind == Kind::Dot => self.call(Call::Numbers),
+            NEXTVAL if self.last1.kind == Kind::Dot => self.call(Call::NextSequenceValue),
             CURRVAL if self.last1.kind == Kind::Dot => self.primary("the last value of a sequence"),
             PROCEDUR if is(token.text, "PROCEDURE") => self.primary("SELECT … PROCEDURE"),
             SQL_CALC if is(token.text, "SQL_CALC_FOUND_ROWS") => self.found.facts.add(Facts::CALCULATES_FOUND_ROWS),
@@ -253,9 +253,9 @@ impl<'a> Pass<'a> {
                 self.writes();
                 self.primary(why);
             }
-            Call::Numbers => {
+            Call::NextSequenceValue => {
                 self.found.facts.add(Facts::MAY_WRITE);
-                self.found.facts.add(Facts::TAKES_NUMBERS);
+                self.found.facts.add(Facts::TAKES_SEQUENCE_VALUES);
                 self.primary("takes a value of a sequence");
             }
             Call::Last(why) => self.found.last = self.found.last.or(Some(why)),

@@ -6,14 +6,14 @@ use super::word::{is, is_any};
 
 const INFORMATION_SCHEMA: &str = "INFORMATION_SCHEMA";
 /// The reason for running a read of a per-connection table where the previous statement ran.
-pub(crate) const OF_ITS_CONNECTION: &str = "per-connection statistics";
+pub(crate) const PER_CONNECTION_REASON: &str = "per-connection statistics";
 /// Schemas whose tables all describe one server. `mysql` is included because events are disabled on replicas and each
 /// server has its own logs.
-const OF_SERVERS: [&str; 3] = ["PERFORMANCE_SCHEMA", "SYS", "MYSQL"];
+const PER_SERVER_SCHEMAS: [&str; 3] = ["PERFORMANCE_SCHEMA", "SYS", "MYSQL"];
 
 /// Tables of `information_schema` that are the same on every server, apart from replication lag. `EVENTS` is excluded,
 /// because events are disabled on replicas.
-const OF_THE_DATA: [&str; 31] = [
+const REPLICATED_TABLES: [&str; 31] = [
     "APPLICABLE_ROLES",
     "CHARACTER_SETS",
     "CHECK_CONSTRAINTS",
@@ -48,11 +48,11 @@ const OF_THE_DATA: [&str; 31] = [
 ];
 
 /// Tables of `information_schema` that describe one connection's activity.
-const OF_A_CONNECTION: [&str; 3] = ["OPTIMIZER_TRACE", "PROFILING", "SESSION_STATUS"];
+const PER_CONNECTION_TABLES: [&str; 3] = ["OPTIMIZER_TRACE", "PROFILING", "SESSION_STATUS"];
 
 /// The scope of a table's contents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Describes {
+pub(crate) enum TableScope {
     /// Replicated data, the same on all servers.
     Data,
     /// The queried server.
@@ -62,28 +62,28 @@ pub(crate) enum Describes {
 }
 
 /// The scope of `schema.table`.
-pub(super) fn describes(schema: &[u8], table: &[u8]) -> Describes {
+pub(super) fn describes(schema: &[u8], table: &[u8]) -> TableScope {
     let (schema, table) = (unquoted(schema), unquoted(table));
-    if is_any(schema, &OF_SERVERS) {
-        Describes::Server
-    } else if !is_any(schema, &[INFORMATION_SCHEMA]) || is_any(table, &OF_THE_DATA) {
-        Describes::Data
-    } else if is_any(table, &OF_A_CONNECTION) {
-        Describes::Connection
+    if is_any(schema, &PER_SERVER_SCHEMAS) {
+        TableScope::Server
+    } else if !is_any(schema, &[INFORMATION_SCHEMA]) || is_any(table, &REPLICATED_TABLES) {
+        TableScope::Data
+    } else if is_any(table, &PER_CONNECTION_TABLES) {
+        TableScope::Connection
     } else {
-        Describes::Server
+        TableScope::Server
     }
 }
 
 /// The possible scope of a statement's unqualified tables in this default database.
-pub(crate) fn may_describe(database: &str, text: &[u8], dialect: Dialect) -> Describes {
-    let is_of_a_connection = |name| is_any(name, &OF_A_CONNECTION);
+pub(crate) fn may_describe(database: &str, text: &[u8], dialect: Dialect) -> TableScope {
+    let is_of_a_connection = |name| is_any(name, &PER_CONNECTION_TABLES);
     match describes(database.as_bytes(), b"") {
-        Describes::Server if is(database.as_bytes(), INFORMATION_SCHEMA) => {
+        TableScope::Server if is(database.as_bytes(), INFORMATION_SCHEMA) => {
             if names(text, dialect).any(is_of_a_connection) {
-                Describes::Connection
+                TableScope::Connection
             } else {
-                Describes::Server
+                TableScope::Server
             }
         }
         other => other,
@@ -103,14 +103,14 @@ mod tests {
     #[test]
     fn quotes_and_case_do_not_matter() {
         for (schema, table, expected) in [
-            ("information_schema", "PROCESSLIST", Describes::Server),
-            ("`INFORMATION_SCHEMA`", "`innodb_trx`", Describes::Server),
-            ("mysql", "event", Describes::Server),
-            ("sys", "x", Describes::Server),
-            ("`information_schema`", "`columns`", Describes::Data),
-            ("app", "processlist", Describes::Data),
-            ("app", "profiling", Describes::Data),
-            ("information_schema", "`Profiling`", Describes::Connection),
+            ("information_schema", "PROCESSLIST", TableScope::Server),
+            ("`INFORMATION_SCHEMA`", "`innodb_trx`", TableScope::Server),
+            ("mysql", "event", TableScope::Server),
+            ("sys", "x", TableScope::Server),
+            ("`information_schema`", "`columns`", TableScope::Data),
+            ("app", "processlist", TableScope::Data),
+            ("app", "profiling", TableScope::Data),
+            ("information_schema", "`Profiling`", TableScope::Connection),
         ] {
             assert_eq!(
                 describes(schema.as_bytes(), table.as_bytes()),
@@ -123,15 +123,15 @@ mod tests {
     #[test]
     fn a_table_without_a_schema_is_one_of_the_default_database() {
         let may = |database, text: &str| may_describe(database, text.as_bytes(), Dialect::default());
-        assert_eq!(may("app", "SELECT * FROM optimizer_trace"), Describes::Data);
-        assert_eq!(may("mysql", "SELECT * FROM optimizer_trace"), Describes::Server);
+        assert_eq!(may("app", "SELECT * FROM optimizer_trace"), TableScope::Data);
+        assert_eq!(may("mysql", "SELECT * FROM optimizer_trace"), TableScope::Server);
         assert_eq!(
             may("information_schema", "SELECT * FROM processlist"),
-            Describes::Server
+            TableScope::Server
         );
         assert_eq!(
             may("Information_Schema", "SELECT * FROM `optimizer_trace`"),
-            Describes::Connection
+            TableScope::Connection
         );
     }
 }

@@ -232,7 +232,7 @@ impl Shape {
 }
 
 /// Variables that can have a separate value for one transaction.
-const OF_A_TRANSACTION: [&str; 4] = [
+const TRANSACTION_VARIABLES: [&str; 4] = [
     "TX_ISOLATION",
     "TX_READ_ONLY",
     "TRANSACTION_ISOLATION",
@@ -265,7 +265,7 @@ fn user(name: &[u8]) -> Target<'_> {
 /// scope keywords.
 fn system(name: &[u8]) -> Target<'_> {
     let Some(dot) = name.iter().position(|byte| *byte == b'.') else {
-        return if is_any(name, &OF_A_TRANSACTION) {
+        return if is_any(name, &TRANSACTION_VARIABLES) {
             Target::NextVariable(name)
         } else {
             Target::Variable(name)

@@ -254,7 +254,7 @@ impl Facts {
     pub(crate) const CLOSES_HANDLER: Self = Self(1 << 15);
 
     /// Needs both the previous statement's diagnostics and the primary (`LAST_INSERT_ID(), ROW_COUNT()`).
-    pub(crate) const ASKS_LAST: Self = Self(1 << 16);
+    pub(crate) const NEEDS_LAST_STATEMENT: Self = Self(1 << 16);
 
     /// `IS NULL`. Under `sql_auto_is_null` it may match the session's last generated id.
     pub(crate) const SEEKS_NULL: Self = Self(1 << 17);
@@ -262,7 +262,7 @@ impl Facts {
     pub(crate) const FLUSHES_STATUS: Self = Self(1 << 18);
 
     /// Takes values from sequences. Another connection would get later values, and the gap is harmless.
-    pub(crate) const TAKES_NUMBERS: Self = Self(1 << 19);
+    pub(crate) const TAKES_SEQUENCE_VALUES: Self = Self(1 << 19);
     /// Calls a stored function, or writes a file.
     pub(crate) const WRITES_OTHERWISE: Self = Self(1 << 20);
     /// Calls a stored or unknown function. Unlike [`Self::MAY_WRITE`], an insert's column list does not count.
@@ -275,8 +275,8 @@ impl Facts {
     pub(crate) const LISTS_PROCESSES: Self = Self(1 << 24);
 
     /// Whether its only write is taking values from sequences.
-    pub(crate) const fn only_takes_numbers(self) -> bool {
-        self.has(Self::TAKES_NUMBERS) && !self.has(Self::WRITES_OTHERWISE)
+    pub(crate) const fn only_takes_sequence_values(self) -> bool {
+        self.has(Self::TAKES_SEQUENCE_VALUES) && !self.has(Self::WRITES_OTHERWISE)
     }
 
     /// Whether all facts of `other` are set.
@@ -304,7 +304,7 @@ impl Facts {
         (Self::CALCULATES_FOUND_ROWS, "calculates found rows"),
         (Self::SETS_AUTOCOMMIT, "sets autocommit"),
         (Self::MAY_WRITE, "may write"),
-        (Self::TAKES_NUMBERS, "takes numbers of a sequence"),
+        (Self::TAKES_SEQUENCE_VALUES, "takes numbers of a sequence"),
         (Self::WRITES_OTHERWISE, "may write more than that"),
         (Self::OPENS_HANDLER, "opens a handler"),
         (Self::RETURNING, "returns rows of a write"),
@@ -313,7 +313,7 @@ impl Facts {
         (Self::ONE_LOCK_CALL, "reports the state of one user lock"),
         (Self::RELEASES_ALL_LOCKS, "releases all user locks"),
         (Self::CLOSES_HANDLER, "closes a handler"),
-        (Self::ASKS_LAST, "depends on the previous statement"),
+        (Self::NEEDS_LAST_STATEMENT, "depends on the previous statement"),
         (Self::SEEKS_NULL, "seeks a NULL"),
         (Self::FLUSHES_STATUS, "sets its counters to zero"),
         (Self::CALLS_ROUTINE, "calls a stored function"),

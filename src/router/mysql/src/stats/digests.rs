@@ -99,9 +99,9 @@ impl Row {
 
 /// An identity hasher, since the key is already a hash.
 #[derive(Debug, Default)]
-struct Same(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for Same {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -117,7 +117,7 @@ impl Hasher for Same {
     }
 }
 
-type Rows = HashMap<u64, Box<Row>, BuildHasherDefault<Same>>;
+type Rows = HashMap<u64, Box<Row>, BuildHasherDefault<IdentityHasher>>;
 
 /// One worker thread's statistics.
 #[derive(Debug, Default)]

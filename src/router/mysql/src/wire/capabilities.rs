@@ -100,7 +100,7 @@ bits! {
 
 impl Capabilities {
     /// The flags of every server connection, regardless of the client.
-    const TOWARDS_SERVER: Self = Self::union(&[
+    const ALWAYS_REQUESTED: Self = Self::union(&[
         Self::LONG_FLAG,
         Self::PROTOCOL_41,
         Self::TRANSACTIONS,
@@ -112,7 +112,7 @@ impl Capabilities {
         Self::DEPRECATE_EOF,
     ]);
     /// Flags that change the server's behaviour, and are therefore requested only if the client did.
-    const OF_THE_CLIENT: Self = Self::union(&[
+    const PASSED_THROUGH: Self = Self::union(&[
         Self::FOUND_ROWS,
         Self::NO_SCHEMA,
         Self::ODBC,
@@ -128,7 +128,7 @@ impl Capabilities {
         Self::CACHE_METADATA,
     ]);
     /// Flags that the router handles on the client side alone.
-    const TOWARDS_CLIENT: Self = Self::union(&[Self::CONNECT_WITH_DB, Self::IGNORE_SIGPIPE]);
+    const CLIENT_SIDE_ONLY: Self = Self::union(&[Self::CONNECT_WITH_DB, Self::IGNORE_SIGPIPE]);
 
     const fn union(all: &[Self]) -> Self {
         let mut bits = 0;
@@ -181,7 +181,7 @@ impl Capabilities {
     ///
     /// Compression, progress reports and unknown flags are left out, because the router cannot support them fully.
     pub(crate) fn offered(server: Self, tls: bool, local_infile: bool) -> Self {
-        let handled = Self::TOWARDS_SERVER | Self::OF_THE_CLIENT | Self::TOWARDS_CLIENT;
+        let handled = Self::ALWAYS_REQUESTED | Self::PASSED_THROUGH | Self::CLIENT_SIDE_ONLY;
         let mut offered = server.without(Self::MYSQL) & handled;
         // The router implements these itself, so they are offered even if the server lacks them.
         offered = offered | Self::SESSION_TRACK | Self::DEPRECATE_EOF;
@@ -198,12 +198,12 @@ impl Capabilities {
     ///
     /// `CONNECT_WITH_DB` depends on the login and is not set here.
     pub(crate) fn towards_server(client: Self) -> Self {
-        Self::TOWARDS_SERVER | (client & Self::OF_THE_CLIENT)
+        Self::ALWAYS_REQUESTED | (client & Self::PASSED_THROUGH)
     }
 
     /// The bits that a connection to a server must share with a session to serve it.
     pub(crate) fn pool_bits(self) -> PoolBits {
-        PoolBits(self & Self::OF_THE_CLIENT)
+        PoolBits(self & Self::PASSED_THROUGH)
     }
 }
 

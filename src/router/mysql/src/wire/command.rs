@@ -206,13 +206,13 @@ impl Head {
 
 /// Finds the end of a client's streamed input, without buffering it.
 ///
-/// A command ends with the first packet that is not full. With [`Upstream::file`], the contents of a LOCAL INFILE end
+/// A command ends with the first packet that is not full. With [`InputScanner::file`], the contents of a LOCAL INFILE end
 /// with an empty packet.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Upstream {
+pub(crate) struct InputScanner {
     left: u32,
     /// No packet follows the current one.
-    over: bool,
+    is_last_packet: bool,
     /// The last packet was full.
     full: bool,
     file: bool,
@@ -220,9 +220,9 @@ pub(crate) struct Upstream {
     last_sequence: u8,
 }
 
-/// The result of [`Upstream::advance`].
+/// The result of [`InputScanner::advance`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Taken {
+pub(crate) struct Scanned {
     /// Bytes at the start of the chunk that belong to the command. The remainder is a partial header (at most 3 bytes)
     /// or, after the end, the next command.
     pub(crate) bytes: usize,
@@ -230,7 +230,7 @@ pub(crate) struct Taken {
     pub(crate) end: bool,
 }
 
-impl Upstream {
+impl InputScanner {
     /// A scanner for one command.
     pub(crate) fn command() -> Self {
         Self::default()
@@ -253,7 +253,7 @@ impl Upstream {
 
     /// Consumes the bytes that belong to the command, and applies `shift` to their sequence ids. Must not be called
     /// after the end.
-    pub(crate) fn advance(&mut self, chunk: &mut [u8]) -> Taken {
+    pub(crate) fn advance(&mut self, chunk: &mut [u8]) -> Scanned {
         let mut at = 0_usize;
         let end = loop {
             let flowing = (self.left as usize).min(chunk.len().saturating_sub(at));
@@ -262,7 +262,7 @@ impl Upstream {
             if self.left > 0 {
                 break false;
             }
-            if self.over {
+            if self.is_last_packet {
                 break true;
             }
             let Some((length, sequence)) = chunk.get(at..).and_then(header) else {
@@ -274,13 +274,13 @@ impl Upstream {
             self.left = length;
             let continues = std::mem::replace(&mut self.full, length == PACKET_MAX);
             // An empty packet after a full one completes it; the file ends with an empty packet of its own.
-            self.over = if self.file {
+            self.is_last_packet = if self.file {
                 length == 0 && !continues
             } else {
                 length < PACKET_MAX
             };
         };
-        Taken { bytes: at, end }
+        Scanned { bytes: at, end }
     }
 }
 
@@ -317,7 +317,7 @@ mod tests {
     }
 
     /// Feeds pieces of `step` bytes, keeping what was not taken; returns the bytes of the first command.
-    fn scan(upstream: &mut Upstream, bytes: &[u8], step: usize) -> Option<Vec<u8>> {
+    fn scan(upstream: &mut InputScanner, bytes: &[u8], step: usize) -> Option<Vec<u8>> {
         let mut kept = Vec::new();
         let mut out = Vec::new();
         for piece in bytes.chunks(step) {
@@ -344,7 +344,7 @@ mod tests {
             let bytes = packets(lengths);
             let expected = packets(&lengths[..end]);
             for step in [bytes.len(), 1 << 20, 65_537] {
-                let mut upstream = Upstream::command();
+                let mut upstream = InputScanner::command();
                 assert!(
                     scan(&mut upstream, &bytes, step).unwrap() == expected,
                     "{lengths:?} by {step}"
@@ -352,21 +352,21 @@ mod tests {
                 assert_eq!(usize::from(upstream.last_sequence()), 6 + end);
             }
         }
-        assert!(scan(&mut Upstream::command(), &packets(&[9]), 1).is_some());
-        assert!(scan(&mut Upstream::command(), &packets(&[9])[..12], 1).is_none());
+        assert!(scan(&mut InputScanner::command(), &packets(&[9]), 1).is_some());
+        assert!(scan(&mut InputScanner::command(), &packets(&[9])[..12], 1).is_none());
     }
 
     #[test]
     fn a_file_ends_with_an_empty_packet_and_is_shifted() {
         let bytes = packets(&[30, 30, 0, 4]);
         for step in 1..bytes.len() {
-            let mut upstream = Upstream::file(2);
+            let mut upstream = InputScanner::file(2);
             let out = scan(&mut upstream, &bytes, step).unwrap();
             assert_eq!((out[3], out[37], out[71], out.len()), (9, 10, 11, 72));
             assert_eq!(upstream.last_sequence(), 11);
         }
         let full = packets(&[PACKET_MAX as usize, 0, 5, 0]);
-        let out = scan(&mut Upstream::file(0), &full, 1 << 20).unwrap();
+        let out = scan(&mut InputScanner::file(0), &full, 1 << 20).unwrap();
         assert_eq!(out.len(), full.len());
     }
 }

@@ -6,7 +6,7 @@ use super::packet::{HEADER_BYTES, header_bytes, narrow};
 
 #[derive(Debug, Clone, Copy)]
 struct Segment {
-    made: bool,
+    generated: bool,
     start: usize,
     end: usize,
 }
@@ -49,7 +49,7 @@ impl Forward {
         match self.segments.as_slice() {
             [
                 Segment {
-                    made: false,
+                    generated: false,
                     start,
                     end,
                 },
@@ -83,7 +83,7 @@ impl Forward {
     }
 
     fn bytes<'a>(&'a self, buffer: &'a [u8], segment: Segment) -> &'a [u8] {
-        let from = if segment.made { &self.scratch } else { buffer };
+        let from = if segment.generated { &self.scratch } else { buffer };
         from.get(segment.start..segment.end).unwrap_or_default()
     }
 
@@ -91,7 +91,7 @@ impl Forward {
     pub(super) fn pass(&mut self, start: usize, end: usize) {
         if start < end {
             self.push(Segment {
-                made: false,
+                generated: false,
                 start,
                 end,
             });
@@ -109,13 +109,17 @@ impl Forward {
         if let Some(place) = self.scratch.get_mut(start..body) {
             place.copy_from_slice(&header);
         }
-        self.push(Segment { made: true, start, end });
+        self.push(Segment {
+            generated: true,
+            start,
+            end,
+        });
     }
 
     fn push(&mut self, segment: Segment) {
         self.length = self.length.saturating_add(segment.end.saturating_sub(segment.start));
         if let Some(last) = self.segments.last_mut()
-            && last.made == segment.made
+            && last.generated == segment.generated
             && last.end == segment.start
         {
             last.end = segment.end;

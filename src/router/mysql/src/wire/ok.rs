@@ -46,7 +46,7 @@ impl Status {
     }
 
     /// Only the flags that persist between statements; the others describe the last statement.
-    pub(crate) const fn lasting(self) -> Self {
+    pub(crate) const fn persistent(self) -> Self {
         Self(self.0 & (Self::IN_TRANS.0 | Self::IN_TRANS_READONLY.0 | Self::SETTINGS.0))
     }
 

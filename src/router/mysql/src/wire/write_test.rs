@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 
 use super::capabilities::{Capabilities, Dialect};
-use super::command::{ReplyShape, Upstream};
+use super::command::{InputScanner, ReplyShape};
 use super::forward::Forward;
 use super::ok::{OkPacket, Status};
 use super::packet::header;
@@ -105,7 +105,7 @@ fn commands_are_split_as_their_length_demands() {
         let mut out = BytesMut::new();
         let text = vec![b'x'; body];
         assert_eq!(put_command(&mut out, 0, &[b"\x03", b"/*", &text]), packets);
-        let mut upstream = Upstream::command();
+        let mut upstream = InputScanner::command();
         let taken = upstream.advance(&mut out);
         assert_eq!(
             (taken.bytes, taken.end, upstream.last_sequence()),

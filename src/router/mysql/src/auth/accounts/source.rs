@@ -10,10 +10,10 @@ use tokio::time::Instant;
 
 use super::Snapshot;
 use crate::auth::account::Account;
-use crate::auth::agents::{Agents, AskError};
+use crate::auth::agents::{AgentRequestError, Agents};
 use crate::auth::rows::QueryError;
 use crate::auth::service::{Service, ServiceError, ServiceLogin};
-use crate::auth::withheld::Withheld;
+use crate::auth::withheld::VerifierCache;
 
 /// Timeout for one read, including its login.
 const READ_MAX: Duration = Duration::from_secs(5);
@@ -29,12 +29,12 @@ pub(crate) struct Source {
 /// A failed read.
 pub(super) struct Failed {
     pub(super) why: String,
-    pub(super) lasting: bool,
+    pub(super) persistent: bool,
 }
 
 impl From<ServiceError> for Failed {
     fn from(error: ServiceError) -> Self {
-        let lasting = match &error {
+        let persistent = match &error {
             ServiceError::Password { .. } | ServiceError::Unknown { .. } => true,
             // A broken connection is transient: the server may just have died, and the next primary will reply.
             ServiceError::Query(error) => !matches!(error, QueryError::Packet(_)),
@@ -42,7 +42,7 @@ impl From<ServiceError> for Failed {
         };
         Self {
             why: chain(&error),
-            lasting,
+            persistent,
         }
     }
 }
@@ -51,18 +51,18 @@ impl Source {
     /// Lists one server's accounts, keeping the verifiers that the `last` snapshot has cached.
     async fn list(
         &self,
-        kept: &mut Kept,
-        door: &Endpoint,
+        kept: &mut CachedConnection,
+        endpoint: &Endpoint,
         access: Access,
         last: Option<&Snapshot>,
     ) -> Result<Snapshot, Failed> {
         let begun = Instant::now();
-        let listed = match self.agents.list(door, kept.epoch, access).await {
+        let listed = match self.agents.list(endpoint, kept.epoch, access).await {
             Ok(listed) => listed,
-            Err(AskError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
+            Err(AgentRequestError::Outdated) => return Ok(with_hashes(&mut kept.service).await?),
             Err(error) => {
-                let why = format!("{}: {}", door.node, chain(&error));
-                return Err(Failed { why, lasting: false });
+                let why = format!("{}: {}", endpoint.node, chain(&error));
+                return Err(Failed { why, persistent: false });
             }
         };
         let accounts = listed.iter().filter_map(|listed| {
@@ -75,7 +75,7 @@ impl Source {
             let known = last.and_then(|last| last.withheld.get(&name)).cloned();
             (
                 name,
-                known.unwrap_or_else(|| Arc::new(Withheld::new(self.agents.clone()))),
+                known.unwrap_or_else(|| Arc::new(VerifierCache::new(self.agents.clone()))),
             )
         });
         Ok(Snapshot {
@@ -86,7 +86,7 @@ impl Source {
 
     pub(super) async fn read(
         &self,
-        connection: &mut Option<Kept>,
+        connection: &mut Option<CachedConnection>,
         last: Option<&Snapshot>,
     ) -> Result<Snapshot, Failed> {
         let route = self.agents.routes.borrow().clone();
@@ -94,7 +94,7 @@ impl Source {
         let replicas = route.readable().iter().map(|endpoint| (endpoint, Access::Read));
         let mut failed = Failed {
             why: "no primary is open".to_owned(),
-            lasting: false,
+            persistent: false,
         };
         for (endpoint, access) in primary.into_iter().chain(replicas.filter(|_| last.is_none())) {
             let kept = connection
@@ -104,14 +104,14 @@ impl Source {
                 Some(kept) => Ok(kept),
                 None => {
                     let opened = Service::connect(
-                        &self.agents.visitor,
+                        &self.agents.identity,
                         endpoint,
                         route.epoch(),
                         access,
                         &self.account,
                         READ_MAX,
                     );
-                    opened.await.map(|service| Kept {
+                    opened.await.map(|service| CachedConnection {
                         service,
                         epoch: route.epoch(),
                         node: endpoint.node.clone(),
@@ -135,7 +135,7 @@ impl Source {
 
 /// The connection kept from the last read. Its greeting gives the server's version, and its login proves that the
 /// service account works.
-pub(super) struct Kept {
+pub(super) struct CachedConnection {
     service: Service,
     epoch: quorate_model::Epoch,
     node: quorate_model::NodeId,
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn a_server_that_dies_while_it_is_asked_says_nothing_lasting() {
         let broken = PacketError::Io(io::ErrorKind::UnexpectedEof.into());
-        assert!(!Failed::from(ServiceError::Query(broken.into())).lasting);
-        assert!(Failed::from(ServiceError::Query(QueryError::TooMuch)).lasting);
+        assert!(!Failed::from(ServiceError::Query(broken.into())).persistent);
+        assert!(Failed::from(ServiceError::Query(QueryError::TooLarge)).persistent);
     }
 }

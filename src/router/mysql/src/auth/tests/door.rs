@@ -18,7 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::door::Visitor;
+use crate::agent_proxy::RouterIdentity;
 
 pub(super) struct Door {
     pub(super) address: SocketAddr,
@@ -59,9 +59,9 @@ impl Door {
         }
     }
 
-    pub(super) fn visitor(&self) -> Visitor {
+    pub(super) fn identity(&self) -> RouterIdentity {
         let tls = Tls::load(&self.authority.issue(Role::Router, "r1", &[]).unwrap()).unwrap();
-        Visitor {
+        RouterIdentity {
             cluster: "lab".into(),
             router: "r1".into(),
             dials: Arc::default(),

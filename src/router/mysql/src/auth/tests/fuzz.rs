@@ -12,23 +12,23 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::auth::account::Account;
-use crate::auth::accounts::{Accounts, Keeper, Snapshot, accounts};
-use crate::auth::flags::PHASE;
-use crate::auth::front::Front;
+use crate::auth::accounts::{AccountRefresher, Accounts, Snapshot, accounts};
+use crate::auth::context::HandshakeContext;
+use crate::auth::flags::REQUIRED_FLAGS;
 use crate::auth::greet::greet;
+use crate::auth::handshake_budget::GreetError;
 use crate::auth::packet::Packets;
-use crate::auth::patience::GreetError;
 use crate::auth::pattern::Origin;
 use crate::auth::peer::Peer;
 use crate::auth::response::Response;
 
-fn front(handshake: Duration) -> (Front, Keeper) {
-    let (accounts, keeper): (Accounts, Keeper) = accounts();
+fn context(handshake: Duration) -> (HandshakeContext, AccountRefresher) {
+    let (accounts, keeper): (Accounts, AccountRefresher) = accounts();
     let account = Account::parse("ann", "%", br#"{"auth_or":[{"plugin":"ed25519"},{"plugin":"mysql_native_password","authentication_string":"*14E65567ABDB5135D0CFD9A70B3032C179A49EE7"}]}"#);
     // Dated in the future, so that no login waits for a fresher snapshot.
     let begun = Instant::now() + Duration::from_secs(3600);
-    keeper.tell(Snapshot::new("5.5.5-10.11.19-MariaDB".to_owned(), account, begun));
-    let front = Front {
+    keeper.set_snapshot(Snapshot::new("5.5.5-10.11.19-MariaDB".to_owned(), account, begun));
+    let context = HandshakeContext {
         accounts,
         credentials: None,
         lockout: None,
@@ -37,7 +37,7 @@ fn front(handshake: Duration) -> (Front, Keeper) {
         collation: 45,
         config: live(handshake),
     };
-    (front, keeper)
+    (context, keeper)
 }
 
 fn live(handshake: Duration) -> Live {
@@ -51,7 +51,7 @@ fn peer() -> Peer {
 }
 
 async fn meet(bytes: &[u8]) -> Result<(), GreetError> {
-    let (front, _keeper) = front(Duration::from_secs(10));
+    let (front, _keeper) = context(Duration::from_secs(10));
     let (mut client, near) = tokio::io::duplex(1 << 17);
     client.write_all(bytes).await.unwrap();
     client.shutdown().await.unwrap();
@@ -60,7 +60,7 @@ async fn meet(bytes: &[u8]) -> Result<(), GreetError> {
 
 #[tokio::test]
 async fn a_client_that_takes_its_time_is_given_up() {
-    let (front, _keeper) = front(Duration::from_millis(200));
+    let (front, _keeper) = context(Duration::from_millis(200));
     let (peer, stopping) = (peer(), CancellationToken::new());
     let (mut client, near) = tokio::io::duplex(4096);
     let drip = async {
@@ -71,14 +71,14 @@ async fn a_client_that_takes_its_time_is_given_up() {
         }
     };
     tokio::select! {
-        met = greet(near, &front, &peer, &stopping) => assert!(matches!(met, Err(GreetError::TooSlow(_))), "{met:?}"),
+        met = greet(near, &front, &peer, &stopping) => assert!(matches!(met, Err(GreetError::Timeout(_))), "{met:?}"),
         () = drip => panic!("the router went first"),
     }
 }
 
 #[tokio::test]
 async fn a_client_is_told_when_the_router_stops_before_it_has_answered() {
-    let (front, _keeper) = front(Duration::from_secs(10));
+    let (front, _keeper) = context(Duration::from_secs(10));
     let (peer, stopping) = (peer(), CancellationToken::new());
     let (mut client, near) = tokio::io::duplex(4096);
     let listen = async {
@@ -95,12 +95,12 @@ async fn a_client_is_told_when_the_router_stops_before_it_has_answered() {
 #[tokio::test]
 async fn an_endless_packet_is_not_waited_for() {
     let met = meet(&[0xff, 0xff, 0xff, 1, 0, 0]).await;
-    assert!(matches!(met, Err(GreetError::Gone(_))), "{met:?}");
+    assert!(matches!(met, Err(GreetError::Disconnected(_))), "{met:?}");
 }
 
 #[tokio::test]
 async fn old_and_broken_handshakes_are_answered() {
-    let (front, _keeper) = front(Duration::from_secs(10));
+    let (front, _keeper) = context(Duration::from_secs(10));
     let (peer, stopping) = (peer(), CancellationToken::new());
     for (capabilities, code) in [(0_u32, 1043_u16), (0x200, 1251)] {
         let (mut client, near) = tokio::io::duplex(4096);
@@ -109,8 +109,8 @@ async fn old_and_broken_handshakes_are_answered() {
         let speak = async {
             Packets::new(&mut client, 0).read(1000).await.unwrap();
             Packets::new(&mut client, 1).write(&packet).await.unwrap();
-            let answer = Packets::new(&mut client, 2).read(1000).await.unwrap();
-            assert_eq!(answer.get(1..3), Some(&code.to_le_bytes()[..]));
+            let auth_response = Packets::new(&mut client, 2).read(1000).await.unwrap();
+            assert_eq!(auth_response.get(1..3), Some(&code.to_le_bytes()[..]));
             assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
         };
         let (met, ()) = tokio::join!(greet(near, &front, &peer, &stopping), speak);
@@ -124,16 +124,16 @@ proptest! {
     fn nothing_that_a_client_sends_gets_it_in_or_breaks_anything(
         garbage in proptest::collection::vec(any::<u8>(), 0..300),
         answers in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..80), 0..4),
-        answer in proptest::collection::vec(any::<u8>(), 0..40),
+        auth_response in proptest::collection::vec(any::<u8>(), 0..40),
         at in 0_usize..90, byte: u8,
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let mut response = Response {
-            capabilities: PHASE | 1 << 21,
+            capabilities: REQUIRED_FLAGS | 1 << 21,
             max_packet: 1,
             collation: 45,
             user: b"ann",
-            answer: &answer,
+            auth_response: &auth_response,
             database: None,
             plugin: Some(b"mysql_native_password"),
             attributes: b"",

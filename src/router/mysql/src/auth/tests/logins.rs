@@ -41,7 +41,7 @@ async fn stage() -> (Server, Door, Router) {
     std::fs::write(&credentials, r#"{"ed": "ed-secret", "duo": "unknown"}"#).unwrap();
     std::fs::set_permissions(&credentials, std::fs::Permissions::from_mode(0o600)).unwrap();
     let credentials = Credentials::open(&credentials).unwrap();
-    let router = Router::start(&server, &door, |front| front.credentials = Some(credentials)).await;
+    let router = Router::start(&server, &door, |context| context.credentials = Some(credentials)).await;
     (server, door, router)
 }
 

@@ -9,12 +9,12 @@ use super::LET_IN;
 use super::door::Door;
 use super::router::Router;
 use super::server::{Server, cell, complained, said, user};
-use crate::auth::change::Change;
+use crate::auth::change::ChangeUser;
 use crate::auth::flags::DEPRECATE_EOF;
 use crate::auth::greet::{change, greet};
+use crate::auth::handshake_budget::GreetError;
 use crate::auth::login::{LoginError, change_user, login};
-use crate::auth::packet::{PHASE_MAX, Packets};
-use crate::auth::patience::GreetError;
+use crate::auth::packet::{HANDSHAKE_PACKET_MAX, Packets};
 use crate::auth::pattern::Origin;
 use crate::auth::peer::Peer;
 use crate::auth::rows::query;
@@ -53,7 +53,12 @@ async fn a_changed_password_holds_from_the_very_next_login() {
 
     // Without a reachable server, cached passwords still work, and others cannot be proven wrong.
     router.forget_servers();
-    let waiting = router.front.accounts.fresh(Duration::from_millis(1)).await.unwrap_err();
+    let waiting = router
+        .context
+        .accounts
+        .fresh(Duration::from_millis(1))
+        .await
+        .unwrap_err();
     assert!(waiting.to_string().contains("cannot be read"), "{waiting}");
 }
 
@@ -91,7 +96,7 @@ async fn users_change_within_a_connection_on_both_sides() {
     let (mut client, near) = tokio::io::duplex(4096);
     let as_ann = user("ann", "ann-secret");
     let (accepted, greeted) = tokio::join!(login(&mut client, &as_ann, DEPRECATE_EOF), async {
-        let mut greeted = greet(near, &router.front, &peer, &CancellationToken::new())
+        let mut greeted = greet(near, &router.context, &peer, &CancellationToken::new())
             .await
             .unwrap();
         let mut backend = UnixStream::connect(server.socket()).await.unwrap();
@@ -110,11 +115,14 @@ async fn users_change_within_a_connection_on_both_sides() {
     ] {
         let as_whom = user(name, password);
         let router_side = async {
-            let packet = Packets::new(&mut greeted.stream, 0).read(PHASE_MAX).await.unwrap();
-            assert!(Change::parse(&packet, greeted.login.capabilities).is_some());
+            let packet = Packets::new(&mut greeted.stream, 0)
+                .read(HANDSHAKE_PACKET_MAX)
+                .await
+                .unwrap();
+            assert!(ChangeUser::parse(&packet, greeted.login.capabilities).is_some());
             let changed = change(
                 &mut greeted.stream,
-                &router.front,
+                &router.context,
                 &peer,
                 &packet,
                 &greeted.login,

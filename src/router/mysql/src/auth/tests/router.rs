@@ -18,15 +18,15 @@ use super::door::Door;
 use super::server::Server;
 use crate::auth::accounts::{Source, accounts};
 use crate::auth::agents::Agents;
+use crate::auth::context::HandshakeContext;
 use crate::auth::flags;
-use crate::auth::front::Front;
 use crate::auth::greet::{Greeted, greet};
+use crate::auth::handshake_budget::GreetError;
 use crate::auth::login::{LoginError, login};
 use crate::auth::packet::Packets;
-use crate::auth::patience::GreetError;
 use crate::auth::pattern::Origin;
 use crate::auth::peer::Peer;
-use crate::auth::proxy_protocol::announcement;
+use crate::auth::proxy_protocol::proxy_header;
 use crate::auth::service::ServiceLogin;
 
 /// Everything that a server of 10.11 offers but TLS and compression, so that bytes can be copied.
@@ -40,13 +40,13 @@ pub(super) const AFAR: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 2, 3))
 
 pub(super) struct Router {
     pub(super) address: SocketAddr,
-    pub(super) front: Arc<Front>,
+    pub(super) context: Arc<HandshakeContext>,
     routes: Routes,
     stop: CancellationToken,
 }
 
 impl Router {
-    pub(super) async fn start(server: &Server, door: &Door, adapt: impl FnOnce(&mut Front)) -> Self {
+    pub(super) async fn start(server: &Server, door: &Door, adapt: impl FnOnce(&mut HandshakeContext)) -> Self {
         Self::with_proxy(server, door, ProxyProtocol::None, adapt).await
     }
 
@@ -54,7 +54,7 @@ impl Router {
         server: &Server,
         door: &Door,
         proxy: ProxyProtocol,
-        adapt: impl FnOnce(&mut Front),
+        adapt: impl FnOnce(&mut HandshakeContext),
     ) -> Self {
         let routes = Routes::new(Clock.now());
         routes.replace(door.table(), Clock.now());
@@ -62,7 +62,7 @@ impl Router {
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let source = Source {
             agents: Agents {
-                visitor: Arc::new(door.visitor()),
+                identity: Arc::new(door.identity()),
                 routes: routes.subscribe(),
             },
             account: ServiceLogin {
@@ -72,42 +72,45 @@ impl Router {
             every: Duration::from_secs(3600),
         };
         tasks.spawn(keeper.run(source, stop.clone()));
-        let mut front = Front {
+        let mut context = HandshakeContext {
             accounts,
             credentials: None,
             lockout: None,
             tls: None,
             offered: OFFERED,
             collation: 45,
-            config: door.visitor().config,
+            config: door.identity().config,
         };
-        adapt(&mut front);
-        let front = Arc::new(front);
+        adapt(&mut context);
+        let context = Arc::new(context);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let visitor = Arc::new(door.visitor());
-        let (inner, ended, shared, door) = (tasks.clone(), stop.clone(), front.clone(), door.endpoint());
+        let identity = Arc::new(door.identity());
+        let (inner, ended, shared, door) = (tasks.clone(), stop.clone(), context.clone(), door.endpoint());
         tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
             loop {
                 let (client, _) = listener.accept().await.unwrap();
-                let (front, visitor, door) = (shared.clone(), visitor.clone(), door.clone());
+                let (context, identity, door) = (shared.clone(), identity.clone(), door.clone());
                 inner.spawn(ended.clone().run_until_cancelled_owned(async move {
-                    let Ok(mut greeted) = receive(client, &front, proxy).await else {
+                    let Ok(mut greeted) = receive(client, &context, proxy).await else {
                         return;
                     };
-                    let mut server = visitor.knock(&door, Epoch(1), Access::Write).await.unwrap();
+                    let mut server = identity
+                        .connect_as_router(&door, Epoch(1), Access::Write)
+                        .await
+                        .unwrap();
                     let there = SocketAddr::from(([127, 0, 0, 1], 3306));
-                    let header = announcement(proxy, (AFAR, 4567).into(), there);
+                    let header = proxy_header(proxy, (AFAR, 4567).into(), there);
                     server.write_all(&header).await.unwrap();
                     server.flush().await.unwrap();
                     let verdict = login(&mut server, &greeted.login, greeted.login.capabilities).await;
-                    let answer = match &verdict {
+                    let auth_response = match &verdict {
                         Ok(_) => LET_IN.to_vec(),
                         Err(LoginError::Refused(error)) => error.packet(),
                         Err(error) => panic!("{error}"),
                     };
                     let mut packets = Packets::new(&mut greeted.stream, greeted.sequence);
-                    packets.write(&answer).await.unwrap();
+                    packets.write(&auth_response).await.unwrap();
                     if verdict.is_ok() {
                         let _ = copy_bidirectional(&mut greeted.stream, &mut server).await;
                     }
@@ -117,7 +120,7 @@ impl Router {
         }));
         Self {
             address,
-            front,
+            context,
             routes,
             stop,
         }
@@ -170,14 +173,18 @@ impl Drop for Router {
     }
 }
 
-async fn receive(client: TcpStream, front: &Front, proxy: ProxyProtocol) -> Result<Greeted<TcpStream>, GreetError> {
+async fn receive(
+    client: TcpStream,
+    context: &HandshakeContext,
+    proxy: ProxyProtocol,
+) -> Result<Greeted<TcpStream>, GreetError> {
     let origin = match proxy {
         ProxyProtocol::None => Origin::socket(),
         ProxyProtocol::V1 | ProxyProtocol::V2 => Origin::address(AFAR),
     };
     greet(
         client,
-        front,
+        context,
         &Peer::on_loopback(origin, 4711),
         &CancellationToken::new(),
     )

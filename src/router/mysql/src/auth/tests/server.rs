@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tokio::net::UnixStream;
 use zeroize::Zeroizing;
 
-use crate::auth::flags::{DEPRECATE_EOF, PHASE};
+use crate::auth::flags::{DEPRECATE_EOF, REQUIRED_FLAGS};
 use crate::auth::login::{Accepted, Login, LoginError, login};
 use crate::auth::rows::{Row, query};
 use crate::auth::secret::Secret;
@@ -117,7 +117,7 @@ pub(super) fn user(name: &str, password: &str) -> Login {
     Login {
         user: name.to_owned(),
         database: None,
-        capabilities: PHASE | DEPRECATE_EOF,
+        capabilities: REQUIRED_FLAGS | DEPRECATE_EOF,
         collation: 45,
         attributes: b"\x04_who\x04test".to_vec(),
         max_packet: 1 << 24,

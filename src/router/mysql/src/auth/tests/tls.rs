@@ -21,7 +21,7 @@ async fn a_client_with_tls_gets_in_and_one_without_is_told() {
     let (files, root) = door.certificate();
     let tls = Arc::new(ClientTls::load(&files).unwrap());
     tls.reload().unwrap();
-    let router = Router::start(&server, &door, |front| front.tls = Some(tls)).await;
+    let router = Router::start(&server, &door, |context| context.tls = Some(tls)).await;
     let ca = format!("--ssl-ca={}", root.display());
     let secure = ["--ssl", &ca, "--ssl-verify-server-cert", "-uann", "-pann-secret", "-e"];
     let status = said(&router.through(&[&secure[..], &["status"]].concat()).await);

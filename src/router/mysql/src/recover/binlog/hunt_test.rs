@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::recover::binlog::tally::Known;
+use crate::recover::binlog::tally::TableInfo;
 
 const OURS: Marker = Marker::new(7);
 
@@ -36,8 +36,8 @@ fn commit() -> Vec<u8> {
     event(16, &[0; 8])
 }
 
-fn hunt(events: &[Vec<u8>]) -> Hunt {
-    let mut hunt = Hunt::new([(OURS, 10)]);
+fn hunt(events: &[Vec<u8>]) -> BinlogSearch {
+    let mut hunt = BinlogSearch::new([(OURS, 10)]);
     for event in events {
         hunt.take(event, false).unwrap();
     }
@@ -74,7 +74,7 @@ fn a_marker_counts_above_the_position_and_once_it_is_committed() {
 
 #[test]
 fn rows_that_could_be_anybodys_are_in_doubt() {
-    let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).doubt_between(10, 100, Target::named(table));
+    let doubt = |events: &[Vec<u8>], table: &[u8]| hunt(events).ambiguity_between(10, 100, Target::named(table));
     let inner = annotation(None, "INSERT INTO log VALUES (NEW.v)");
     let hidden = [
         gtid(11, 4),
@@ -86,9 +86,9 @@ fn rows_that_could_be_anybodys_are_in_doubt() {
     ];
     assert!(doubt(&hidden, b"t").is_some_and(|why| why.contains("trigger")));
     assert_eq!(doubt(&hidden, b"other"), None);
-    assert!(hunt(&hidden).doubt_between(10, 100, Target::ANY).is_some());
-    assert_eq!(hunt(&hidden).doubt_between(11, 100, Target::ANY), None);
-    assert_eq!(hunt(&hidden).doubt_between(10, 11, Target::ANY), None);
+    assert!(hunt(&hidden).ambiguity_between(10, 100, Target::ANY).is_some());
+    assert_eq!(hunt(&hidden).ambiguity_between(11, 100, Target::ANY), None);
+    assert_eq!(hunt(&hidden).ambiguity_between(10, 11, Target::ANY), None);
     // With only one table, the statement cannot be hiding a caller.
     assert_eq!(
         doubt(&[gtid(11, 4), inner, table(1, "t"), row(1), commit()], b"t"),
@@ -109,14 +109,14 @@ fn more_doubts_than_are_remembered_leave_no_proof_beyond_them() {
     let bare = |seq| [gtid(seq, 4), table(1, "t"), row(1), commit()];
     let events: Vec<_> = (11..1100).flat_map(bare).collect();
     let hunt = hunt(&events);
-    assert!(hunt.doubt_between(10, 2000, Target::named(b"u")).is_some());
-    assert_eq!(hunt.doubt_between(10, 500, Target::named(b"u")), None);
+    assert!(hunt.ambiguity_between(10, 2000, Target::named(b"u")).is_some());
+    assert_eq!(hunt.ambiguity_between(10, 500, Target::named(b"u")), None);
 }
 
 proptest! {
     #[test]
     fn no_event_panics(events in prop::collection::vec((0_u8..180, prop::collection::vec(any::<u8>(), 0..80)), 0..40)) {
-        let mut hunt = Hunt::new([(OURS, 0)]);
+        let mut hunt = BinlogSearch::new([(OURS, 0)]);
         for (kind, body) in events {
             let _ = hunt.take(&event(kind, &body), false);
         }
@@ -125,12 +125,12 @@ proptest! {
     #[test]
     fn no_text_panics(text in "[ -~]{0,60}") {
         let text = [&OURS.prefix()[..], text.as_bytes()].concat();
-        let mut hunt = Hunt::new([(OURS, 0)]);
+        let mut hunt = BinlogSearch::new([(OURS, 0)]);
         for event in [gtid(1, 4), event(160, &text), table(1, "t"), row(1), commit()] {
             hunt.take(&event, false).unwrap();
         }
         if let Some(Logged::Rows(tally)) = &hunt.found(OURS).unwrap().logged {
-            let _ = tally.result(false, &Known::default());
+            let _ = tally.result(false, &TableInfo::default());
         }
     }
 }

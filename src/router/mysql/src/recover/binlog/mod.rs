@@ -8,7 +8,7 @@
     )
 )]
 
+pub(super) mod binlog_search;
 pub(super) mod event;
-pub(super) mod hunt;
 pub(super) mod rows;
 pub(super) mod tally;

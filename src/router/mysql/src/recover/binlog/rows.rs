@@ -16,7 +16,7 @@ enum Size {
     /// This many bytes.
     Fixed(u16),
     /// A length prefix of this many bytes, followed by the data.
-    Counted(u8),
+    LengthPrefixed(u8),
 }
 
 /// A row's integers by column; `None` for a NULL, another type, or a column that is not in the image.
@@ -24,7 +24,7 @@ pub(super) type Integers = Vec<Option<i64>>;
 
 /// The summary of one row event.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Walked {
+pub(super) struct RowSummary {
     /// The number of rows; an update's two images count as one.
     pub(super) rows: u64,
     /// The first row; for an update, its after image.
@@ -44,7 +44,7 @@ impl Layout {
     }
 
     /// Scans all row images of an event; `None` if they do not match the layout.
-    pub(super) fn walk(&self, images: &[u8], change: Change) -> Option<Walked> {
+    pub(super) fn walk(&self, images: &[u8], change: Change) -> Option<RowSummary> {
         let mut fields = Fields(images);
         let columns = usize::try_from(fields.lenenc().ok()?).ok()?;
         if columns != self.0.len() {
@@ -56,7 +56,7 @@ impl Layout {
         } else {
             before
         };
-        let mut walked = Walked { rows: 0, first: None };
+        let mut walked = RowSummary { rows: 0, first: None };
         while !fields.is_empty() {
             let left = fields.rest().len();
             let mut row = self.row(&mut fields, before)?;
@@ -74,8 +74,8 @@ impl Layout {
     }
 
     fn row(&self, fields: &mut Fields<'_>, present: &[u8]) -> Option<Integers> {
-        let there = (0..self.0.len()).filter(|column| bit(present, *column)).count();
-        let nulls = bitmap(fields, there)?;
+        let present_count = (0..self.0.len()).filter(|column| bit(present, *column)).count();
+        let nulls = bitmap(fields, present_count)?;
         let mut nth = 0_usize;
         let mut integers = Vec::with_capacity(self.0.len());
         for (column, size) in self.0.iter().enumerate() {
@@ -115,7 +115,7 @@ fn value(fields: &mut Fields<'_>, size: Size) -> Option<Option<i64>> {
             Some(Some(i64::from_le_bytes(wide)))
         }
         Size::Fixed(len) => fields.bytes(u64::from(len)).ok().map(|_| None),
-        Size::Counted(len) => {
+        Size::LengthPrefixed(len) => {
             let bytes = fields.bytes(u64::from(len)).ok()?;
             let mut wide = [0; 8];
             wide.iter_mut().zip(bytes).for_each(|(wide, byte)| *wide = *byte);
@@ -143,13 +143,13 @@ fn size(kind: u8, metadata: &mut Fields<'_>) -> Option<Size> {
         17 => Size::Fixed(fraction(metadata)?.checked_add(4)?),
         18 => Size::Fixed(fraction(metadata)?.checked_add(5)?),
         19 => Size::Fixed(fraction(metadata)?.checked_add(3)?),
-        15 | 141 | 253 => Size::Counted(if metadata.u16().ok()? > 255 { 2 } else { 1 }),
+        15 | 141 | 253 => Size::LengthPrefixed(if metadata.u16().ok()? > 255 { 2 } else { 1 }),
         16 => {
             let (bits, bytes) = (metadata.u8().ok()?, metadata.u8().ok()?);
             Size::Fixed(u16::from(bytes).checked_add(u16::from(bits > 0))?)
         }
         246 => decimal(metadata.u8().ok()?, metadata.u8().ok()?)?,
-        140 | 245 | 249..=252 | 255 => Size::Counted(metadata.u8().ok().filter(|len| *len <= 8)?),
+        140 | 245 | 249..=252 | 255 => Size::LengthPrefixed(metadata.u8().ok().filter(|len| *len <= 8)?),
         247 | 248 | 254 => string(metadata.u8().ok()?, metadata.u8().ok()?),
         _ => return None,
     })
@@ -165,7 +165,7 @@ fn string(kind: u8, len: u8) -> Size {
     if matches!(kind, 247 | 248) {
         return Size::Fixed(u16::from(len));
     }
-    Size::Counted(if kind & 0x30 == 0x30 { 1 } else { 2 })
+    Size::LengthPrefixed(if kind & 0x30 == 0x30 { 1 } else { 2 })
 }
 
 fn decimal(precision: u8, scale: u8) -> Option<Size> {

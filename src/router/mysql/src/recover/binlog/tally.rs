@@ -6,7 +6,7 @@
 
 use super::event::{Change, Rows, Table};
 use super::rows::{Integers, Layout};
-use crate::recover::one_row::{KeyColumn, meets_one_row};
+use crate::recover::one_row::{KeyColumn, matches_one_row};
 use crate::recover::shape::{RETURNING, Shape, UNCLEAR, Verb, may_be_several};
 
 /// The longest statement text that is kept for parsing.
@@ -22,12 +22,12 @@ const GENERATED: &str = "its last insert id is not certain";
 
 /// One statement's text and its row counts per table.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct StatementRows {
     text: Vec<u8>,
     /// Whether `text` is complete.
     whole: bool,
     tables: Vec<Counts>,
-    why_not: Option<&'static str>,
+    unknown_reason: Option<&'static str>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ struct Counts {
 
 /// A table's auto-increment column.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Generated {
+pub(crate) struct AutoIncrementColumn {
     /// The column's zero-based position.
     pub(crate) column: usize,
     /// The column's name.
@@ -57,9 +57,9 @@ pub(crate) struct Generated {
 
 /// A table's columns, as reported by the primary.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct Known {
+pub(crate) struct TableInfo {
     /// The auto-increment column.
-    pub(crate) generated: Option<Generated>,
+    pub(crate) generated: Option<AutoIncrementColumn>,
     /// The columns of the primary key and of each single-column unique key.
     pub(crate) keys: Vec<Vec<KeyColumn>>,
 }
@@ -72,14 +72,14 @@ pub(crate) struct InsertId {
     pub(crate) is_generated: bool,
 }
 
-impl Tally {
+impl StatementRows {
     /// Starts a tally for the statement with this text.
     pub(super) fn of(text: &[u8]) -> Self {
         Self {
             text: text.get(..TEXT_MAX).unwrap_or(text).to_vec(),
             whole: text.len() <= TEXT_MAX,
             tables: Vec::new(),
-            why_not: (text.len() > TEXT_MAX).then_some("its text is too long to be read again"),
+            unknown_reason: (text.len() > TEXT_MAX).then_some("its text is too long to be read again"),
         }
     }
 
@@ -88,7 +88,7 @@ impl Tally {
             return;
         }
         if self.tables.len() >= TABLES_MAX {
-            self.why_not.get_or_insert(UNCLEAR);
+            self.unknown_reason.get_or_insert(UNCLEAR);
             return;
         }
         self.tables.push(Counts {
@@ -105,16 +105,16 @@ impl Tally {
         });
     }
 
-    /// Counts an event's rows. `cut` means that the event is truncated.
-    pub(super) fn count(&mut self, rows: &Rows<'_>, cut: bool) {
-        let images = rows.images.filter(|_| !cut);
+    /// Counts an event's rows. `truncated` means that the event is truncated.
+    pub(super) fn count(&mut self, rows: &Rows<'_>, truncated: bool) {
+        let images = rows.images.filter(|_| !truncated);
         let table = self.tables.iter_mut().find(|table| table.id == rows.table);
         let walked = table.zip(images).and_then(|(table, images)| {
             let walked = table.layout.as_ref()?.walk(images, rows.change)?;
             table.add(rows.change, walked.rows, walked.first)
         });
         if walked.is_none() {
-            self.why_not.get_or_insert(COMPRESSED);
+            self.unknown_reason.get_or_insert(COMPRESSED);
         }
     }
 
@@ -124,7 +124,7 @@ impl Tally {
     }
 
     /// The schema, name and column count of the table whose definition `result` needs, if any.
-    pub(crate) fn described(&self, found_rows: bool) -> Option<(&[u8], &[u8], usize)> {
+    pub(crate) fn table_to_look_up(&self, found_rows: bool) -> Option<(&[u8], &[u8], usize)> {
         let shape = Shape::of(&self.text).ok()?;
         let matters = match shape.verb {
             Verb::Insert | Verb::Upsert | Verb::Replace => true,
@@ -139,14 +139,14 @@ impl Tally {
     ///
     /// # Errors
     /// The reason why they cannot be derived.
-    pub(crate) fn result(&self, found_rows: bool, known: &Known) -> Result<(u64, InsertId), &'static str> {
-        if let Some(why) = self.why_not {
+    pub(crate) fn result(&self, found_rows: bool, known: &TableInfo) -> Result<(u64, InsertId), &'static str> {
+        if let Some(why) = self.unknown_reason {
             return Err(why);
         }
         let shape = Shape::of(&self.text)?;
         let table = self.target(shape.table)?;
         let is_all = !found_rows
-            || table.is_all_that_matches(&shape, || known.keys.iter().any(|key| meets_one_row(&self.text, key)));
+            || table.logs_all_matches(&shape, || known.keys.iter().any(|key| matches_one_row(&self.text, key)));
         if !is_all {
             return Err(FOUND_ROWS);
         }
@@ -158,12 +158,12 @@ impl Tally {
             }
         };
         // A `RETURNING` result can be rebuilt only if it is the generated id of a single row.
-        let is_numbered = |column: &[u8]| {
+        let is_generated_column = |column: &[u8]| {
             let generated = known.generated.as_ref();
             last_insert_id.is_generated && generated.is_some_and(|it| it.name.eq_ignore_ascii_case(column))
         };
         match shape.returns {
-            Some(column) if affected != 1 || !is_numbered(column) => Err(RETURNING),
+            Some(column) if affected != 1 || !is_generated_column(column) => Err(RETURNING),
             _ => Ok((affected, last_insert_id)),
         }
     }
@@ -178,7 +178,7 @@ impl Tally {
 }
 
 /// A mask of the lowest `bits` bits.
-const fn lowest(bits: u32) -> u64 {
+const fn low_bits_mask(bits: u32) -> u64 {
     u64::MAX >> (u64::BITS.saturating_sub(bits))
 }
 
@@ -200,7 +200,7 @@ impl Counts {
     }
 
     /// Whether every matched row is in the binlog. Rows that matched but did not change are not logged.
-    fn is_all_that_matches(&self, shape: &Shape<'_>, meets_one_row: impl FnOnce() -> bool) -> bool {
+    fn logs_all_matches(&self, shape: &Shape<'_>, meets_one_row: impl FnOnce() -> bool) -> bool {
         match shape.verb {
             Verb::Update => meets_one_row(),
             Verb::Upsert => shape.rows == self.writes.checked_add(self.updates),
@@ -235,7 +235,7 @@ impl Counts {
     }
 
     /// The server reports the first id that it generated, or else the last explicit one.
-    fn last_insert_id(&self, shape: &Shape<'_>, generated: &Generated) -> Result<InsertId, &'static str> {
+    fn last_insert_id(&self, shape: &Shape<'_>, generated: &AutoIncrementColumn) -> Result<InsertId, &'static str> {
         let touched = self.writes.saturating_add(self.updates);
         let is_listed = |columns: &Vec<&[u8]>| columns.iter().any(|name| name.eq_ignore_ascii_case(&generated.name));
         let is_unnamed = shape.columns.as_ref().is_some_and(|columns| !is_listed(columns));
@@ -251,7 +251,7 @@ impl Counts {
             .and_then(|row| row.get(generated.column).copied().flatten());
         let number = value.ok_or(GENERATED)?.cast_unsigned();
         Ok(InsertId {
-            number: generated.unsigned.map_or(number, |bits| number & lowest(bits)),
+            number: generated.unsigned.map_or(number, |bits| number & low_bits_mask(bits)),
             // When an upsert updates a row, the reported id is that existing row's.
             is_generated: is_unnamed && (self.updates == 0 || shape.verb == Verb::Replace),
         })

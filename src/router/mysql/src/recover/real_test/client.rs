@@ -6,7 +6,7 @@ use quorate_api::binlog::Key;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 
-use crate::auth::flags::{DEPRECATE_EOF, PHASE};
+use crate::auth::flags::{DEPRECATE_EOF, REQUIRED_FLAGS};
 use crate::auth::login::{Login, login};
 use crate::auth::packet::Packets;
 use crate::auth::secret::Secret;
@@ -47,7 +47,7 @@ pub(super) async fn connect(socket: &Path, found_rows: bool) -> std::io::Result<
     let who = Login {
         user: "root".to_owned(),
         database: None,
-        capabilities: PHASE,
+        capabilities: REQUIRED_FLAGS,
         collation: 45,
         attributes: Vec::new(),
         max_packet: 1 << 24,

@@ -24,13 +24,13 @@ pub(super) struct Node {
 }
 
 /// The server that a resolver queries.
-pub(super) struct At {
+pub(super) struct TestPrimary {
     pub(super) socket: PathBuf,
     pub(super) replicated: u64,
     pub(super) epoch: Epoch,
 }
 
-impl Primary for At {
+impl Primary for TestPrimary {
     type Stream = UnixStream;
 
     async fn open(&self) -> Epoch {
@@ -44,11 +44,11 @@ impl Primary for At {
     /// Even epochs read from the server directly, as with an older agent. The verdicts must be the same.
     async fn binlog(&self) -> io::Result<Binlog<UnixStream>> {
         if self.epoch.0.is_multiple_of(2) {
-            return self.dial().await.map(Binlog::Whole);
+            return self.dial().await.map(Binlog::FromServer);
         }
         let (router, agent) = UnixStream::pair()?;
         TaskTracker::new().spawn(answer(agent, self.dial().await?));
-        Ok(Binlog::Shown(router))
+        Ok(Binlog::FromAgent(router))
     }
 
     fn replicated(&self) -> u64 {
@@ -110,7 +110,7 @@ impl Node {
     }
 
     /// The first value of each row.
-    pub(super) async fn ask(&self, sql: &str) -> Vec<String> {
+    pub(super) async fn query_column(&self, sql: &str) -> Vec<String> {
         let (mut stream, _) = connect(&self.socket(), false).await.unwrap();
         let rows = query(&mut stream, sql)
             .await
@@ -123,7 +123,7 @@ impl Node {
 
     async fn all(&self, statements: &[&str]) {
         for sql in statements {
-            self.ask(sql).await;
+            self.query_column(sql).await;
         }
     }
 }
@@ -170,7 +170,9 @@ impl Lab {
     async fn open(&mut self) {
         self.epoch = self.epoch.next();
         let port = self.primary.port;
-        self.primary.ask("SET GLOBAL rpl_semi_sync_master_enabled = 1").await;
+        self.primary
+            .query_column("SET GLOBAL rpl_semi_sync_master_enabled = 1")
+            .await;
         let demote = if self.epoch == Epoch(1) {
             ""
         } else {
@@ -203,10 +205,13 @@ impl Lab {
     /// Kills the primary; the replica applies what it has and takes over under the next epoch.
     pub(super) async fn fail_over(&mut self) {
         self.primary.server.restart().unwrap();
-        self.replica.ask("STOP SLAVE IO_THREAD").await;
-        let received = self.replica.ask("SELECT @@GLOBAL.gtid_slave_pos").await;
+        self.replica.query_column("STOP SLAVE IO_THREAD").await;
+        let received = self.replica.query_column("SELECT @@GLOBAL.gtid_slave_pos").await;
         let io = self.received().await.unwrap_or_else(|| received[0].clone());
-        let waited = self.replica.ask(&format!("SELECT MASTER_GTID_WAIT('{io}', 30)")).await;
+        let waited = self
+            .replica
+            .query_column(&format!("SELECT MASTER_GTID_WAIT('{io}', 30)"))
+            .await;
         assert_eq!(waited, ["0"], "{io}");
         self.replica.all(&["STOP SLAVE", "RESET SLAVE ALL"]).await;
         self.primary.up().await;
@@ -228,9 +233,9 @@ impl Lab {
     }
 
     /// Waits until the replica has applied everything.
-    pub(super) async fn in_step(&self) {
-        let position = self.primary.ask("SELECT @@GLOBAL.gtid_binlog_pos").await;
+    pub(super) async fn wait_for_replica(&self) {
+        let position = self.primary.query_column("SELECT @@GLOBAL.gtid_binlog_pos").await;
         let sql = format!("SELECT MASTER_GTID_WAIT('{}', 30)", position[0]);
-        assert_eq!(self.replica.ask(&sql).await, ["0"]);
+        assert_eq!(self.replica.query_column(&sql).await, ["0"]);
     }
 }

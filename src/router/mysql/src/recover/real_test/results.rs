@@ -8,16 +8,16 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::client::{Done, Session};
-use super::lab::{At, Lab};
+use super::lab::{Lab, TestPrimary};
 use crate::recover::marker::{Mark, Target, mark_of};
 use crate::recover::primary::Limits;
 use crate::recover::resolve::Resolver;
-use crate::recover::verdict::{Question, Subject, Verdict};
+use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
 
-pub(super) fn resolver(at: At, patience: Duration) -> (Resolver, TaskTracker) {
+pub(super) fn resolver(at: TestPrimary, timeout: Duration) -> (Resolver, TaskTracker) {
     let tasks = TaskTracker::new();
     let limits = Limits {
-        patience,
+        timeout,
         scan_bytes_max: 1 << 30,
     };
     (Resolver::start(at, limits, &tasks, CancellationToken::new()), tasks)
@@ -128,12 +128,12 @@ async fn run_all(lab: &Lab) -> Vec<Case> {
     cases
 }
 
-fn question(case: &Case, epoch: Epoch) -> Question {
-    Question {
+fn question(case: &Case, epoch: Epoch) -> OutcomeQuery {
+    OutcomeQuery {
         key: case.key,
         after: case.after,
         subject: match mark_of(case.sql.trim_start_matches(['?', '!']).as_bytes()) {
-            Mark::Text => Subject::Definition,
+            Mark::Text => Subject::Ddl,
             Mark::Rows | Mark::None => Subject::Statement { found_rows: false },
         },
         target: Target::of(case.sql.trim_start_matches(['?', '!']).as_bytes()),
@@ -142,10 +142,10 @@ fn question(case: &Case, epoch: Epoch) -> Question {
     }
 }
 
-async fn check(at: At, cases: &[Case], epoch: Epoch) {
+async fn check(at: TestPrimary, cases: &[Case], epoch: Epoch) {
     let (resolver, _tasks) = resolver(at, Duration::from_secs(20));
     for case in cases {
-        let verdict = resolver.ask(question(case, epoch)).await;
+        let verdict = resolver.resolve(question(case, epoch)).await;
         let Some(seq) = case.done.seq else {
             assert_eq!(verdict, Verdict::NotCommitted, "{}", case.sql);
             continue;
@@ -171,7 +171,7 @@ async fn check(at: At, cases: &[Case], epoch: Epoch) {
 async fn results_from_the_binlog_are_those_that_the_server_reported() {
     let mut lab = Lab::start().await;
     let cases = run_all(&lab).await;
-    let here = At {
+    let here = TestPrimary {
         socket: lab.primary.socket(),
         replicated: u64::MAX,
         epoch: lab.epoch,
@@ -180,8 +180,8 @@ async fn results_from_the_binlog_are_those_that_the_server_reported() {
     let old = lab.epoch;
     lab.epoch = old.next();
     lab.write_epoch().await;
-    lab.in_step().await;
-    let there = At {
+    lab.wait_for_replica().await;
+    let there = TestPrimary {
         socket: lab.replica.socket(),
         replicated: 0,
         epoch: lab.epoch,

@@ -10,17 +10,17 @@ use rand::Rng as _;
 use tokio::task::JoinSet;
 
 use super::client::Session;
-use super::lab::{At, Lab};
+use super::lab::{Lab, TestPrimary};
 use super::results::resolver;
 use crate::recover::marker::Target;
-use crate::recover::verdict::{Question, Subject, Verdict};
+use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
 
 const SESSIONS: u64 = 8;
 
 /// A session whose reply never came, or came too late to be read.
 struct InFlight {
     row: u64,
-    question: Question,
+    question: OutcomeQuery,
 }
 
 /// Increments one row until the server is lost. Returns the write in flight and the number of acknowledged writes.
@@ -34,7 +34,7 @@ async fn count_up(
     let mut session = Session::open(&socket, false).await;
     let mut acknowledged = 0;
     loop {
-        let question = Question {
+        let question = OutcomeQuery {
             key: session.key,
             after: seen.load(Ordering::SeqCst),
             subject: Subject::Statement { found_rows: false },
@@ -62,7 +62,7 @@ enum Loss {
     /// Killed at a random time.
     Killed,
     /// Killed after its replica disconnected, so that its binlog has an unreplicated tail.
-    Unheard,
+    KilledWithTail,
 }
 
 async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
@@ -82,15 +82,15 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
     }
     let random = |to: u64| Duration::from_micros(rand::rng().random_range(0..to));
     tokio::time::sleep(Duration::from_millis(40) + random(60_000)).await;
-    if matches!(loss, Loss::Unheard) {
-        lab.replica.ask("STOP SLAVE IO_THREAD").await;
+    if matches!(loss, Loss::KilledWithTail) {
+        lab.replica.query_column("STOP SLAVE IO_THREAD").await;
         tokio::time::sleep(random(10_000)).await;
     }
     lost.store(true, Ordering::SeqCst);
     tokio::time::sleep(random(3000)).await;
     lab.fail_over().await;
     let (resolver, _tasks) = resolver(
-        At {
+        TestPrimary {
             socket: lab.primary.socket(),
             replicated: 0,
             epoch: lab.epoch,
@@ -101,10 +101,13 @@ async fn round(lab: &mut Lab, expected: &mut [u64], loss: Loss) -> [u32; 2] {
     for (in_flight, acknowledged) in sessions.join_all().await {
         let row = in_flight.row;
         let index = usize::try_from(row).unwrap();
-        let truth = lab.primary.ask(&format!("SELECT c FROM app.c WHERE id = {row}")).await;
+        let truth = lab
+            .primary
+            .query_column(&format!("SELECT c FROM app.c WHERE id = {row}"))
+            .await;
         let truth: u64 = truth[0].parse().unwrap();
         let before = expected[index] + acknowledged;
-        match resolver.ask(in_flight.question).await {
+        match resolver.resolve(in_flight.question).await {
             Verdict::Committed {
                 affected: 1,
                 last_insert_id: 0,
@@ -132,16 +135,22 @@ async fn rounds(count: u32) -> [u32; 2] {
         "CREATE DATABASE app",
         "CREATE TABLE app.c (id INT PRIMARY KEY, c INT NOT NULL)",
     ] {
-        lab.primary.ask(sql).await;
+        lab.primary.query_column(sql).await;
     }
     let mut expected = vec![0; usize::try_from(SESSIONS).unwrap()];
     for row in 0..SESSIONS {
-        lab.primary.ask(&format!("INSERT INTO app.c VALUES ({row}, 0)")).await;
+        lab.primary
+            .query_column(&format!("INSERT INTO app.c VALUES ({row}, 0)"))
+            .await;
     }
-    lab.in_step().await;
+    lab.wait_for_replica().await;
     let mut total = [0; 2];
     for nth in 0..count {
-        let loss = if nth % 2 == 0 { Loss::Killed } else { Loss::Unheard };
+        let loss = if nth % 2 == 0 {
+            Loss::Killed
+        } else {
+            Loss::KilledWithTail
+        };
         let [committed, not] = round(&mut lab, &mut expected, loss).await;
         total = [total[0] + committed, total[1] + not];
         println!("round {nth} ({loss:?}): {committed} committed, {not} not");

@@ -3,23 +3,23 @@
 use std::time::Duration;
 
 use super::client::Session;
-use super::lab::{At, Lab};
+use super::lab::{Lab, TestPrimary};
 use super::results::resolver;
 use crate::recover::marker::Target;
-use crate::recover::verdict::{Question, Subject, Verdict};
+use crate::recover::verdict::{OutcomeQuery, Subject, Verdict};
 
 const BRIEFLY: Duration = Duration::from_millis(400);
 
-fn here(lab: &Lab, replicated: u64) -> At {
-    At {
+fn here(lab: &Lab, replicated: u64) -> TestPrimary {
+    TestPrimary {
         socket: lab.primary.socket(),
         replicated,
         epoch: lab.epoch,
     }
 }
 
-fn asked(lab: &Lab, session: &Session, after: u64) -> Question {
-    Question {
+fn asked(lab: &Lab, session: &Session, after: u64) -> OutcomeQuery {
+    OutcomeQuery {
         key: session.key,
         after,
         subject: Subject::Statement { found_rows: false },
@@ -57,23 +57,23 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
 
     // While its connection exists, the write may still commit.
     let (patient, _tasks) = resolver(here(&lab, u64::MAX), BRIEFLY);
-    let verdict = patient.ask(asked(&lab, &session, start)).await;
+    let verdict = patient.resolve(asked(&lab, &session, start)).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
 
     // A commit that waits for its replica outlives its client, and is not durable before the replica has it.
-    lab.replica.ask("STOP SLAVE IO_THREAD").await;
+    lab.replica.query_column("STOP SLAVE IO_THREAD").await;
     let question = asked(&lab, &session, start);
     let sent = tokio::time::timeout(BRIEFLY, session.marked("UPDATE app.t SET v = v + 1")).await;
     assert!(sent.is_err(), "it must wait for the replica");
     drop(session);
-    let verdict = patient.ask(question).await;
+    let verdict = patient.resolve(question).await;
     assert!(is_unprovable(&verdict, "still active"), "{verdict:?}");
-    lab.replica.ask("START SLAVE").await;
+    lab.replica.query_column("START SLAVE").await;
     let (late, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = late.ask(question).await;
+    let verdict = late.resolve(question).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
     let (alone, _tasks) = resolver(here(&lab, start), BRIEFLY);
-    let verdict = alone.ask(question).await;
+    let verdict = alone.resolve(question).await;
     assert!(is_unprovable(&verdict, "on no replica yet"), "{verdict:?}");
 
     // Rows without an annotation could belong to any session.
@@ -82,37 +82,37 @@ async fn nothing_is_claimed_that_the_binlog_does_not_prove() {
     other.run("SET SESSION binlog_annotate_row_events = OFF").await.unwrap();
     let bare = other.run("UPDATE app.t SET v = v + 1").await.unwrap().seq.unwrap();
     let question = asked(&lab, &Session::open(&lab.primary.socket(), false).await, before);
-    let verdict = late.ask(question).await;
+    let verdict = late.resolve(question).await;
     assert!(is_unprovable(&verdict, "does not carry"), "{verdict:?}");
-    let beyond = Question {
+    let beyond = OutcomeQuery {
         after: bare,
         ..question
     };
-    assert_eq!(late.ask(beyond).await, Verdict::NotCommitted);
+    assert_eq!(late.resolve(beyond).await, Verdict::NotCommitted);
 
     // A position beyond the binlog's end is unprovable until the next epoch has begun.
-    let next = Question {
+    let next = OutcomeQuery {
         epoch: lab.epoch,
         after: bare + 5,
         ..question
     };
-    let verdict = resolver(here(&lab, 0), BRIEFLY).0.ask(next).await;
+    let verdict = resolver(here(&lab, 0), BRIEFLY).0.resolve(next).await;
     assert!(is_unprovable(&verdict, "before the next epoch"), "{verdict:?}");
     lab.epoch = lab.epoch.next();
     lab.write_epoch().await;
     assert_eq!(
-        resolver(here(&lab, 0), BRIEFLY).0.ask(next).await,
+        resolver(here(&lab, 0), BRIEFLY).0.resolve(next).await,
         Verdict::NotCommitted
     );
 
     // A purged binlog proves nothing.
-    lab.primary.ask("FLUSH BINARY LOGS").await;
+    lab.primary.query_column("FLUSH BINARY LOGS").await;
     other.run("UPDATE app.t SET v = v + 1").await.unwrap();
-    lab.primary.ask("FLUSH BINARY LOGS").await;
-    let log = lab.primary.ask("SHOW BINARY LOGS").await.pop().unwrap();
-    lab.in_step().await;
-    lab.primary.ask(&format!("PURGE BINARY LOGS TO '{log}'")).await;
-    let verdict = late.ask(question).await;
+    lab.primary.query_column("FLUSH BINARY LOGS").await;
+    let log = lab.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
+    lab.wait_for_replica().await;
+    lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
+    let verdict = late.resolve(question).await;
     assert!(is_unprovable(&verdict, "purged"), "{verdict:?}");
 }
 
@@ -126,16 +126,16 @@ async fn what_somebody_once_wrote_in_another_domain_need_not_be_there() {
     session.run("SET SESSION gtid_domain_id = 7").await.unwrap();
     session.run("INSERT INTO app.t VALUES (1)").await.unwrap();
     session.run("SET SESSION gtid_domain_id = 0").await.unwrap();
-    lab.primary.ask("FLUSH BINARY LOGS").await;
-    let log = lab.primary.ask("SHOW BINARY LOGS").await.pop().unwrap();
-    lab.in_step().await;
-    lab.primary.ask(&format!("PURGE BINARY LOGS TO '{log}'")).await;
+    lab.primary.query_column("FLUSH BINARY LOGS").await;
+    let log = lab.primary.query_column("SHOW BINARY LOGS").await.pop().unwrap();
+    lab.wait_for_replica().await;
+    lab.primary.query_column(&format!("PURGE BINARY LOGS TO '{log}'")).await;
     let start = session.run("INSERT INTO app.t VALUES (2)").await.unwrap().seq.unwrap();
     session.marked("INSERT INTO app.t VALUES (3)").await.unwrap();
     let question = asked(&lab, &session, start);
     drop(session);
     let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.ask(question).await;
+    let verdict = resolver.resolve(question).await;
     assert!(matches!(verdict, Verdict::Committed { affected: 1, .. }), "{verdict:?}");
 }
 
@@ -160,7 +160,7 @@ async fn a_transaction_is_found_by_any_of_its_statements() {
     session.run("BEGIN").await.unwrap();
     session.marked("UPDATE app.t SET v = 3").await.unwrap();
     session.run("ROLLBACK").await.unwrap();
-    let question = Question {
+    let question = OutcomeQuery {
         subject: Subject::Transaction,
         ..asked(&lab, &session, start)
     };
@@ -172,9 +172,9 @@ async fn a_transaction_is_found_by_any_of_its_statements() {
         is_generated: false,
         seq,
     };
-    let later = Question { after: seq, ..question };
-    assert_eq!(resolver.ask(question).await, expected);
-    assert_eq!(resolver.ask(later).await, Verdict::NotCommitted);
+    let later = OutcomeQuery { after: seq, ..question };
+    assert_eq!(resolver.resolve(question).await, expected);
+    assert_eq!(resolver.resolve(later).await, Verdict::NotCommitted);
 }
 
 /// The server runs an UPDATE with an array of parameters as one transaction per row.
@@ -193,7 +193,7 @@ async fn several_transactions_of_one_statement_are_not_taken_for_all_of_it() {
     let question = asked(&lab, &session, start);
     drop(session);
     let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.ask(question).await;
+    let verdict = resolver.resolve(question).await;
     assert!(is_unprovable(&verdict, "row by row"), "{verdict:?}");
 }
 
@@ -214,6 +214,6 @@ async fn sequence_numbers_of_another_cluster_prove_nothing() {
     session.marked("UPDATE app.t SET v = v + 1").await.unwrap();
     drop(session);
     let (resolver, _tasks) = resolver(here(&lab, u64::MAX), Duration::from_secs(20));
-    let verdict = resolver.ask(question).await;
+    let verdict = resolver.resolve(question).await;
     assert!(is_unprovable(&verdict, "another cluster's binlog"), "{verdict:?}");
 }

@@ -1,6 +1,6 @@
 //! Variables whose value changes by itself, and assignments that the server does not report.
 
-use super::{OF_A_TRANSACTION, Target, effects};
+use super::{TRANSACTION_VARIABLES, Target, effects};
 use crate::sql::lex::{Dialect, Kind, Lexer};
 use crate::sql::word::{is, is_any};
 
@@ -22,8 +22,8 @@ pub(crate) enum Value {
 /// The state of the session's clock after `SET timestamp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clock {
-    Runs,
-    Stands,
+    Running,
+    Fixed,
     /// The text does not determine it.
     Unclear,
 }
@@ -52,14 +52,14 @@ pub(crate) fn clock(text: &[u8], dialect: Dialect) -> Clock {
         return Clock::Unclear;
     };
     if is(effect.value, "DEFAULT") {
-        return Clock::Runs;
+        return Clock::Running;
     }
     let number = std::str::from_utf8(effect.value)
         .ok()
         .and_then(|value| value.parse::<f64>().ok());
     match number {
-        Some(0.0) => Clock::Runs,
-        Some(_) => Clock::Stands,
+        Some(0.0) => Clock::Running,
+        Some(_) => Clock::Fixed,
         None => Clock::Unclear,
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn unscoped(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[
                 .strip_prefix(b"`")
                 .and_then(|name| name.strip_suffix(b"`"))
                 .unwrap_or(name);
-            if assigned && !name.contains(&b'.') && !is_any(name, &OF_A_TRANSACTION) {
+            if assigned && !name.contains(&b'.') && !is_any(name, &TRANSACTION_VARIABLES) {
                 return Some(name);
             }
         }
@@ -102,9 +102,9 @@ mod tests {
             "SET @@session.timestamp = 0",
             "SET timestamp=5, TIMESTAMP=0.0",
         ] {
-            assert_eq!(of(text), Clock::Runs, "{text}");
+            assert_eq!(of(text), Clock::Running, "{text}");
         }
-        assert_eq!(of("SET timestamp=1000000000.5"), Clock::Stands);
+        assert_eq!(of("SET timestamp=1000000000.5"), Clock::Fixed);
         for text in [
             "SET timestamp=@t",
             "SET timestamp=?",

@@ -25,7 +25,7 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
     if lexer.eat("STATEMENT") {
         return for_statement(lexer, scan);
     }
-    let mut whole = Whole::Nothing;
+    let mut whole = SetKind::Nothing;
     let mut reads = false;
     for effect in effects(lexer.text(), lexer.dialect()) {
         reads |= Lexer::new(effect.value, lexer.dialect()).any(|token| token.kind == Kind::UserVar);
@@ -35,23 +35,23 @@ pub(in crate::sql) fn classify<'a>(lexer: &mut Lexer<'a>, scan: &mut Scan<'a>) -
             Target::User(_) | Target::CausalReads | Target::Token => scan.facts.add(Facts::SETS_USER_VARIABLES),
             _ => {}
         }
-        whole = whole.max(Whole::of(&effect.target));
+        whole = whole.max(SetKind::of(&effect.target));
     }
     if !reads {
         scan.facts.remove(Facts::READS_USER_VARIABLES);
     }
     match whole {
-        Whole::Nothing | Whole::Unknown => UNKNOWN,
-        Whole::Session => (Class::Session, "sets session state"),
-        Whole::NextTransaction => (Class::SetNextTransaction, "for the next transaction alone"),
-        Whole::Global => (Class::SetGlobal, "sets a global variable: on the primary alone"),
-        Whole::Account => (Class::SetPassword, "changes an account"),
+        SetKind::Nothing | SetKind::Unknown => UNKNOWN,
+        SetKind::Session => (Class::Session, "sets session state"),
+        SetKind::NextTransaction => (Class::SetNextTransaction, "for the next transaction alone"),
+        SetKind::Global => (Class::SetGlobal, "sets a global variable: on the primary alone"),
+        SetKind::Account => (Class::SetPassword, "changes an account"),
     }
 }
 
 /// The kind of a whole `SET`: the maximum over its parts.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Whole {
+enum SetKind {
     #[default]
     Nothing,
     Session,
@@ -61,7 +61,7 @@ enum Whole {
     Unknown,
 }
 
-impl Whole {
+impl SetKind {
     const fn of(target: &Target<'_>) -> Self {
         match target {
             Target::Variable(_)

@@ -3,7 +3,7 @@
 use allocation_counter::measure;
 
 use super::super::checksum::Checksum;
-use super::super::command::{Head, ReplyShape, Upstream};
+use super::super::command::{Head, InputScanner, ReplyShape};
 use super::super::forward::Forward;
 use super::super::ok::Status;
 use super::cases_test::{NEW, OLD};
@@ -58,7 +58,7 @@ fn replies_cost_no_allocation_however_many_packets_they_have() {
     let mut forward = Forward::new();
     let mut lent = Some(Box::new(Checksum::new()));
     let counted = measure(|| {
-        let mut make = || Reply::swallowed(ReplyShape::ResultSets, false).checked(lent.take().unwrap());
+        let mut make = || Reply::internal(ReplyShape::ResultSets, false).with_checksum(lent.take().unwrap());
         let (outcome, checksum) = run(&mut bytes, &mut scratch, &mut forward, &mut make).finish();
         assert_eq!(outcome.rows, 10_000);
         drop(outcome);
@@ -73,7 +73,7 @@ fn commands_cost_no_allocation() {
     let counted = measure(|| {
         for _ in 0..1000 {
             assert!(Head::parse(&command).unwrap().is_only());
-            assert!(Upstream::command().advance(&mut command).end);
+            assert!(InputScanner::command().advance(&mut command).end);
         }
     });
     assert_eq!(counted.count_total, 0);
@@ -96,7 +96,7 @@ fn figures() {
                 forward.clear();
                 let mut reply = Reply::new(ReplyShape::ResultSets, dialect, Status(2));
                 if checked {
-                    reply = reply.checked(lent.take().unwrap());
+                    reply = reply.with_checksum(lent.take().unwrap());
                 }
                 assert_eq!(
                     reply.advance(&mut chunk, &mut forward).unwrap().progress,

@@ -2,26 +2,26 @@
 
 use super::super::ok::{EOF, ERR, EofPacket, Status};
 use super::super::packet::{HEADER_BYTES, Malformed, PACKET_MAX, header_bytes, narrow, shift_sequence};
-use super::run::Run;
-use super::{Notices, Reply, State};
+use super::run::ChunkCursor;
+use super::{FirstValueCapture, Reply, State};
 
 /// Whether column definitions are being collected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Gathering {
+pub(super) enum DefinitionCapture {
     Off,
     On,
     /// Collecting, and the current packet is a column definition.
-    Within,
+    InDefinition,
 }
 
 impl Reply {
     /// The fast path: forwards up to `max` ordinary packets, of which only the last may be incomplete. Returns their
     /// number.
-    fn plain(&mut self, run: &mut Run<'_>, max: u64) -> u64 {
+    fn forward_plain_packets(&mut self, run: &mut ChunkCursor<'_>, max: u64) -> u64 {
         let Some(mut expected) = self.sequence else { return 0 };
-        self.defined();
+        self.end_definition();
         let (mut at, mut end, mut count) = (run.at, run.at, 0_u64);
-        let defines = self.gathering != Gathering::Off && matches!(self.state, State::Columns { .. });
+        let defines = self.gathering != DefinitionCapture::Off && matches!(self.state, State::Columns { .. });
         while count < max {
             let Some(&[a, b, c, sequence, first]) = run.chunk.get(at..).and_then(<[u8]>::first_chunk) else {
                 break;
@@ -39,7 +39,7 @@ impl Reply {
                 checksum.write(bytes);
             }
             if defines {
-                self.define(length);
+                self.begin_definition(length);
                 self.outcome.definitions.extend_from_slice(bytes);
             }
             expected = expected.wrapping_add(1);
@@ -51,8 +51,8 @@ impl Reply {
         count
     }
 
-    pub(super) fn columns(&mut self, run: &mut Run<'_>, left: u32) -> Result<bool, Malformed> {
-        let passed = self.plain(run, u64::from(left));
+    pub(super) fn columns(&mut self, run: &mut ChunkCursor<'_>, left: u32) -> Result<bool, Malformed> {
+        let passed = self.forward_plain_packets(run, u64::from(left));
         let left = left.saturating_sub(u32::try_from(passed).unwrap_or(left));
         self.state = if left > 0 {
             State::Columns { left }
@@ -69,7 +69,7 @@ impl Reply {
             return self.error(run, length, sequence);
         }
         self.begin(run, length, sequence);
-        self.define(length);
+        self.begin_definition(length);
         let left = left.saturating_sub(1);
         self.state = if left > 0 {
             State::Columns { left }
@@ -87,11 +87,11 @@ impl Reply {
         }
     }
 
-    pub(super) fn rows(&mut self, run: &mut Run<'_>) -> Result<bool, Malformed> {
-        if self.notices != Notices::Nothing && self.outcome.rows == 0 && !self.first_value(run)? {
+    pub(super) fn rows(&mut self, run: &mut ChunkCursor<'_>) -> Result<bool, Malformed> {
+        if self.first_value_capture != FirstValueCapture::Nothing && self.outcome.rows == 0 && !self.first_value(run)? {
             return Ok(false);
         }
-        let passed = self.plain(run, u64::MAX);
+        let passed = self.forward_plain_packets(run, u64::MAX);
         self.outcome.rows = self.outcome.rows.saturating_add(passed);
         if passed > 0 {
             return Ok(true);
@@ -112,7 +112,12 @@ impl Reply {
 
     /// Inserts the EOF that a client without DEPRECATE_EOF expects before the first row. With a cursor there are no
     /// rows, and the current packet becomes the only EOF.
-    pub(super) fn before_rows(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    pub(super) fn before_rows(
+        &mut self,
+        run: &mut ChunkCursor<'_>,
+        length: u32,
+        sequence: u8,
+    ) -> Result<bool, Malformed> {
         let Some(first) = run.first() else { return Ok(false) };
         if first == ERR && self.opens_cursor {
             return self.error(run, length, sequence);
@@ -132,7 +137,7 @@ impl Reply {
     }
 
     /// Inserts an EOF packet if the client expects one.
-    pub(super) fn make_eof(&mut self, run: &mut Run<'_>) {
+    pub(super) fn make_eof(&mut self, run: &mut ChunkCursor<'_>) {
         if self.dialect.deprecate_eof {
             return;
         }
@@ -142,16 +147,16 @@ impl Reply {
     }
 
     /// Stops treating the current packet as a column definition.
-    pub(super) fn defined(&mut self) {
-        if self.gathering == Gathering::Within {
-            self.gathering = Gathering::On;
+    pub(super) fn end_definition(&mut self) {
+        if self.gathering == DefinitionCapture::InDefinition {
+            self.gathering = DefinitionCapture::On;
         }
     }
 
     /// Marks the packet that is starting as a column definition.
-    pub(super) fn define(&mut self, length: u32) {
-        if self.gathering != Gathering::Off {
-            self.gathering = Gathering::Within;
+    pub(super) fn begin_definition(&mut self, length: u32) {
+        if self.gathering != DefinitionCapture::Off {
+            self.gathering = DefinitionCapture::InDefinition;
             self.outcome.definitions.extend_from_slice(&header_bytes(length, 0));
         }
     }

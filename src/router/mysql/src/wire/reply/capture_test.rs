@@ -192,7 +192,7 @@ fn checksums_depend_on_neither_dialect_nor_cuts_nor_tracking() {
     let mut digests = BTreeMap::new();
     for (name, size) in [("old", 5), ("eof-track", usize::MAX), ("eof", 2)] {
         for capture in &captures["server"] {
-            let reply = reply(capture, dialect(name), 1).checked(Box::new(Checksum::new()));
+            let reply = reply(capture, dialect(name), 1).with_checksum(Box::new(Checksum::new()));
             let digest = drive(reply, &capture.bytes, &[size]).unwrap().2.unwrap();
             assert_eq!(
                 *digests.entry(capture.name).or_insert(digest),
@@ -210,7 +210,7 @@ fn checksums_depend_on_neither_dialect_nor_cuts_nor_tracking() {
         if capture.bytes.len() < 60 || capture.name.starts_with("fetch without") || capture.name == "show warnings" {
             continue;
         }
-        let reply = reply(capture, dialect("eof"), 1).checked(Box::new(Checksum::new()));
+        let reply = reply(capture, dialect("eof"), 1).with_checksum(Box::new(Checksum::new()));
         assert_eq!(
             drive(reply, &capture.bytes, &[9]).unwrap().2.unwrap(),
             digests[capture.name],

@@ -2,7 +2,7 @@
 
 use super::super::capabilities::{Dialect, Track};
 use super::super::checksum::Checksum;
-use super::super::command::{ReplyShape, Upstream};
+use super::super::command::{InputScanner, ReplyShape};
 use super::super::forward::Forward;
 use super::super::ok::Status;
 use super::super::packet::Malformed;
@@ -50,7 +50,7 @@ fn a_swallowed_reply_forwards_nothing_and_shows_its_first_value() {
     ] {
         let bytes = packets(1, &[b"\x01", COLUMN, row, b"\x019", END]);
         for size in [1, 3, usize::MAX] {
-            let reply = Reply::swallowed(ReplyShape::ResultSets, false);
+            let reply = Reply::internal(ReplyShape::ResultSets, false);
             let (client, outcome, _) = drive(reply, &bytes, &[size]).unwrap();
             assert!(client.is_empty());
             let first = outcome.first.unwrap();
@@ -59,13 +59,13 @@ fn a_swallowed_reply_forwards_nothing_and_shows_its_first_value() {
         }
     }
     let empty = drive(
-        Reply::swallowed(ReplyShape::ResultSets, false),
+        Reply::internal(ReplyShape::ResultSets, false),
         &packets(1, &[b"\x01", COLUMN, END]),
         &[2],
     );
     assert_eq!(empty.unwrap().1.first, None);
     let error = packets(1, &[b"\xff\x1e\x04#42S22Unknown column"]);
-    let (_, outcome, _) = drive(Reply::swallowed(ReplyShape::Simple, false), &error, &[4]).unwrap();
+    let (_, outcome, _) = drive(Reply::internal(ReplyShape::Simple, false), &error, &[4]).unwrap();
     assert_eq!(outcome.message.as_deref(), Some("Unknown column"));
     assert_eq!(
         outcome.end,
@@ -102,7 +102,8 @@ fn packets_of_16_mib_flow_through() {
         for dialect in [NEW, OLD] {
             let expected = client_bytes(&parts, dialect, 1, 2, 0);
             for size in [(1 << 20) - 3, usize::MAX / 2] {
-                let reply = Reply::new(ReplyShape::ResultSets, dialect, Status(2)).checked(Box::new(Checksum::new()));
+                let reply =
+                    Reply::new(ReplyShape::ResultSets, dialect, Status(2)).with_checksum(Box::new(Checksum::new()));
                 let (client, outcome, _) = drive(reply, &server, &[size]).unwrap();
                 assert!(client == expected, "{length} by {size}");
                 assert_eq!((outcome.rows, outcome.bytes), (2, server.len() as u64));
@@ -165,7 +166,7 @@ fn a_file_is_asked_for_and_counted_past() {
     // The client counts one EOF more than the server, so its packets are counted back.
     assert_eq!(reply.next_sequence(), 6);
     let mut upload = packets(6, &[b"rows", b""]);
-    assert!(Upstream::file(reply.upload_shift()).advance(&mut upload).end);
+    assert!(InputScanner::file(reply.upload_shift()).advance(&mut upload).end);
     assert_eq!((upload[3], upload[11]), (5, 6));
     let waiting = reply
         .advance(&mut chunk[advance.consumed..], &mut Forward::new())
@@ -273,7 +274,7 @@ fn columns_that_a_server_leaves_out_are_told_to_who_lacks_them() {
                     ..dialect
                 };
                 let reply = Reply::new(ReplyShape::ResultSets, dialect, Status::default());
-                let reply = reply.gathering(true).owing(owed.clone().into());
+                let reply = reply.gathering(true).with_unsent_definitions(owed.clone().into());
                 let (client, outcome, _) = drive(reply, server, &[size]).unwrap();
                 assert_eq!(&client, expected);
                 assert_eq!(outcome.definitions, definitions);

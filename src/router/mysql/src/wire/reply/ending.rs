@@ -4,7 +4,7 @@ use super::super::capabilities::Track;
 use super::super::ok::{EOF, EofPacket, ErrPacket, OkPacket, Status};
 use super::super::packet::{Malformed, put_lenenc, put_string};
 use super::super::track::Entry;
-use super::run::Run;
+use super::run::ChunkCursor;
 use super::{Change, End, Reply, State};
 
 /// Separators that are hashed, with the row count, before an OK's or ERR's fields. With length-prefixed fields, this
@@ -14,14 +14,14 @@ const ERR_MARK: u64 = 0xffff_ffff_0000_00ff;
 
 impl Reply {
     /// Handles an OK packet, at the start of a result or in place of an EOF.
-    pub(super) fn ok(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    pub(super) fn ok(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(payload) = Self::whole(run, length)? else {
             return Ok(false);
         };
         let ok = OkPacket::parse(payload, true)?;
         let as_eof = payload.first() == Some(&EOF) && !self.dialect.deprecate_eof;
-        self.note(&ok)?;
-        let more = self.many && ok.status.any(Status::MORE_RESULTS);
+        self.record_ok(&ok)?;
+        let more = self.allows_result_sets && ok.status.any(Status::MORE_RESULTS);
         if as_eof {
             let eof = EofPacket {
                 warnings: ok.warnings,
@@ -34,8 +34,8 @@ impl Reply {
             self.taken(sequence);
         } else if self.must_rewrite(&ok) {
             let (track, carried) = (self.dialect.track, std::mem::take(&mut self.outcome.carried));
-            let sequence_there = sequence.wrapping_add(self.shift);
-            run.replace(length, sequence_there, |payload, out| {
+            let client_sequence = sequence.wrapping_add(self.shift);
+            run.replace(length, client_sequence, |payload, out| {
                 rewrite(payload, track, &carried, out);
             });
             self.taken(sequence);
@@ -47,7 +47,7 @@ impl Reply {
     }
 
     /// Handles an ERR packet, which ends the reply at any point.
-    pub(super) fn error(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    pub(super) fn error(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(payload) = Self::whole(run, length)? else {
             return Ok(false);
         };
@@ -56,7 +56,7 @@ impl Reply {
             code: error.code,
             sqlstate: error.sqlstate,
         };
-        if self.swallow {
+        if self.is_internal {
             self.outcome.message = Some(String::from_utf8_lossy(error.message).into());
         }
         if let Some(checksum) = &mut self.checksum {
@@ -73,7 +73,7 @@ impl Reply {
     }
 
     /// The status flags of the current OK packet, if it is complete.
-    pub(super) fn peek_status(run: &Run<'_>, length: u32) -> Result<Option<Status>, Malformed> {
+    pub(super) fn peek_status(run: &ChunkCursor<'_>, length: u32) -> Result<Option<Status>, Malformed> {
         Ok(match Self::whole(run, length)? {
             Some(payload) => Some(OkPacket::parse(payload, true)?.status),
             None => None,
@@ -89,7 +89,7 @@ impl Reply {
     }
 
     /// Forwards a complete packet unchanged. It is already in the checksum.
-    fn pass_whole(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) {
+    fn pass_whole(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
         run.pass_header(self.shift);
         run.at = run.at.saturating_add(length as usize);
         self.taken(sequence);
@@ -113,7 +113,7 @@ impl Reply {
         }
     }
 
-    fn note(&mut self, ok: &OkPacket<'_>) -> Result<(), Malformed> {
+    fn record_ok(&mut self, ok: &OkPacket<'_>) -> Result<(), Malformed> {
         self.status = ok.status;
         let outcome = &mut self.outcome;
         outcome.status = Some(ok.status);
@@ -151,7 +151,7 @@ impl Reply {
 }
 
 /// The entries of an OK that a client with default tracking receives.
-fn seen<'a>(ok: &OkPacket<'a>) -> impl Iterator<Item = Entry<'a>> {
+fn default_entries<'a>(ok: &OkPacket<'a>) -> impl Iterator<Item = Entry<'a>> {
     ok.entries().flatten().filter(Entry::is_default)
 }
 
@@ -159,7 +159,7 @@ fn seen<'a>(ok: &OkPacket<'a>) -> impl Iterator<Item = Entry<'a>> {
 fn put_tracked(ok: &OkPacket<'_>, track: Track, out: &mut Vec<u8>) {
     match track {
         Track::Nothing => {}
-        Track::Default => seen(ok).for_each(|entry| entry.put_default(out)),
+        Track::Default => default_entries(ok).for_each(|entry| entry.put_default(out)),
         Track::Everything => out.extend_from_slice(ok.tracked),
     }
 }
@@ -170,7 +170,7 @@ fn rewrite(payload: &[u8], track: Track, carried: &[u8], out: &mut Vec<u8>) {
     let Ok(ok) = OkPacket::parse(payload, true) else { return };
     let own = match track {
         Track::Nothing => 0,
-        Track::Default => seen(&ok).fold(0_u64, |sum, entry| sum.saturating_add(entry.default_bytes())),
+        Track::Default => default_entries(&ok).fold(0_u64, |sum, entry| sum.saturating_add(entry.default_bytes())),
         Track::Everything => ok.tracked.len() as u64,
     };
     let tracked = own.saturating_add(carried.len() as u64);

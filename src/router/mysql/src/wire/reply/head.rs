@@ -2,8 +2,8 @@
 
 use super::super::ok::{EOF, ERR, INFILE, OK};
 use super::super::packet::{Fields, HEADER_BYTES, Malformed, PACKET_MAX, header};
-use super::run::Run;
-use super::{First, Notices, Prepared, Reply, State};
+use super::run::ChunkCursor;
+use super::{FirstValue, FirstValueCapture, Prepared, Reply, State};
 
 /// Nine bytes of column count, plus the flag for whether definitions follow.
 const COUNT_BYTES_MAX: u32 = 10;
@@ -12,13 +12,13 @@ const PREPARE_OK_BYTES: u32 = 12;
 const FIRST_ROW_BYTES_MAX: u32 = 1024;
 
 impl Reply {
-    pub(super) fn head(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    pub(super) fn head(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         let Some(first) = run.first() else { return Ok(false) };
         match first {
             OK | EOF => self.ok(run, length, sequence),
             ERR => self.error(run, length, sequence),
-            _ if !self.many => Err(Malformed("a result set answers a command that has none")),
-            INFILE if self.swallow => Err(Malformed("a file is asked for by a command of the router's own")),
+            _ if !self.allows_result_sets => Err(Malformed("a result set answers a command that has none")),
+            INFILE if self.is_internal => Err(Malformed("a file is asked for by a command of the router's own")),
             INFILE => {
                 self.begin(run, length, sequence);
                 self.state = State::File;
@@ -28,7 +28,7 @@ impl Reply {
         }
     }
 
-    fn column_count(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    fn column_count(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
         if length > COUNT_BYTES_MAX {
             return Err(Malformed("a column count is too long"));
         }
@@ -44,9 +44,9 @@ impl Reply {
         if !fields.is_empty() {
             return Err(Malformed("a column count has trailing bytes"));
         }
-        let owed = std::mem::take(&mut self.owed);
-        if !follow && !owed.is_empty() {
-            self.tell_columns(run, length, sequence, &owed);
+        let unsent_definitions = std::mem::take(&mut self.unsent_definitions);
+        if !follow && !unsent_definitions.is_empty() {
+            self.insert_definitions(run, length, sequence, &unsent_definitions);
             return Ok(true);
         }
         self.begin(run, length, sequence);
@@ -60,7 +60,7 @@ impl Reply {
 
     /// Inserts column definitions that the server omitted but the client lacks. The checksum covers only the server's
     /// bytes.
-    fn tell_columns(&mut self, run: &mut Run<'_>, length: u32, sequence: u8, definitions: &[u8]) {
+    fn insert_definitions(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8, definitions: &[u8]) {
         if let (Some(checksum), Some(payload)) = (&mut self.checksum, run.payload(length)) {
             checksum.write(payload);
         }
@@ -81,7 +81,12 @@ impl Reply {
         self.state = self.after_columns();
     }
 
-    pub(super) fn prepare_head(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) -> Result<bool, Malformed> {
+    pub(super) fn prepare_head(
+        &mut self,
+        run: &mut ChunkCursor<'_>,
+        length: u32,
+        sequence: u8,
+    ) -> Result<bool, Malformed> {
         match run.first() {
             None => return Ok(false),
             Some(ERR) => return self.error(run, length, sequence),
@@ -117,7 +122,7 @@ impl Reply {
     }
 
     /// Keeps the first value of the first row. False if the row is not whole yet.
-    pub(super) fn first_value(&mut self, run: &Run<'_>) -> Result<bool, Malformed> {
+    pub(super) fn first_value(&mut self, run: &ChunkCursor<'_>) -> Result<bool, Malformed> {
         let (Some((length, _)), Some(first)) = (run.header(), run.first()) else {
             return Ok(false);
         };
@@ -127,18 +132,18 @@ impl Reply {
         let Some(row) = run.payload(length) else {
             return Ok(false);
         };
-        self.outcome.first = if self.notices == Notices::Binary {
+        self.outcome.first = if self.first_value_capture == FirstValueCapture::Binary {
             binary_value(row)
         } else if first == INFILE {
-            Some(First::new(None))
+            Some(FirstValue::new(None))
         } else {
-            Some(First::new(Some(Fields(row).string()?)))
+            Some(FirstValue::new(Some(Fields(row).string()?)))
         };
         Ok(true)
     }
 
     /// The current packet's payload, if it is complete; an error if it is too long to buffer.
-    pub(super) fn whole<'a>(run: &'a Run<'_>, length: u32) -> Result<Option<&'a [u8]>, Malformed> {
+    pub(super) fn whole<'a>(run: &'a ChunkCursor<'_>, length: u32) -> Result<Option<&'a [u8]>, Malformed> {
         if length == PACKET_MAX || length as usize > super::HELD_MAX.saturating_sub(HEADER_BYTES) {
             return Err(Malformed("the packet that ends a result is too long"));
         }
@@ -147,17 +152,17 @@ impl Reply {
 }
 
 /// The integer in a single-column binary row; `None` for any other row.
-fn binary_value(row: &[u8]) -> Option<First> {
+fn binary_value(row: &[u8]) -> Option<FirstValue> {
     const NULL: u8 = 1 << 2;
     let (&[0, nulls], value) = row.split_first_chunk()? else {
         return None;
     };
     if nulls == NULL {
-        return Some(First::new(None));
+        return Some(FirstValue::new(None));
     }
     let number = match *value {
         [a, b, c, d] => i64::from(i32::from_le_bytes([a, b, c, d])),
         _ => i64::from_le_bytes(value.try_into().ok()?),
     };
-    Some(First::new(Some(number.to_string().as_bytes())))
+    Some(FirstValue::new(Some(number.to_string().as_bytes())))
 }

@@ -32,8 +32,8 @@ mod model_test;
 #[cfg(test)]
 mod reference_test;
 
-use self::body::Gathering;
-use self::run::Run;
+use self::body::DefinitionCapture;
+use self::run::ChunkCursor;
 use super::capabilities::{Dialect, Track};
 use super::checksum::Checksum;
 use super::command::ReplyShape;
@@ -42,7 +42,7 @@ use super::ok::{ERR, Status};
 use super::packet::{Malformed, PACKET_MAX, narrow};
 use super::track::Gtid;
 
-pub(crate) use self::outcome::{Change, End, First, Outcome, Prepared};
+pub(crate) use self::outcome::{Change, End, FirstValue, Outcome, Prepared};
 
 /// The longest packet that is buffered completely, header included. An OK that tracks every system variable is a tenth
 /// of this. A longer one is a protocol error.
@@ -98,7 +98,7 @@ enum State {
 
 /// Whether to capture the first value of the first row, and in which row format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Notices {
+enum FirstValueCapture {
     Nothing,
     /// Text protocol rows.
     Text,
@@ -110,9 +110,9 @@ enum Notices {
 #[derive(Debug)]
 pub(crate) struct Reply {
     dialect: Dialect,
-    swallow: bool,
-    notices: Notices,
-    many: bool,
+    is_internal: bool,
+    first_value_capture: FirstValueCapture,
+    allows_result_sets: bool,
     /// Whether the client has requested a cursor.
     opens_cursor: bool,
     state: State,
@@ -129,9 +129,9 @@ pub(crate) struct Reply {
     own_id: u32,
     outcome: Outcome,
     checksum: Option<Box<Checksum>>,
-    gathering: Gathering,
+    gathering: DefinitionCapture,
     /// Column definitions to insert if the server omits them.
-    owed: Box<[u8]>,
+    unsent_definitions: Box<[u8]>,
 }
 
 impl Reply {
@@ -148,9 +148,9 @@ impl Reply {
         };
         Self {
             dialect,
-            swallow: false,
-            notices: Notices::Nothing,
-            many: shape == ReplyShape::ResultSets,
+            is_internal: false,
+            first_value_capture: FirstValueCapture::Nothing,
+            allows_result_sets: shape == ReplyShape::ResultSets,
             opens_cursor: false,
             state,
             left: 0,
@@ -161,8 +161,8 @@ impl Reply {
             own_id: 0,
             outcome: Outcome::default(),
             checksum: None,
-            gathering: Gathering::Off,
-            owed: Box::default(),
+            gathering: DefinitionCapture::Off,
+            unsent_definitions: Box::default(),
         }
     }
 
@@ -176,7 +176,7 @@ impl Reply {
 
     /// A parser for the reply to an internal command, which forwards nothing. `cache_metadata` is the connection's
     /// negotiated capability.
-    pub(crate) fn swallowed(shape: ReplyShape, cache_metadata: bool) -> Self {
+    pub(crate) fn internal(shape: ReplyShape, cache_metadata: bool) -> Self {
         let track = Track::Everything;
         let dialect = Dialect {
             deprecate_eof: true,
@@ -185,22 +185,26 @@ impl Reply {
             track,
         };
         Self {
-            swallow: true,
-            notices: Notices::Text,
+            is_internal: true,
+            first_value_capture: FirstValueCapture::Text,
             ..Self::new(shape, dialect, Status::default())
         }
     }
 
     /// Adds the reply to a checksum, which [`Self::finish`] returns.
-    pub(crate) fn checked(mut self, checksum: Box<Checksum>) -> Self {
+    pub(crate) fn with_checksum(mut self, checksum: Box<Checksum>) -> Self {
         self.checksum = Some(checksum);
         self
     }
 
     /// Also captures the first value of the first row. With `binary`, the row is in the binary protocol and the value
     /// must be an integer.
-    pub(crate) const fn noticing(mut self, binary: bool) -> Self {
-        self.notices = if binary { Notices::Binary } else { Notices::Text };
+    pub(crate) const fn capturing_first_value(mut self, binary: bool) -> Self {
+        self.first_value_capture = if binary {
+            FirstValueCapture::Binary
+        } else {
+            FirstValueCapture::Text
+        };
         self
     }
 
@@ -208,7 +212,7 @@ impl Reply {
     /// them.
     pub(crate) const fn gathering(mut self, gathers: bool) -> Self {
         if gathers {
-            self.gathering = Gathering::On;
+            self.gathering = DefinitionCapture::On;
         }
         self
     }
@@ -220,8 +224,8 @@ impl Reply {
     }
 
     /// Inserts these definitions if the server omits them because it has already sent them in an internal reply.
-    pub(crate) fn owing(mut self, definitions: Box<[u8]>) -> Self {
-        self.owed = definitions;
+    pub(crate) fn with_unsent_definitions(mut self, definitions: Box<[u8]>) -> Self {
+        self.unsent_definitions = definitions;
         self
     }
 
@@ -282,7 +286,7 @@ impl Reply {
     /// After an error, neither the parser nor its connection can be used. `forward` then holds a prefix of the correct
     /// output.
     pub(crate) fn advance(&mut self, chunk: &mut [u8], forward: &mut Forward) -> Result<Advance, Malformed> {
-        let mut run = Run::new(chunk, forward, self.swallow);
+        let mut run = ChunkCursor::new(chunk, forward, self.is_internal);
         while self.step(&mut run)? {}
         run.flush();
         self.outcome.bytes = self.outcome.bytes.saturating_add(run.at as u64);
@@ -298,7 +302,7 @@ impl Reply {
     }
 
     /// Processes one packet, or the available part of it. False when nothing more can be done with this chunk.
-    fn step(&mut self, run: &mut Run<'_>) -> Result<bool, Malformed> {
+    fn step(&mut self, run: &mut ChunkCursor<'_>) -> Result<bool, Malformed> {
         if self.left > 0 || self.state == State::Stream {
             self.flow(run);
             if self.left > 0 {
@@ -329,7 +333,7 @@ impl Reply {
             State::Definitions { left, then } => {
                 self.begin(run, length, sequence);
                 if then == 0 && self.outcome.prepared.is_some_and(|prepared| prepared.columns > 0) {
-                    self.define(length);
+                    self.begin_definition(length);
                 }
                 self.state = State::Definitions {
                     left: left.saturating_sub(1),
@@ -350,7 +354,7 @@ impl Reply {
     }
 
     /// Handles a packet boundary. False if no further packet is expected.
-    fn between(&mut self, run: &mut Run<'_>) -> bool {
+    fn between(&mut self, run: &mut ChunkCursor<'_>) -> bool {
         match self.state {
             State::Definitions { left: 0, then } => {
                 self.make_eof(run);
@@ -371,19 +375,19 @@ impl Reply {
     }
 
     /// Forwards the available bytes of the current packet.
-    fn flow(&mut self, run: &mut Run<'_>) {
-        let there = run.chunk.len().saturating_sub(run.at);
+    fn flow(&mut self, run: &mut ChunkCursor<'_>) {
+        let available = run.chunk.len().saturating_sub(run.at);
         let flowing = if self.state == State::Stream {
-            there
+            available
         } else {
-            there.min(self.left as usize)
+            available.min(self.left as usize)
         };
         let end = run.at.saturating_add(flowing);
         let bytes = run.chunk.get(run.at..end).unwrap_or_default();
         if let Some(checksum) = &mut self.checksum {
             checksum.write(bytes);
         }
-        if self.gathering == Gathering::Within {
+        if self.gathering == DefinitionCapture::InDefinition {
             self.outcome.definitions.extend_from_slice(bytes);
         }
         self.left = self.left.saturating_sub(narrow(flowing));
@@ -391,11 +395,11 @@ impl Reply {
     }
 
     /// Reads the header of a packet that is streamed.
-    fn begin(&mut self, run: &mut Run<'_>, length: u32, sequence: u8) {
+    fn begin(&mut self, run: &mut ChunkCursor<'_>, length: u32, sequence: u8) {
         run.pass_header(self.shift);
         self.sequence = Some(sequence.wrapping_add(1));
         self.left = length;
         self.continued = length == PACKET_MAX;
-        self.defined();
+        self.end_definition();
     }
 }

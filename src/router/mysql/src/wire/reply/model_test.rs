@@ -220,7 +220,7 @@ fn reply(shape: ReplyShape, dialect: Dialect) -> Reply {
         ReplyShape::Prepare => Reply::prepare(OWN_ID, dialect, Status(2)),
         shape => Reply::new(shape, dialect, Status(2)),
     };
-    reply.checked(Box::new(Checksum::new()))
+    reply.with_checksum(Box::new(Checksum::new()))
 }
 
 fn same(one: &Outcome, other: &Outcome) -> bool {
@@ -248,7 +248,7 @@ proptest! {
         if dialect.deprecate_eof && !rewritten {
             prop_assert_eq!(&whole, &server);
         }
-        let swallowed = Reply::swallowed(shape, dialect.cache_metadata);
+        let swallowed = Reply::internal(shape, dialect.cache_metadata);
         if !parts.iter().any(|part| matches!(part, Part::Infile(..))) {
             let (nothing, outcome_too, _) = drive(swallowed, &server, &sizes).expect("well-formed");
             prop_assert!(nothing.is_empty());

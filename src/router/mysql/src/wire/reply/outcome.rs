@@ -41,7 +41,7 @@ pub(crate) struct Outcome {
     /// The statement that a prepare created.
     pub(crate) prepared: Option<Prepared>,
     /// The first column of the first row, for internal replies and those that capture it.
-    pub(crate) first: Option<First>,
+    pub(crate) first: Option<FirstValue>,
     /// The error message, for internal replies only.
     pub(crate) message: Option<Box<str>>,
 }
@@ -88,12 +88,12 @@ pub(crate) struct Prepared {
 
 /// A short value stored inline.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct First {
+pub(crate) struct FirstValue {
     length: u8,
     bytes: [u8; Self::BYTES_MAX],
 }
 
-impl First {
+impl FirstValue {
     /// Longer values are truncated.
     pub(crate) const BYTES_MAX: usize = 62;
     const NULL: u8 = u8::MAX;
@@ -134,7 +134,7 @@ impl First {
     }
 }
 
-impl std::fmt::Debug for First {
+impl std::fmt::Debug for FirstValue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.value() {
             Some(value) => write!(f, "{:?}", String::from_utf8_lossy(value)),

@@ -5,22 +5,22 @@ use super::super::packet::{HEADER_BYTES, header, shift_sequence};
 
 /// A chunk, with the offsets up to which it has been read and forwarded.
 #[derive(Debug)]
-pub(super) struct Run<'a> {
+pub(super) struct ChunkCursor<'a> {
     pub(super) chunk: &'a mut [u8],
     pub(super) at: usize,
     passed: usize,
     forward: &'a mut Forward,
-    swallow: bool,
+    is_internal: bool,
 }
 
-impl<'a> Run<'a> {
-    pub(super) fn new(chunk: &'a mut [u8], forward: &'a mut Forward, swallow: bool) -> Self {
+impl<'a> ChunkCursor<'a> {
+    pub(super) fn new(chunk: &'a mut [u8], forward: &'a mut Forward, is_internal: bool) -> Self {
         Self {
             chunk,
             at: 0,
             passed: 0,
             forward,
-            swallow,
+            is_internal,
         }
     }
 
@@ -64,7 +64,7 @@ impl<'a> Run<'a> {
         let start = self.at.saturating_add(HEADER_BYTES);
         let end = start.saturating_add(length as usize);
         let payload = self.chunk.get(start..end).unwrap_or_default();
-        if !self.swallow {
+        if !self.is_internal {
             self.forward.packet(sequence, |out| fill(payload, out));
         }
         self.at = end.min(self.chunk.len());
@@ -74,14 +74,14 @@ impl<'a> Run<'a> {
     /// Inserts a generated packet before the current one.
     pub(super) fn insert(&mut self, sequence: u8, payload: &[u8]) {
         self.flush();
-        if !self.swallow {
+        if !self.is_internal {
             self.forward.packet(sequence, |out| out.extend_from_slice(payload));
         }
     }
 
     /// Adds the bytes read since the last call to the output.
     pub(super) fn flush(&mut self) {
-        if !self.swallow {
+        if !self.is_internal {
             self.forward.pass(self.passed, self.at);
         }
         self.passed = self.at;

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 /// Whether a node answers the monitor.
 #[derive(Debug, Default)]
-pub(crate) struct Silence(watch::Sender<State>);
+pub(crate) struct StallDetector(watch::Sender<State>);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct State {
@@ -23,7 +23,7 @@ struct State {
     is_confirmed: bool,
 }
 
-impl Silence {
+impl StallDetector {
     /// Records a request by the monitor. Returns when the oldest unanswered one was sent.
     pub(crate) fn requested(&self, now: Moment) -> Moment {
         let mut oldest = now;
@@ -45,7 +45,7 @@ impl Silence {
     }
 
     /// Resolves when a read that starts now should be abandoned on this node.
-    pub(crate) async fn outlasts(&self, clock: Clock) {
+    pub(crate) async fn timed_out(&self, clock: Clock) {
         let (began, mut states) = (clock.now(), self.0.subscribe());
         loop {
             let wait = states.borrow_and_update().wait(began, clock.now());
@@ -99,8 +99,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_answer_ends_the_silence_and_a_repeated_request_does_not() {
-        let (silence, first) = (Silence::default(), Clock.now());
-        let mut read = pin!(silence.outlasts(Clock));
+        let (silence, first) = (StallDetector::default(), Clock.now());
+        let mut read = pin!(silence.timed_out(Clock));
         silence.requested(first);
         assert!(read.as_mut().now_or_never().is_none());
         assert_eq!(silence.requested(first.after(Duration::from_secs(2))), first);

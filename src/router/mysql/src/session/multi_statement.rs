@@ -1,12 +1,12 @@
 //! Classifies a multi-statement sent while a read-only transaction is open on a replica.
 
-use super::needs::{Effect, Needs, Within};
+use super::needs::{Effect, InReadOnlyTransaction, Needs};
 use crate::sql::classify::classify;
 use crate::sql::lex::{Dialect, Kind, Lexer};
 
 /// The classification of the whole text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Several {
+pub(crate) enum MultiStatementKind {
     /// All statements are reads that create no session state.
     Read,
     /// The first statement ends the transaction, so the others run outside it.
@@ -17,18 +17,18 @@ pub(crate) enum Several {
 
 /// Classifies each statement. A compound statement (`BEGIN NOT ATOMIC … END`) is split into fragments, but is then
 /// never classified as `Read`. `chained` is whether each COMMIT begins another transaction.
-pub(crate) fn several(text: &[u8], dialect: Dialect, chained: bool) -> Several {
+pub(crate) fn classify_multi_statement(text: &[u8], dialect: Dialect, chained: bool) -> MultiStatementKind {
     let mut needs = pieces(text, dialect).map(|piece| Needs::of(piece, &classify(piece, dialect)));
     let Some(first) = needs.next() else {
-        return Several::Mixed;
+        return MultiStatementKind::Mixed;
     };
     let ends = matches!(first.effect, Effect::Commit | Effect::Rollback) && !chained;
-    if ends || first.within == Within::End {
-        Several::EndFirst
+    if ends || first.within == InReadOnlyTransaction::End {
+        MultiStatementKind::EndFirst
     } else if reads(&first) && needs.all(|next| reads(&next)) {
-        Several::Read
+        MultiStatementKind::Read
     } else {
-        Several::Mixed
+        MultiStatementKind::Mixed
     }
 }
 
@@ -60,8 +60,8 @@ fn pieces(text: &[u8], dialect: Dialect) -> impl Iterator<Item = &[u8]> {
 mod tests {
     use super::*;
 
-    fn come_to(text: &str) -> Several {
-        several(text.as_bytes(), Dialect::default(), false)
+    fn come_to(text: &str) -> MultiStatementKind {
+        classify_multi_statement(text.as_bytes(), Dialect::default(), false)
     }
 
     #[test]
@@ -81,7 +81,10 @@ mod tests {
 
     #[test]
     fn reads_alone_belong_to_the_transaction() {
-        assert_eq!(come_to("SELECT 1; SELECT nothing; SHOW TABLES;"), Several::Read);
+        assert_eq!(
+            come_to("SELECT 1; SELECT nothing; SHOW TABLES;"),
+            MultiStatementKind::Read
+        );
         for mixed in [
             "SELECT 1; COMMIT; INSERT INTO t VALUES (1)",
             "SELECT 1; SET @a = 1",
@@ -94,7 +97,7 @@ mod tests {
             "COMMIT AND CHAIN; SELECT 1",
             "",
         ] {
-            assert_eq!(come_to(mixed), Several::Mixed, "{mixed}");
+            assert_eq!(come_to(mixed), MultiStatementKind::Mixed, "{mixed}");
         }
     }
 
@@ -106,9 +109,15 @@ mod tests {
             "BEGIN; UPDATE t SET a = 1; COMMIT",
             "CREATE TABLE t (a INT); SELECT 1",
         ] {
-            assert_eq!(come_to(text), Several::EndFirst, "{text}");
+            assert_eq!(come_to(text), MultiStatementKind::EndFirst, "{text}");
         }
-        assert_eq!(several(b"COMMIT; SELECT 1", Dialect::default(), true), Several::Mixed);
-        assert_eq!(come_to("START TRANSACTION READ ONLY; SELECT 1"), Several::Mixed);
+        assert_eq!(
+            classify_multi_statement(b"COMMIT; SELECT 1", Dialect::default(), true),
+            MultiStatementKind::Mixed
+        );
+        assert_eq!(
+            come_to("START TRANSACTION READ ONLY; SELECT 1"),
+            MultiStatementKind::Mixed
+        );
     }
 }

@@ -3,13 +3,13 @@
 //! Inputs: the wanted markers, each with a sequence number that precedes its write, and the events in order. Rule: a
 //! marker is found when a later group that contains it ends. A group could also contain the write without its marker:
 //! rows logged without their statement's text or under the text of a trigger or function, a compressed statement, or a
-//! gap. Each such group is recorded as a `Doubt`. Invariant: a marker's absence proves that the write did not commit
-//! only if `doubt_between` returns `None`.
+//! gap. Each such group is recorded as a `AmbiguousGroup`. Invariant: a marker's absence proves that the write did not commit
+//! only if `ambiguity_between` returns `None`.
 
 use std::collections::BTreeMap;
 
 use super::event::{Event, Gtid, Reader};
-use super::tally::Tally;
+use super::tally::StatementRows;
 use crate::recover::marker::{Marker, Target};
 use crate::recover::words::Words;
 use crate::wire::packet::Malformed;
@@ -17,7 +17,7 @@ use crate::wire::packet::Malformed;
 /// The replication domain of all writes.
 const DOMAIN: u32 = 0;
 /// Most ambiguous groups recorded individually.
-const DOUBTS_MAX: usize = 1024;
+const AMBIGUOUS_GROUPS_MAX: usize = 1024;
 /// Most tables recorded for one ambiguous group. With more, it counts as writing any table.
 const TABLES_MAX: usize = 16;
 
@@ -44,7 +44,7 @@ pub(crate) struct Found {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Logged {
     /// As rows.
-    Rows(Tally),
+    Rows(StatementRows),
     /// As text.
     Text {
         /// The error code with which it ended after taking partial effect, or 0.
@@ -56,7 +56,7 @@ pub(crate) enum Logged {
 
 /// One search through a binlog.
 #[derive(Debug)]
-pub(crate) struct Hunt {
+pub(crate) struct BinlogSearch {
     /// Each marker, and the sequence number above which to search for it.
     wanted: BTreeMap<Marker, u64>,
     found: BTreeMap<Marker, Found>,
@@ -66,38 +66,38 @@ pub(crate) struct Hunt {
     /// The annotated statement whose rows come next.
     statement: Option<Statement>,
     /// That statement's marker and row counts, if the marker is wanted.
-    current: Option<(Marker, Tally)>,
+    current: Option<(Marker, StatementRows)>,
     /// Wanted markers in the open group, recorded when it commits.
     pending: Vec<(Marker, Logged)>,
     /// Tables of the open group's unmarked statements that may be a trigger's or function's, logged in place of a
     /// marked one.
-    covers: Vec<Target>,
+    possibly_hidden_tables: Vec<Target>,
     /// Tables of the open group whose rows have no annotation.
-    bare: Vec<Target>,
+    unannotated_tables: Vec<Target>,
     /// Whether the open group contains any session's marker, which identifies its writer.
-    is_signed: bool,
-    doubts: Vec<Doubt>,
+    has_marker: bool,
+    ambiguous_groups: Vec<AmbiguousGroup>,
     last: u64,
 }
 
 /// A statement whose annotation precedes its rows.
 #[derive(Debug)]
 struct Statement {
-    is_signed: bool,
+    has_marker: bool,
     /// The tables that it opened for writing.
     tables: Vec<Target>,
 }
 
 /// A group that may contain a write whose marker is not in the binlog.
 #[derive(Debug)]
-struct Doubt {
+struct AmbiguousGroup {
     seq: u64,
     why: &'static str,
     /// The group matters only to a write on one of these tables.
     tables: Vec<Target>,
 }
 
-impl Hunt {
+impl BinlogSearch {
     /// A search for these markers, each above its sequence number.
     pub(crate) fn new(wanted: impl IntoIterator<Item = (Marker, u64)>) -> Self {
         Self {
@@ -108,36 +108,36 @@ impl Hunt {
             statement: None,
             current: None,
             pending: Vec::new(),
-            covers: Vec::new(),
-            bare: Vec::new(),
-            is_signed: false,
-            doubts: Vec::new(),
+            possibly_hidden_tables: Vec::new(),
+            unannotated_tables: Vec::new(),
+            has_marker: false,
+            ambiguous_groups: Vec::new(),
             last: 0,
         }
     }
 
-    /// Processes the next event. `cut` means that `bytes` is only its beginning.
+    /// Processes the next event. `truncated` means that `bytes` is only its beginning.
     ///
     /// # Errors
     /// The event is malformed.
-    pub(crate) fn take(&mut self, bytes: &[u8], cut: bool) -> Result<(), Malformed> {
+    pub(crate) fn take(&mut self, bytes: &[u8], truncated: bool) -> Result<(), Malformed> {
         match self.reader.read(bytes)? {
             Event::Gtid(gtid) => self.begin(gtid),
             Event::Annotation(text) => {
-                let is_signed = Marker::leading(text).is_some();
-                self.is_signed |= is_signed;
+                let has_marker = Marker::leading(text).is_some();
+                self.has_marker |= has_marker;
                 self.statement = Some(Statement {
-                    is_signed,
+                    has_marker,
                     tables: Vec::new(),
                 });
                 let marker = self.wanted_in(text);
-                self.current = marker.map(|marker| (marker, Tally::of(text)));
+                self.current = marker.map(|marker| (marker, StatementRows::of(text)));
             }
             Event::Table(table) => {
                 let target = Target::named(table.name);
                 match &mut self.statement {
                     Some(statement) => statement.open(target),
-                    None if self.bare.len() <= TABLES_MAX => self.bare.push(target),
+                    None if self.unannotated_tables.len() <= TABLES_MAX => self.unannotated_tables.push(target),
                     None => {}
                 }
                 if let Some((_, tally)) = &mut self.current {
@@ -146,15 +146,15 @@ impl Hunt {
             }
             Event::Rows(rows) => {
                 if let Some((_, tally)) = &mut self.current {
-                    tally.count(&rows, cut);
+                    tally.count(&rows, truncated);
                 }
                 if rows.ends {
                     self.end_statement();
                 }
             }
             Event::Query { text, error } => self.query(text, error),
-            Event::CompressedQuery => self.doubt(COMPRESSED, vec![Target::ANY]),
-            Event::Incident => self.doubt(INCIDENT, vec![Target::ANY]),
+            Event::CompressedQuery => self.record_ambiguity(COMPRESSED, vec![Target::ANY]),
+            Event::Incident => self.record_ambiguity(INCIDENT, vec![Target::ANY]),
             Event::Commit => self.commit(true),
             Event::Other => {}
         }
@@ -173,17 +173,17 @@ impl Hunt {
 
     /// Why a marker's absence between `after` and `until`, both exclusive, is inconclusive for a write to `target`;
     /// `None` if it is conclusive.
-    pub(crate) fn doubt_between(&self, after: u64, until: u64, target: Target) -> Option<&'static str> {
-        let concerns = |doubt: &&Doubt| {
-            let is_within = after < doubt.seq && doubt.seq < until;
-            is_within && doubt.tables.iter().any(|table| target.may_be(*table))
+    pub(crate) fn ambiguity_between(&self, after: u64, until: u64, target: Target) -> Option<&'static str> {
+        let concerns = |record_ambiguity: &&AmbiguousGroup| {
+            let is_within = after < record_ambiguity.seq && record_ambiguity.seq < until;
+            is_within && record_ambiguity.tables.iter().any(|table| target.may_be(*table))
         };
-        let doubt = self.doubts.iter().find(concerns);
+        let record_ambiguity = self.ambiguous_groups.iter().find(concerns);
         // If the list is full, unrecorded ambiguous groups may be anywhere above its last entry.
-        let last = self.doubts.get(DOUBTS_MAX.saturating_sub(1));
-        doubt
+        let last = self.ambiguous_groups.get(AMBIGUOUS_GROUPS_MAX.saturating_sub(1));
+        record_ambiguity
             .or_else(|| last.filter(|last| last.seq < until))
-            .map(|doubt| doubt.why)
+            .map(|record_ambiguity| record_ambiguity.why)
     }
 
     fn wanted_in(&self, text: &[u8]) -> Option<Marker> {
@@ -197,9 +197,9 @@ impl Hunt {
         self.statement = None;
         self.current = None;
         self.pending.clear();
-        self.covers.clear();
-        self.bare.clear();
-        self.is_signed = false;
+        self.possibly_hidden_tables.clear();
+        self.unannotated_tables.clear();
+        self.has_marker = false;
         self.group = (gtid.domain == DOMAIN).then_some(gtid);
         self.last = self.group.map_or(self.last, |gtid| gtid.seq);
     }
@@ -208,11 +208,11 @@ impl Hunt {
         // Triggers and functions may not write their caller's table, so a statement logged in place of its caller has
         // at least two.
         if let Some(statement) = self.statement.take()
-            && !statement.is_signed
+            && !statement.has_marker
             && statement.tables.len() > 1
-            && self.covers.len() <= TABLES_MAX
+            && self.possibly_hidden_tables.len() <= TABLES_MAX
         {
-            self.covers.extend(statement.tables);
+            self.possibly_hidden_tables.extend(statement.tables);
         }
         if let Some((marker, tally)) = self.current.take() {
             self.pending.push((marker, Logged::Rows(tally)));
@@ -226,7 +226,7 @@ impl Hunt {
             b"ROLLBACK" => self.commit(false),
             _ => {
                 if let Some(marker) = self.wanted_in(text) {
-                    let affected = definition_affects(text);
+                    let affected = ddl_affected_rows(text);
                     self.pending.push((marker, Logged::Text { error, affected }));
                 }
                 if self.group.is_some_and(Gtid::is_standalone) {
@@ -242,16 +242,16 @@ impl Hunt {
         let Some(gtid) = self.group else {
             return;
         };
-        let covers = std::mem::take(&mut self.covers);
-        let bare = std::mem::take(&mut self.bare);
+        let possibly_hidden_tables = std::mem::take(&mut self.possibly_hidden_tables);
+        let unannotated_tables = std::mem::take(&mut self.unannotated_tables);
         // A group belongs to one session, so any marker in it identifies the writer of all its statements.
-        if !self.is_signed {
-            for (why, mut tables) in [(HIDDEN, covers), (UNANNOTATED, bare)] {
+        if !self.has_marker {
+            for (why, mut tables) in [(HIDDEN, possibly_hidden_tables), (UNANNOTATED, unannotated_tables)] {
                 if tables.len() > TABLES_MAX {
                     tables = vec![Target::ANY];
                 }
                 if !tables.is_empty() {
-                    self.doubt(why, tables);
+                    self.record_ambiguity(why, tables);
                 }
             }
         }
@@ -272,10 +272,10 @@ impl Hunt {
         }
     }
 
-    fn doubt(&mut self, why: &'static str, tables: Vec<Target>) {
+    fn record_ambiguity(&mut self, why: &'static str, tables: Vec<Target>) {
         let seq = self.last;
-        if self.group.is_some() && self.doubts.len() < DOUBTS_MAX {
-            self.doubts.push(Doubt { seq, why, tables });
+        if self.group.is_some() && self.ambiguous_groups.len() < AMBIGUOUS_GROUPS_MAX {
+            self.ambiguous_groups.push(AmbiguousGroup { seq, why, tables });
         }
     }
 }
@@ -290,7 +290,7 @@ impl Statement {
 }
 
 /// The affected-row count of a DDL statement: 1 for `CREATE DATABASE`, as the server reports, and otherwise 0.
-fn definition_affects(text: &[u8]) -> u64 {
+fn ddl_affected_rows(text: &[u8]) -> u64 {
     let mut words = Words::of(text);
     let creates = words.next().is_some_and(|word| word.is("CREATE"));
     let database = words

@@ -6,7 +6,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
-use super::accounts::Unread;
+use super::accounts::AccountsUnavailable;
 use super::packet::PacketError;
 use super::server_error::ServerError;
 
@@ -15,10 +15,10 @@ use super::server_error::ServerError;
 pub(crate) enum GreetError {
     /// The client disconnected or sent an invalid packet.
     #[error("the client broke off the handshake")]
-    Gone(#[from] PacketError),
+    Disconnected(#[from] PacketError),
     /// The client exceeded the handshake timeout.
     #[error("the client did not finish the handshake within {0:?}")]
-    TooSlow(Duration),
+    Timeout(Duration),
     /// The TLS handshake failed.
     #[error("no TLS session with the client")]
     Tls(#[source] io::Error),
@@ -30,17 +30,17 @@ pub(crate) enum GreetError {
     Stopping,
     /// The servers' accounts are not known.
     #[error(transparent)]
-    Unread(#[from] Unread),
+    AccountsUnavailable(#[from] AccountsUnavailable),
 }
 
 /// The handshake timeout. Only time spent waiting for the client counts against it.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct HandshakeBudget {
     limit: Duration,
     left: Duration,
 }
 
-impl Patience {
+impl HandshakeBudget {
     pub(super) const fn new(limit: Duration) -> Self {
         Self { limit, left: limit }
     }
@@ -52,6 +52,6 @@ impl Patience {
         let begun = Instant::now();
         let done = timeout(self.left, step).await;
         self.left = self.left.saturating_sub(begun.elapsed());
-        done.map_err(|_| GreetError::TooSlow(self.limit))?.map_err(Into::into)
+        done.map_err(|_| GreetError::Timeout(self.limit))?.map_err(Into::into)
     }
 }

@@ -6,11 +6,11 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::Gtid;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::binlog::hunt::{Hunt, Logged};
-use super::binlog::tally::{Generated, Known};
+use super::binlog::binlog_search::{BinlogSearch, Logged};
+use super::binlog::tally::{AutoIncrementColumn, TableInfo};
 use super::marker::Target;
 use super::one_row::{KeyColumn, Kind};
-use super::verdict::Question;
+use super::verdict::OutcomeQuery;
 use crate::auth::rows::{QueryError, Row, query};
 
 /// The primary's binlog position.
@@ -23,12 +23,12 @@ pub(super) struct Position {
 }
 
 /// The table definitions looked up in this round, or why each is unavailable.
-pub(super) type Columns = BTreeMap<Key, Result<Known, &'static str>>;
+pub(super) type Columns = BTreeMap<Key, Result<TableInfo, &'static str>>;
 /// A table's schema, name and column count.
 pub(super) type Key = (Vec<u8>, Vec<u8>, usize);
 
 /// The reason given when the visible columns do not match the logged rows.
-pub(super) const INVISIBLE: &str =
+pub(super) const COLUMNS_MISMATCH: &str =
     "the table was changed since, or the router's account does not see all of its columns (it needs REFERENCES on *.*)";
 
 /// The `threads` that still exist on the server; `None` if the account lacks the PROCESS privilege. The query reports
@@ -65,7 +65,7 @@ pub(super) async fn position<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S)
 
 /// Whether the last sequence number is beyond the range of the newest epoch, which is `epoch` or later. Sequence
 /// numbers then do not identify their epoch.
-pub(super) async fn numbers_are_foreign<S: AsyncRead + AsyncWrite + Unpin>(
+pub(super) async fn has_foreign_sequence_numbers<S: AsyncRead + AsyncWrite + Unpin>(
     control: &mut S,
     position: &Position,
     epoch: Epoch,
@@ -81,15 +81,15 @@ pub(super) async fn numbers_are_foreign<S: AsyncRead + AsyncWrite + Unpin>(
 /// Looks up the definitions of the tables that are needed to reconstruct results.
 pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
     control: &mut S,
-    hunt: &Hunt,
-    ready: &[Question],
+    hunt: &BinlogSearch,
+    ready: &[OutcomeQuery],
 ) -> Result<Columns, QueryError> {
     let mut columns = Columns::new();
     for question in ready {
         let Some(Logged::Rows(tally)) = hunt.found(question.marker()).and_then(|found| found.logged.as_ref()) else {
             continue;
         };
-        let Some((schema, name, count)) = tally.described(question.counts_matches()) else {
+        let Some((schema, name, count)) = tally.table_to_look_up(question.counts_matches()) else {
             continue;
         };
         let key = owned((schema, name, count));
@@ -104,18 +104,18 @@ pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
             literal(name)
         );
         let rows = query(control, &sql).await?;
-        columns.insert(key, known(&rows, count));
+        columns.insert(key, table_info(&rows, count));
     }
     Ok(columns)
 }
 
 /// Extracts the auto-increment column and the unique keys from a table's column list.
-fn known(rows: &[Row], count: usize) -> Result<Known, &'static str> {
+fn table_info(rows: &[Row], count: usize) -> Result<TableInfo, &'static str> {
     if rows.len() != count {
-        return Err(INVISIBLE);
+        return Err(COLUMNS_MISMATCH);
     }
     let name = |row: &Row| text(row, 0).unwrap_or_default().as_bytes().to_vec();
-    let numbering = rows.iter().enumerate().find(|(_, row)| text(row, 1) == Some("1"));
+    let auto_increment_column = rows.iter().enumerate().find(|(_, row)| text(row, 1) == Some("1"));
     let key = |row: &Row| KeyColumn {
         name: name(row),
         kind: Kind::of(text(row, 2).unwrap_or_default()),
@@ -124,8 +124,8 @@ fn known(rows: &[Row], count: usize) -> Result<Known, &'static str> {
     // `COLUMN_KEY` does not identify multi-column unique keys, so they are not used.
     let unique = of("UNI").map(|column| vec![column]);
     let primary: Vec<KeyColumn> = of("PRI").collect();
-    Ok(Known {
-        generated: numbering.map(|(column, row)| Generated {
+    Ok(TableInfo {
+        generated: auto_increment_column.map(|(column, row)| AutoIncrementColumn {
             column,
             name: name(row),
             unsigned: text(row, 2).and_then(unsigned),
@@ -153,7 +153,7 @@ impl Position {
     /// Only one server id can have written sequence number `after`, and a strict server refuses the others. If that
     /// transaction is gone because it was never acknowledged, an older one will do: another server's last, or `first`,
     /// the start of the epoch.
-    pub(super) fn beginnings(&self, after: u64, first: u64) -> Vec<Gtid> {
+    pub(super) fn start_candidates(&self, after: u64, first: u64) -> Vec<Gtid> {
         let mut servers: Vec<_> = self.servers.iter().filter(|(_, seq)| *seq >= after).collect();
         servers.sort_unstable_by_key(|(_, seq)| *seq);
         let older = self.servers.iter().filter(|(_, seq)| *seq < after);
@@ -192,12 +192,12 @@ fn literal(name: &[u8]) -> String {
 
 /// The names of all base tables, and of views and other objects that resemble tables.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(super) struct TableNames {
     tables: BTreeSet<Target>,
     views: BTreeSet<Target>,
 }
 
-impl Names {
+impl TableNames {
     /// Reads all names. Needed only if the search found an ambiguous group.
     pub(super) async fn read<S: AsyncRead + AsyncWrite + Unpin>(control: &mut S) -> Result<Self, QueryError> {
         let sql = "SELECT TABLE_NAME, TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') FROM information_schema.TABLES";
@@ -215,7 +215,7 @@ impl Names {
 
     /// Keeps `target` if it names a base table and no view. Otherwise returns `Target::ANY`, since a view writes tables
     /// with other names.
-    pub(super) fn certain(&self, target: Target) -> Target {
+    pub(super) fn resolve_target(&self, target: Target) -> Target {
         if self.tables.contains(&target) && !self.views.contains(&target) {
             target
         } else {
@@ -235,12 +235,12 @@ mod tests {
             servers: gtids("0-7-2000000000005, 1-9-3, 0-8-3000000000007,0-9-1000000000100"),
         };
         let first = 2_000_000_000_001;
-        let beginnings = |after| -> Vec<String> {
-            let gtids = position.beginnings(after, first);
+        let start_candidates = |after| -> Vec<String> {
+            let gtids = position.start_candidates(after, first);
             gtids.iter().map(ToString::to_string).collect()
         };
         assert_eq!(
-            beginnings(2_000_000_000_003),
+            start_candidates(2_000_000_000_003),
             [
                 "0-7-2000000000003",
                 "0-8-2000000000003",
@@ -249,7 +249,7 @@ mod tests {
             ]
         );
         // Never acknowledged, lost with its server; its last one is still known.
-        let lost = beginnings(2_000_000_000_006);
+        let lost = start_candidates(2_000_000_000_006);
         assert_eq!(lost.first().map(String::as_str), Some("0-8-2000000000006"));
         assert_eq!(lost.get(1).map(String::as_str), Some("0-7-2000000000005"));
     }
@@ -262,13 +262,13 @@ mod tests {
             said.into_iter().map(|text| Some(text.into())).collect()
         };
         let rows = [row("a", "0"), row("id", "1")];
-        let found = known(&rows, 2).unwrap();
+        let found = table_info(&rows, 2).unwrap();
         let generated = found.generated.unwrap();
         assert_eq!((generated.column, generated.name.as_slice()), (1, &b"id"[..]));
         assert_eq!((generated.unsigned, unsigned("int(11)")), (Some(16), None));
         let keys = found.keys.iter().map(|key| (key.len(), key[0].kind));
         assert_eq!(keys.collect::<Vec<_>>(), [(1, Kind::Integer), (1, Kind::Integer)]);
-        assert_eq!(known(&rows, 3), Err(INVISIBLE));
-        assert_eq!(known(&[row("a", "0")], 1).unwrap().generated, None);
+        assert_eq!(table_info(&rows, 3), Err(COLUMNS_MISMATCH));
+        assert_eq!(table_info(&[row("a", "0")], 1).unwrap().generated, None);
     }
 }

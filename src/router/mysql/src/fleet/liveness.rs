@@ -15,85 +15,85 @@ use tokio::time::{sleep, timeout};
 /// alive.
 const GRACE: Duration = Duration::from_millis(20);
 /// Timeout for the reply to that request.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's liveness, as seen through the monitor's connection.
 #[derive(Debug, Default)]
-pub(crate) struct Pulse {
-    last: watch::Sender<Beat>,
-    wanted: Notify,
+pub(crate) struct Liveness {
+    last: watch::Sender<LastPoll>,
+    poll_requested: Notify,
 }
 
 /// The monitor's last successful poll.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Beat {
+struct LastPoll {
     /// The generation of the monitor's connection.
     connection: u64,
     /// When the poll was sent; `None` if the connection is closed or has had no reply yet.
-    asked: Option<Moment>,
+    sent_at: Option<Moment>,
 }
 
 /// Held for the lifetime of the monitor's connection.
 #[derive(Debug)]
-pub(crate) struct Heart(Arc<Pulse>);
+pub(crate) struct LivenessGuard(Arc<Liveness>);
 
-impl Pulse {
+impl Liveness {
     /// Records that the monitor has a new connection.
-    pub(crate) fn begin(self: &Arc<Self>) -> Heart {
+    pub(crate) fn begin(self: &Arc<Self>) -> LivenessGuard {
         self.next_connection();
-        Heart(self.clone())
+        LivenessGuard(self.clone())
     }
 
     fn next_connection(&self) {
         self.last.send_modify(|last| {
-            *last = Beat {
+            *last = LastPoll {
                 connection: last.connection.wrapping_add(1),
-                asked: None,
+                sent_at: None,
             };
         });
     }
 
     /// Resolves when a session needs an immediate poll.
-    pub(crate) async fn wanted(&self) {
-        self.wanted.notified().await;
+    pub(crate) async fn poll_requested(&self) {
+        self.poll_requested.notified().await;
     }
 
     /// Whether the same server process is still answering the monitor. False if that is unknown.
-    pub(crate) async fn lives_on(&self, clock: Clock) -> bool {
-        let mut beats = self.last.subscribe();
-        let before = *beats.borrow_and_update();
-        if before.asked.is_none() {
+    pub(crate) async fn is_still_running(&self, clock: Clock) -> bool {
+        let mut polled = self.last.subscribe();
+        let before = *polled.borrow_and_update();
+        if before.sent_at.is_none() {
             return false;
         }
         let answered = async {
             sleep(GRACE).await;
             let since = clock.now();
-            self.wanted.notify_one();
+            self.poll_requested.notify_one();
             loop {
-                let last = *beats.borrow_and_update();
+                let last = *polled.borrow_and_update();
                 if last.connection != before.connection {
                     return false;
                 }
-                if last.asked.is_some_and(|asked| asked >= since) {
+                if last.sent_at.is_some_and(|sent_at| sent_at >= since) {
                     return true;
                 }
-                if beats.changed().await.is_err() {
+                if polled.changed().await.is_err() {
                     return false;
                 }
             }
         };
-        timeout(ANSWER_MAX, answered).await.unwrap_or_default()
+        timeout(REPLY_TIMEOUT, answered).await.unwrap_or_default()
     }
 }
 
-impl Heart {
-    /// Records a reply to the poll sent at `asked`.
-    pub(crate) fn beats(&self, asked: Moment) {
-        self.0.last.send_modify(|last| last.asked = Some(asked));
+impl LivenessGuard {
+    /// Records a reply to the poll sent at `sent_at`.
+    pub(crate) fn polled(&self, sent_at: Moment) {
+        self.0.last.send_modify(|last| last.sent_at = Some(sent_at));
     }
 }
 
-impl Drop for Heart {
+impl Drop for LivenessGuard {
     fn drop(&mut self) {
         self.0.next_connection();
     }
@@ -105,30 +105,30 @@ mod tests {
 
     #[tokio::test]
     async fn a_server_lives_on_if_the_same_connection_answers_later() {
-        let pulse = Arc::new(Pulse::default());
-        assert!(!pulse.lives_on(Clock).await, "nobody can say");
+        let pulse = Arc::new(Liveness::default());
+        assert!(!pulse.is_still_running(Clock).await, "nobody can say");
         let heart = pulse.begin();
-        heart.beats(Clock.now());
+        heart.polled(Clock.now());
         let answers = async {
-            pulse.wanted().await;
-            heart.beats(Clock.now());
+            pulse.poll_requested().await;
+            heart.polled(Clock.now());
         };
-        assert!(tokio::join!(pulse.lives_on(Clock), answers).0);
-        assert!(!pulse.lives_on(Clock).await, "it does not answer any more");
+        assert!(tokio::join!(pulse.is_still_running(Clock), answers).0);
+        assert!(!pulse.is_still_running(Clock).await, "it does not answer any more");
     }
 
     #[tokio::test]
     async fn a_server_that_was_restarted_is_another_one() {
-        let pulse = Arc::new(Pulse::default());
+        let pulse = Arc::new(Liveness::default());
         let heart = pulse.begin();
-        heart.beats(Clock.now());
+        heart.polled(Clock.now());
         let restart = async {
-            pulse.wanted().await;
+            pulse.poll_requested().await;
             drop(heart);
             let heart = pulse.begin();
-            heart.beats(Clock.now());
+            heart.polled(Clock.now());
             heart
         };
-        assert!(!tokio::join!(pulse.lives_on(Clock), restart).0);
+        assert!(!tokio::join!(pulse.is_still_running(Clock), restart).0);
     }
 }

@@ -13,13 +13,13 @@ use crate::session::route::Side;
 
 /// Most characters shown of the statement that caused a pin.
 pub(super) const CAUSE_CHARS: usize = 120;
-/// Bits of `doing` that hold the command byte.
+/// Bits of `current_command` that hold the command byte.
 const COMMAND_BITS: u32 = 8;
 const COMMAND_MASK: u64 = (1 << COMMAND_BITS) - 1;
 
 /// The status of one session, visible to other sessions.
 #[derive(Debug)]
-pub(crate) struct SessionCard {
+pub(crate) struct SessionInfo {
     /// The connection id sent in the handshake.
     pub(crate) id: u32,
     pub(crate) address: SocketAddr,
@@ -27,21 +27,21 @@ pub(crate) struct SessionCard {
     pub(crate) since: Moment,
     /// The low bits hold the command byte, or 0 between commands. The rest is the last command's start time in
     /// microseconds.
-    doing: AtomicU64,
+    current_command: AtomicU64,
     /// Commands so far.
     commands: AtomicU64,
     /// How many of them a replica answered.
     on_replica: AtomicU64,
     kill: AtomicU8,
     /// `KILL` statements for this session's threads that are in flight on servers.
-    orders: AtomicU32,
+    kills_in_flight: AtomicU32,
     killed: Notify,
-    slow: Mutex<Slow>,
+    details: Mutex<Details>,
 }
 
 /// The fields that change rarely.
 #[derive(Debug, Default)]
-struct Slow {
+struct Details {
     user: String,
     database: String,
     pins: Vec<Pin>,
@@ -76,9 +76,9 @@ pub(crate) enum Kill {
 
 /// Marks a `KILL` of the session's threads as in flight until dropped.
 #[derive(Debug)]
-pub(crate) struct Order(Arc<SessionCard>);
+pub(crate) struct KillGuard(Arc<SessionInfo>);
 
-/// A copy of a `SessionCard`, for display.
+/// A copy of a `SessionInfo`, for display.
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshot {
     pub(crate) id: u32,
@@ -88,7 +88,7 @@ pub(crate) struct Snapshot {
     pub(crate) listener: &'static str,
     pub(crate) since: Moment,
     /// The command byte and start time of the running command, if any.
-    pub(crate) doing: Option<(u8, Moment)>,
+    pub(crate) current_command: Option<(u8, Moment)>,
     /// When the last command began.
     pub(crate) last_command: Moment,
     pub(crate) commands: u64,
@@ -97,20 +97,20 @@ pub(crate) struct Snapshot {
     pub(crate) pins: Vec<Pin>,
 }
 
-impl SessionCard {
+impl SessionInfo {
     pub(super) fn new(id: u32, listener: &'static str, address: SocketAddr, since: Moment) -> Self {
         Self {
             id,
             address,
             listener,
             since,
-            doing: AtomicU64::new(since.as_micros() << COMMAND_BITS),
+            current_command: AtomicU64::new(since.as_micros() << COMMAND_BITS),
             commands: AtomicU64::new(0),
             on_replica: AtomicU64::new(0),
             kill: AtomicU8::new(0),
-            orders: AtomicU32::new(0),
+            kills_in_flight: AtomicU32::new(0),
             killed: Notify::new(),
-            slow: Mutex::default(),
+            details: Mutex::default(),
         }
     }
 
@@ -120,13 +120,14 @@ impl SessionCard {
             let _late = self.take_kill();
         }
         let since = now.as_micros() << COMMAND_BITS;
-        self.doing.store(since | u64::from(command), Ordering::Relaxed);
+        self.current_command
+            .store(since | u64::from(command), Ordering::Relaxed);
         self.commands.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records the end of a command.
     pub(crate) fn end(&self, on: Side) {
-        self.doing.fetch_and(!COMMAND_MASK, Ordering::Relaxed);
+        self.current_command.fetch_and(!COMMAND_MASK, Ordering::Relaxed);
         if on == Side::Replica {
             self.on_replica.fetch_add(1, Ordering::Relaxed);
         }
@@ -134,18 +135,18 @@ impl SessionCard {
 
     /// Records the user after a login or `COM_CHANGE_USER`.
     pub(crate) fn set_user(&self, user: &str) {
-        user.clone_into(&mut self.slow().user);
+        user.clone_into(&mut self.details().user);
     }
 
     /// Records the default database.
     pub(crate) fn set_database(&self, database: &str) {
-        database.clone_into(&mut self.slow().database);
+        database.clone_into(&mut self.details().database);
     }
 
     /// Records that a server connection was attached or released.
     pub(crate) fn set_backend(&self, side: Side, backend: Option<Backend>) {
-        let mut slow = self.slow();
-        let [primary, replica] = &mut slow.backends;
+        let mut details = self.details();
+        let [primary, replica] = &mut details.backends;
         match side {
             Side::Primary => *primary = backend,
             Side::Replica => *replica = backend,
@@ -154,22 +155,22 @@ impl SessionCard {
 
     /// The server threads that this session is using.
     pub(crate) fn backends(&self) -> [Option<Backend>; 2] {
-        self.slow().backends.clone()
+        self.details().backends.clone()
     }
 
     /// Replaces the pins, given as (reason, cause). An existing pin keeps its start time.
     pub(crate) fn set_pins(&self, pins: &[(&'static str, &str)], now: Moment) {
-        let mut slow = self.slow();
+        let mut details = self.details();
         let pin = |&(reason, cause): &(&'static str, &str)| Pin {
             reason,
             cause: cause.chars().take(CAUSE_CHARS).collect(),
-            since: slow
+            since: details
                 .pins
                 .iter()
                 .find(|it| it.reason == reason)
                 .map_or(now, |it| it.since),
         };
-        slow.pins = pins.iter().map(pin).collect();
+        details.pins = pins.iter().map(pin).collect();
     }
 
     /// Requests that the session end its statement or itself. `Connection` overrides `Query`, never the reverse.
@@ -180,22 +181,22 @@ impl SessionCard {
 
     /// Call before sending `KILL` for the session's threads. Until the servers reply, the session cannot determine why
     /// a connection was lost or a statement interrupted.
-    pub(crate) fn order(self: &Arc<Self>) -> Order {
-        self.orders.fetch_add(1, Ordering::AcqRel);
-        Order(self.clone())
+    pub(crate) fn begin_kill(self: &Arc<Self>) -> KillGuard {
+        self.kills_in_flight.fetch_add(1, Ordering::AcqRel);
+        KillGuard(self.clone())
     }
 
     /// Whether a `KILL` is in flight. If so, the session's connections must not pass to another session, which would be
     /// killed instead.
-    pub(crate) fn is_ordered(&self) -> bool {
-        self.orders.load(Ordering::Acquire) > 0
+    pub(crate) fn has_kill_in_flight(&self) -> bool {
+        self.kills_in_flight.load(Ordering::Acquire) > 0
     }
 
     /// Waits for the `KILL`s in flight, and returns the kill request, if any. Only the session itself may call this.
-    pub(crate) async fn killed_by_order(&self) -> Option<Kill> {
+    pub(crate) async fn await_pending_kills(&self) -> Option<Kill> {
         loop {
             // Read the count first: a killer records its request before it drops its guard.
-            let under_way = self.orders.load(Ordering::Acquire) > 0;
+            let under_way = self.kills_in_flight.load(Ordering::Acquire) > 0;
             let kill = self.take_kill();
             if kill.is_some() || !under_way {
                 return kill;
@@ -215,7 +216,7 @@ impl SessionCard {
         }
     }
 
-    /// Like [`SessionCard::killed`], but without waiting.
+    /// Like [`SessionInfo::killed`], but without waiting.
     pub(crate) fn take_kill(&self) -> Option<Kill> {
         let query = Kill::Query.code();
         match self
@@ -230,34 +231,34 @@ impl SessionCard {
 
     /// A copy for display.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let doing = self.doing.load(Ordering::Relaxed);
-        let command = u8::try_from(doing & COMMAND_MASK).unwrap_or_default();
-        let last_command = Moment::from_micros(doing >> COMMAND_BITS);
-        let slow = self.slow();
+        let current_command = self.current_command.load(Ordering::Relaxed);
+        let command = u8::try_from(current_command & COMMAND_MASK).unwrap_or_default();
+        let last_command = Moment::from_micros(current_command >> COMMAND_BITS);
+        let details = self.details();
         Snapshot {
             id: self.id,
-            user: slow.user.clone(),
-            database: slow.database.clone(),
+            user: details.user.clone(),
+            database: details.database.clone(),
             address: self.address,
             listener: self.listener,
             since: self.since,
-            doing: (command != 0).then_some((command, last_command)),
+            current_command: (command != 0).then_some((command, last_command)),
             last_command,
             commands: self.commands.load(Ordering::Relaxed),
             on_replica: self.on_replica.load(Ordering::Relaxed),
-            backends: slow.backends.clone(),
-            pins: slow.pins.clone(),
+            backends: details.backends.clone(),
+            pins: details.pins.clone(),
         }
     }
 
-    fn slow(&self) -> MutexGuard<'_, Slow> {
-        self.slow.lock().unwrap_or_else(PoisonError::into_inner)
+    fn details(&self) -> MutexGuard<'_, Details> {
+        self.details.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Order {
+impl Drop for KillGuard {
     fn drop(&mut self) {
-        self.0.orders.fetch_sub(1, Ordering::AcqRel);
+        self.0.kills_in_flight.fetch_sub(1, Ordering::AcqRel);
         self.0.killed.notify_one();
     }
 }

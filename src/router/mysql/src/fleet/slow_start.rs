@@ -55,7 +55,7 @@ pub(super) struct Dials {
     epoch: Epoch,
     window: Window,
     /// Dials in their handshake.
-    under_way: u32,
+    handshaking: u32,
     /// Dials that have finished the handshake with the agent.
     waiting: u32,
 }
@@ -66,7 +66,7 @@ impl Dials {
         Self {
             epoch: Epoch::ZERO,
             window: Window::START,
-            under_way: 0,
+            handshaking: 0,
             waiting: 0,
         }
     }
@@ -79,19 +79,19 @@ impl Dials {
         }
         let has_room = self.has_room();
         if has_room {
-            self.under_way += 1;
+            self.handshaking += 1;
         }
         has_room
     }
 
     /// Whether another dial may start.
     pub(super) const fn has_room(&self) -> bool {
-        self.under_way < self.window.0 && self.count() < MAX
+        self.handshaking < self.window.0 && self.count() < MAX
     }
 
     /// Records that a dial has finished its handshake and waits for the proxy to open.
     pub(super) const fn wait(&mut self) {
-        self.under_way = self.under_way.saturating_sub(1);
+        self.handshaking = self.handshaking.saturating_sub(1);
         self.waiting = self.waiting.saturating_add(1);
     }
 
@@ -100,7 +100,7 @@ impl Dials {
         if waited {
             self.waiting = self.waiting.saturating_sub(1);
         } else {
-            self.under_way = self.under_way.saturating_sub(1);
+            self.handshaking = self.handshaking.saturating_sub(1);
         }
         self.window = match how {
             End::Succeeded => self.window.grown(),
@@ -116,7 +116,7 @@ impl Dials {
 
     /// Dials in progress, including waiting ones.
     pub(super) const fn count(&self) -> u32 {
-        self.under_way.saturating_add(self.waiting)
+        self.handshaking.saturating_add(self.waiting)
     }
 }
 

@@ -15,27 +15,30 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::binlog::hunt::{Found, Hunt, Logged};
-use super::binlog::tally::{InsertId, Known};
-use super::control::{Columns, INVISIBLE, Names, Position, look_up, numbers_are_foreign, owned, position, running};
+use super::binlog::binlog_search::{BinlogSearch, Found, Logged};
+use super::binlog::tally::{InsertId, TableInfo};
 use super::dump::{Dump, DumpError};
 use super::marker::Target;
 use super::primary::{Binlog, Limits, Primary};
-use super::verdict::{Question, Subject, Verdict};
+use super::queries::{
+    COLUMNS_MISMATCH, Columns, Position, TableNames, has_foreign_sequence_numbers, look_up, owned, position, running,
+};
+use super::verdict::{OutcomeQuery, Subject, Verdict};
 use crate::auth::rows::QueryError;
 
 /// A question that has no verdict yet.
 #[derive(Debug)]
 pub(super) struct Pending {
-    pub(super) question: Question,
+    pub(super) question: OutcomeQuery,
     pub(super) answer: oneshot::Sender<Verdict>,
     pub(super) until: Instant,
     /// Why the last round reached no verdict.
     pub(super) why: String,
 }
 
-const AT_WORK: &str = "its old connection is still active on the primary";
-const BLIND: &str = "the router's account does not see whether the old connection is gone (it needs PROCESS)";
+const THREAD_STILL_ACTIVE: &str = "its old connection is still active on the primary";
+const NO_PROCESS_PRIVILEGE: &str =
+    "the router's account does not see whether the old connection is gone (it needs PROCESS)";
 const PARTIAL: &str = "it changed a non-transactional table, possibly only in part";
 const FAILED: &str = "it failed after being partially applied";
 const FOREIGN: &str =
@@ -54,13 +57,13 @@ pub(super) async fn round<P: Primary>(
 ) -> Result<(), String> {
     let failed = |error: QueryError| format!("the current primary cannot be queried ({error})");
     // In a later epoch the primary is another server, where the thread id is meaningless.
-    let is_within = |question: &Question| question.epoch >= epoch;
-    let is_later = pending.iter().any(|pending| !is_within(&pending.question));
-    let (mut control, ahead) = reach(primary, is_later).await?;
+    let is_current_epoch = |question: &OutcomeQuery| question.epoch >= epoch;
+    let is_later = pending.iter().any(|pending| !is_current_epoch(&pending.question));
+    let (mut control, preopened) = connect(primary, is_later).await?;
     let within: Vec<_> = pending
         .iter()
         .map(|pending| pending.question)
-        .filter(is_within)
+        .filter(is_current_epoch)
         .map(|question| question.thread)
         .collect();
     let running = match within.as_slice() {
@@ -69,7 +72,7 @@ pub(super) async fn round<P: Primary>(
     };
     // Read after the thread list, so that the position includes every commit of a thread that was already gone.
     let position = position(&mut control).await.map_err(failed)?;
-    if numbers_are_foreign(&mut control, &position, epoch)
+    if has_foreign_sequence_numbers(&mut control, &position, epoch)
         .await
         .map_err(failed)?
     {
@@ -77,49 +80,69 @@ pub(super) async fn round<P: Primary>(
         return Ok(());
     }
     let is_gone = |thread: u32| running.as_ref().is_some_and(|ids| !ids.contains(&u64::from(thread)));
-    let is_ready =
-        |question: &Question| position.last >= until(question) || is_within(question) && is_gone(question.thread);
-    let ready: Vec<Question> = pending
+    let is_ready = |question: &OutcomeQuery| {
+        position.last >= until(question) || is_current_epoch(question) && is_gone(question.thread)
+    };
+    let ready: Vec<OutcomeQuery> = pending
         .iter()
         .map(|pending| pending.question)
         .filter(is_ready)
         .collect();
-    let mut hunt = Hunt::new(ready.iter().map(|question| (question.marker(), question.after)));
+    let mut binlog_search = BinlogSearch::new(ready.iter().map(|question| (question.marker(), question.after)));
     let first = ready.iter().min_by_key(|question| question.after);
     let lowest = first.map_or(u64::MAX, |question| question.after);
     let scanned = match first {
         Some(question) if position.last > lowest => {
-            let beginnings = position.beginnings(lowest, question.epoch.first_seq());
+            let start_candidates = position.start_candidates(lowest, question.epoch.first_seq());
             let keys: Vec<Key> = ready.iter().map(|question| question.key).collect();
-            scan(primary, ahead, limits, (beginnings, &keys), &mut hunt).await
+            scan(
+                primary,
+                preopened,
+                limits,
+                (start_candidates, &keys),
+                &mut binlog_search,
+            )
+            .await
         }
         _ => Ok(()),
     };
-    let columns = look_up(&mut control, &hunt, &ready).await.map_err(failed)?;
-    let is_doubtful = |question: &&Question| {
-        hunt.doubt_between(question.after, until(question), Target::ANY)
+    let columns = look_up(&mut control, &binlog_search, &ready).await.map_err(failed)?;
+    let is_ambiguous = |question: &&OutcomeQuery| {
+        binlog_search
+            .ambiguity_between(question.after, until(question), Target::ANY)
             .is_some()
     };
-    let names = match ready.iter().find(is_doubtful) {
-        Some(_) => Names::read(&mut control).await.map_err(failed)?,
-        None => Names::default(),
+    let names = match ready.iter().find(is_ambiguous) {
+        Some(_) => TableNames::read(&mut control).await.map_err(failed)?,
+        None => TableNames::default(),
     };
     // There is no await below, so cancelling the round cannot lose a question.
-    for mut asked in std::mem::take(pending) {
-        let question = &asked.question;
+    for mut entry in std::mem::take(pending) {
+        let question = &entry.question;
         let verdict = match &scanned {
-            _ if !is_ready(question) => Err(if running.is_some() { AT_WORK } else { BLIND }.to_owned()),
+            _ if !is_ready(question) => Err(if running.is_some() {
+                THREAD_STILL_ACTIVE
+            } else {
+                NO_PROCESS_PRIVILEGE
+            }
+            .to_owned()),
             // A failed scan is final only for the questions that needed its start position. The others can retry from a
             // later one.
             Err(why) if question.after == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
             Err(why) => Err(why.clone()),
-            Ok(()) => judge(&hunt, question, &position, primary.replicated(), (&columns, &names)),
+            Ok(()) => decide(
+                &binlog_search,
+                question,
+                &position,
+                primary.replicated(),
+                (&columns, &names),
+            ),
         };
         match verdict {
-            Ok(verdict) => drop(asked.answer.send(verdict)),
+            Ok(verdict) => drop(entry.answer.send(verdict)),
             Err(why) => {
-                asked.why = why;
-                pending.push(asked);
+                entry.why = why;
+                pending.push(entry);
             }
         }
     }
@@ -128,14 +151,14 @@ pub(super) async fn round<P: Primary>(
 
 /// Answers every question with `Unprovable`.
 fn give_up(pending: &mut Vec<Pending>, why: &str) {
-    for asked in std::mem::take(pending) {
-        drop(asked.answer.send(Verdict::Unprovable { why: why.to_owned() }));
+    for entry in std::mem::take(pending) {
+        drop(entry.answer.send(Verdict::Unprovable { why: why.to_owned() }));
     }
 }
 
 /// Opens the control connection. After a failover a scan is certain and clients are waiting, so the binlog connection
 /// is opened in parallel.
-async fn reach<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Stream, Option<Binlog<P::Stream>>), String> {
+async fn connect<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Stream, Option<Binlog<P::Stream>>), String> {
     if !failed_over {
         return Ok((dial(primary).await?, None));
     }
@@ -144,24 +167,24 @@ async fn reach<P: Primary>(primary: &P, failed_over: bool) -> Result<(P::Stream,
 }
 
 /// The verdict for one question, or the reason why there is none yet.
-fn judge(
-    hunt: &Hunt,
-    question: &Question,
+fn decide(
+    binlog_search: &BinlogSearch,
+    question: &OutcomeQuery,
     position: &Position,
     replicated: u64,
-    (columns, names): (&Columns, &Names),
+    (columns, names): (&Columns, &TableNames),
 ) -> Result<Verdict, String> {
     let until = until(question);
-    let is_over = hunt.last() >= until;
-    if let Some(found) = hunt.found(question.marker()).filter(|found| found.seq < until) {
+    let epoch_has_ended = binlog_search.last() >= until;
+    if let Some(found) = binlog_search.found(question.marker()).filter(|found| found.seq < until) {
         // The next epoch's first transaction was acknowledged, which makes everything before it durable.
-        return if is_over || replicated >= found.seq {
+        return if epoch_has_ended || replicated >= found.seq {
             Ok(confirm(found, question, columns))
         } else {
             Err(format!("sequence number {} is on no replica yet", found.seq))
         };
     }
-    let is_read = is_over || position.last < until && hunt.last().max(question.after) >= position.last;
+    let is_read = epoch_has_ended || position.last < until && binlog_search.last().max(question.after) >= position.last;
     if !is_read || position.last < question.after {
         return Err(format!(
             "the primary's binlog ends at sequence number {}, before the next epoch",
@@ -169,7 +192,7 @@ fn judge(
         ));
     }
     Ok(
-        match hunt.doubt_between(question.after, until, names.certain(question.target)) {
+        match binlog_search.ambiguity_between(question.after, until, names.resolve_target(question.target)) {
             Some(why) => Verdict::Unprovable { why: why.to_owned() },
             None => Verdict::NotCommitted,
         },
@@ -177,7 +200,7 @@ fn judge(
 }
 
 /// The verdict for a write whose marker was found, with its result if that can be reconstructed.
-fn confirm(found: &Found, question: &Question, columns: &Columns) -> Verdict {
+fn confirm(found: &Found, question: &OutcomeQuery, columns: &Columns) -> Verdict {
     let seq = found.seq;
     let is_array = matches!(&found.logged, Some(Logged::Rows(tally)) if tally.may_be_several());
     if matches!(question.subject, Subject::Statement { .. }) && (is_array || found.is_repeated) {
@@ -188,11 +211,11 @@ fn confirm(found: &Found, question: &Question, columns: &Columns) -> Verdict {
     let result = match (question.subject, &found.logged) {
         (Subject::Transaction, _) => Ok((0, InsertId::default())),
         _ if !found.transactional && !matches!(found.logged, Some(Logged::Text { .. })) => Err(PARTIAL),
-        (Subject::Definition, Some(Logged::Text { error: 0, affected })) => Ok((*affected, InsertId::default())),
+        (Subject::Ddl, Some(Logged::Text { error: 0, affected })) => Ok((*affected, InsertId::default())),
         (Subject::Statement { found_rows }, Some(Logged::Rows(tally))) => {
-            let known = tally.described(found_rows).map_or_else(
-                || Ok(Known::default()),
-                |key| columns.get(&owned(key)).cloned().unwrap_or(Err(INVISIBLE)),
+            let known = tally.table_to_look_up(found_rows).map_or_else(
+                || Ok(TableInfo::default()),
+                |key| columns.get(&owned(key)).cloned().unwrap_or(Err(COLUMNS_MISMATCH)),
             );
             known.and_then(|known| tally.result(found_rows, &known))
         }
@@ -210,17 +233,17 @@ fn confirm(found: &Found, question: &Question, columns: &Columns) -> Verdict {
     }
 }
 
-/// Feeds the binlog to the search, up to its end. `ahead` is a connection opened in advance.
+/// Feeds the binlog to the search, up to its end. `preopened` is a connection opened in advance.
 async fn scan<P: Primary>(
     primary: &P,
-    mut ahead: Option<Binlog<P::Stream>>,
+    mut preopened: Option<Binlog<P::Stream>>,
     limits: Limits,
-    (beginnings, keys): (Vec<Gtid>, &[Key]),
-    hunt: &mut Hunt,
+    (start_candidates, keys): (Vec<Gtid>, &[Key]),
+    binlog_search: &mut BinlogSearch,
 ) -> Result<(), String> {
     let mut why = "the primary's binlog has none of the positions at which the search could begin".to_owned();
-    for gtid in beginnings {
-        let from = match ahead.take() {
+    for gtid in start_candidates {
+        let from = match preopened.take() {
             Some(from) => from,
             None => binlog(primary).await?,
         };
@@ -228,10 +251,10 @@ async fn scan<P: Primary>(
             after: gtid,
             keys: keys.to_vec(),
         };
-        match read(from, search, limits.scan_bytes_max, hunt).await {
+        match read(from, search, limits.scan_bytes_max, binlog_search).await {
             Ok(()) => return Ok(()),
             // The primary does not have this GTID, and nothing has been read: try the next candidate.
-            Err(DumpError::Refused(server)) if hunt.last() == 0 => why = server,
+            Err(DumpError::Refused(server)) if binlog_search.last() == 0 => why = server,
             Err(error) => return Err(error.to_string()),
         }
     }
@@ -242,11 +265,11 @@ async fn read<S: AsyncRead + AsyncWrite + Unpin>(
     from: Binlog<S>,
     search: Search,
     bytes_max: u64,
-    hunt: &mut Hunt,
+    binlog_search: &mut BinlogSearch,
 ) -> Result<(), DumpError> {
     let mut dump = Dump::of(from, search).await?;
     while let Some(piece) = dump.next().await? {
-        hunt.take(piece.event, piece.cut)?;
+        binlog_search.take(piece.event, piece.truncated)?;
         if dump.bytes() > bytes_max {
             return Err(DumpError::TooLong { bytes_max });
         }
@@ -267,6 +290,6 @@ fn unreachable(error: &io::Error) -> String {
 }
 
 /// The first sequence number of the next epoch, an exclusive upper bound for the write.
-const fn until(question: &Question) -> u64 {
+const fn until(question: &OutcomeQuery) -> u64 {
     question.epoch.next().first_seq()
 }

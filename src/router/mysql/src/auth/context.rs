@@ -12,7 +12,7 @@ use super::lockout::Lockout;
 
 /// The accounts, TLS and settings with which clients are authenticated.
 #[derive(Debug)]
-pub struct Front {
+pub struct HandshakeContext {
     pub accounts: Accounts,
     pub(crate) credentials: Option<Credentials>,
     pub(crate) lockout: Option<Lockout>,
@@ -26,14 +26,14 @@ pub struct Front {
     pub(crate) config: Live,
 }
 
-impl Front {
+impl HandshakeContext {
     /// The total time that a client may take until it is authenticated.
     pub(crate) fn handshake(&self) -> Duration {
         self.config.load().limits.handshake()
     }
 
     /// The timeout for getting accounts and verdicts from the agents.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn lookup_timeout(&self) -> Duration {
         self.config.load().limits.hold_wait()
     }
 }

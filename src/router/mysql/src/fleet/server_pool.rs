@@ -1,7 +1,7 @@
 //! The pool's state for one server: permits, idle connections, dials and waiters.
 //!
 //! Invariant after each change, with the lock held: if a session waits, then all permits are taken or the dial window
-//! is full, and no idle connection matches one of the first [`LOOKED_AT`] waiters.
+//! is full, and no idle connection matches one of the first [`WAITERS_SCANNED`] waiters.
 //!
 //! Connections are dropped and waiters notified after the lock is released, because both can re-enter this module.
 
@@ -13,13 +13,13 @@ use quorate_model::{Epoch, Moment};
 use quorate_router_core::config::Live;
 use tokio::sync::{oneshot, watch};
 
-use super::credits::{Dials, End};
-use super::place::{Dial, Grant, Place};
-use super::pooled::{Key, NoPlace, Pooled};
+use super::permit::{Dial, Grant, Permit};
+use super::pooled::{AcquireError, Key, Pooled};
+use super::slow_start::{Dials, End};
 
 /// Waiters compared with the idle connections while no dial may start. This bounds the cost of a release when thousands
 /// are queued.
-const LOOKED_AT: usize = 64;
+const WAITERS_SCANNED: usize = 64;
 
 /// Totals over all servers.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub(crate) struct Counts {
 
 /// Pooled connections to one server.
 #[derive(Debug)]
-pub(crate) struct Shelf<K: Key, B: Pooled> {
+pub(crate) struct ServerPool<K: Key, B: Pooled> {
     config: Live,
     floor: watch::Receiver<Epoch>,
     state: Mutex<State<K, B>>,
@@ -49,7 +49,7 @@ struct State<K: Key, B: Pooled> {
     queue: VecDeque<Waiter<K, B>>,
     dials: Dials,
     /// A lower limit on `open`, set when the server reports too many connections and cleared by the next sweep.
-    crowded: Option<usize>,
+    reduced_limit: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -62,7 +62,7 @@ struct Idle<K, B> {
 #[derive(Debug)]
 struct Waiter<K: Key, B: Pooled> {
     key: K,
-    tell: oneshot::Sender<Grant<K, B>>,
+    sender: oneshot::Sender<Grant<K, B>>,
 }
 
 /// An immediate or a pending grant.
@@ -75,7 +75,7 @@ pub(super) enum Waiting<K: Key, B: Pooled> {
 /// The pool's counters, for tests.
 #[cfg(test)]
 #[derive(Debug)]
-pub(super) struct Figures {
+pub(super) struct Stats {
     pub(super) open: usize,
     pub(super) idle: usize,
     pub(super) queued: usize,
@@ -86,14 +86,14 @@ pub(super) struct Figures {
 }
 
 /// Work deferred until the lock is released.
-struct After<K: Key, B: Pooled> {
+struct Deferred<K: Key, B: Pooled> {
     served: Vec<Served<K, B>>,
     dropped: Vec<Idle<K, B>>,
 }
 
 /// A waiter and its grant.
 struct Served<K: Key, B: Pooled> {
-    tell: oneshot::Sender<Grant<K, B>>,
+    sender: oneshot::Sender<Grant<K, B>>,
     grant: Grant<K, B>,
 }
 
@@ -108,7 +108,7 @@ impl Counts {
     }
 }
 
-impl<K: Key, B: Pooled> Shelf<K, B> {
+impl<K: Key, B: Pooled> ServerPool<K, B> {
     pub(super) fn new(config: Live, floor: watch::Receiver<Epoch>, counts: Arc<Counts>) -> Self {
         Self {
             config,
@@ -118,7 +118,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
                 idle: Vec::new(),
                 queue: VecDeque::new(),
                 dials: Dials::new(),
-                crowded: None,
+                reduced_limit: None,
             }),
             waiting: AtomicUsize::new(0),
             counts,
@@ -126,27 +126,30 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
     }
 
     /// Grants a connection or a dial, or queues the request.
-    pub(super) fn take(self: &Arc<Self>, key: &K) -> Result<Waiting<K, B>, NoPlace> {
+    pub(super) fn take(self: &Arc<Self>, key: &K) -> Result<Waiting<K, B>, AcquireError> {
         let config = self.config.load();
         let settings = &config.pool;
-        let (tell, mut told) = oneshot::channel();
-        let mut after = After::new();
+        let (sender, mut receiver) = oneshot::channel();
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
-            state.queue.retain(|waiter| !waiter.tell.is_closed());
+            state.queue.retain(|waiter| !waiter.sender.is_closed());
             if key.epoch() < *self.floor.borrow() {
-                return Err(NoPlace::Ended(key.epoch()));
+                return Err(AcquireError::Ended(key.epoch()));
             }
             if state.queue.len() >= settings.waiters_max {
-                return Err(NoPlace::Full(state.queue.len()));
+                return Err(AcquireError::Full(state.queue.len()));
             }
-            state.queue.push_back(Waiter { key: key.clone(), tell });
-            self.settle(&mut state, &mut after);
+            state.queue.push_back(Waiter {
+                key: key.clone(),
+                sender,
+            });
+            self.serve_waiters(&mut state, &mut deferred);
         }
-        after.finish();
-        Ok(match told.try_recv() {
+        deferred.finish();
+        Ok(match receiver.try_recv() {
             Ok(grant) => Waiting::Granted(grant),
-            Err(_) => Waiting::Queued(told),
+            Err(_) => Waiting::Queued(receiver),
         })
     }
 
@@ -168,16 +171,16 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
 
     /// The current counters.
     #[cfg(test)]
-    pub(super) fn figures(&self) -> Figures {
+    pub(super) fn stats(&self) -> Stats {
         let state = self.lock();
-        Figures {
+        Stats {
             open: state.open,
             idle: state.idle.len(),
             queued: state.queue.len(),
             fitting: state
                 .queue
                 .iter()
-                .take(LOOKED_AT)
+                .take(WAITERS_SCANNED)
                 .filter(|waiter| state.idle.iter().any(|idle| idle.key.fits(&waiter.key)))
                 .count(),
             may_dial: state.dials.has_room(),
@@ -188,23 +191,23 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
     /// Drops the idle connections that fail `keep`, and applies changed settings.
     pub(super) fn sweep(self: &Arc<Self>, keep: impl Fn(&K, &B, Moment) -> bool) {
         let idle_max = self.config.load().pool.idle_max;
-        let mut after = After::new();
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
-            state.queue.retain(|waiter| !waiter.tell.is_closed());
+            state.queue.retain(|waiter| !waiter.sender.is_closed());
             let (mut kept, dropped): (Vec<_>, Vec<_>) = std::mem::take(&mut state.idle)
                 .into_iter()
                 .partition(|idle| keep(&idle.key, &idle.connection, idle.since));
-            after.dropped.extend(dropped);
+            deferred.dropped.extend(dropped);
             let surplus = kept.len().saturating_sub(idle_max);
-            after.dropped.extend(kept.drain(..surplus));
+            deferred.dropped.extend(kept.drain(..surplus));
             state.idle = kept;
-            state.crowded = None;
-            self.left(&mut state, after.dropped.len());
-            self.counts.idle.fetch_sub(after.dropped.len(), Ordering::Relaxed);
-            self.settle(&mut state, &mut after);
+            state.reduced_limit = None;
+            self.release_permits(&mut state, deferred.dropped.len());
+            self.counts.idle.fetch_sub(deferred.dropped.len(), Ordering::Relaxed);
+            self.serve_waiters(&mut state, &mut deferred);
         }
-        after.finish();
+        deferred.finish();
     }
 
     pub(super) fn put(self: &Arc<Self>, key: K, connection: B, now: Moment) {
@@ -215,83 +218,83 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
             connection,
             since: now,
         };
-        let mut after = After::new();
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
             let usable = idle.key.epoch() >= *self.floor.borrow() && idle.connection.is_quiet();
             state.idle.push(idle);
             self.counts.idle.fetch_add(1, Ordering::Relaxed);
             if !usable {
-                self.shed(&mut state, &mut after, |idle| idle.len().checked_sub(1));
+                self.close_idle(&mut state, &mut deferred, |idle| idle.len().checked_sub(1));
             }
-            self.settle(&mut state, &mut after);
+            self.serve_waiters(&mut state, &mut deferred);
             while state.idle.len() > settings.idle_max
                 || (self.counts.idle.load(Ordering::Relaxed) > settings.idle_total && !state.idle.is_empty())
             {
-                self.shed(&mut state, &mut after, |_| Some(0));
+                self.close_idle(&mut state, &mut deferred, |_| Some(0));
             }
         }
-        after.finish();
+        deferred.finish();
     }
 
     /// Records that a dial is waiting for the agent's proxy to open.
     pub(super) fn dial_waits(self: &Arc<Self>) {
-        let mut after = After::new();
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
             state.dials.wait();
-            self.settle(&mut state, &mut after);
+            self.serve_waiters(&mut state, &mut deferred);
         }
-        after.finish();
+        deferred.finish();
     }
 
     /// Records the end of a dial, and releases its permit unless it succeeded.
-    pub(super) fn dialled(self: &Arc<Self>, how: End, waited: bool, is_crowded: bool) {
-        let mut after = After::new();
+    pub(super) fn dialled(self: &Arc<Self>, how: End, waited: bool, server_full: bool) {
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
             state.dials.end(how, waited);
             if how != End::Succeeded {
-                self.left(&mut state, 1);
+                self.release_permits(&mut state, 1);
             }
-            if is_crowded {
+            if server_full {
                 // Allow at least one, or no session would try again.
-                state.crowded = Some(state.open.max(1));
+                state.reduced_limit = Some(state.open.max(1));
             }
-            self.settle(&mut state, &mut after);
+            self.serve_waiters(&mut state, &mut deferred);
         }
-        after.finish();
+        deferred.finish();
     }
 
     pub(super) fn free(self: &Arc<Self>) {
-        let mut after = After::new();
+        let mut deferred = Deferred::new();
         {
             let mut state = self.lock();
-            self.left(&mut state, 1);
-            self.settle(&mut state, &mut after);
+            self.release_permits(&mut state, 1);
+            self.serve_waiters(&mut state, &mut deferred);
         }
-        after.finish();
+        deferred.finish();
     }
 
     /// Serves waiters in order while connections or permits are available.
-    fn settle(self: &Arc<Self>, state: &mut State<K, B>, after: &mut After<K, B>) {
+    fn serve_waiters(self: &Arc<Self>, state: &mut State<K, B>, deferred: &mut Deferred<K, B>) {
         let max = self.config.load().pool.max_backends;
-        let max = state.crowded.map_or(max, |crowded| crowded.min(max));
+        let max = state.reduced_limit.map_or(max, |reduced_limit| reduced_limit.min(max));
         let oldest = |idle: &[Idle<K, B>]| (!idle.is_empty()).then_some(0);
         // The setting may have been lowered.
-        while state.open > max && self.shed(state, after, oldest) {}
+        while state.open > max && self.close_idle(state, deferred, oldest) {}
         let mut at = 0;
         while let Some(waiter) = state.queue.get(at) {
-            if waiter.tell.is_closed() {
+            if waiter.sender.is_closed() {
                 state.queue.remove(at);
-            } else if let Some(grant) = self.grant(state, &waiter.key.clone(), max, after) {
+            } else if let Some(grant) = self.grant(state, &waiter.key.clone(), max, deferred) {
                 if let Some(waiter) = state.queue.remove(at) {
-                    after.served.push(Served {
-                        tell: waiter.tell,
+                    deferred.served.push(Served {
+                        sender: waiter.sender,
                         grant,
                     });
                 }
-            } else if state.idle.is_empty() || at >= LOOKED_AT {
+            } else if state.idle.is_empty() || at >= WAITERS_SCANNED {
                 break;
             } else {
                 // No dial may start, but an idle connection may match a later waiter.
@@ -309,22 +312,22 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
         state: &mut State<K, B>,
         key: &K,
         max: usize,
-        after: &mut After<K, B>,
+        deferred: &mut Deferred<K, B>,
     ) -> Option<Grant<K, B>> {
         while let Some(at) = state.idle.iter().rposition(|idle| idle.key.fits(key)) {
             let idle = state.idle.remove(at);
             self.counts.idle.fetch_sub(1, Ordering::Relaxed);
             if idle.connection.is_quiet() {
-                return Some(Grant::Idle(Place::on(self.clone()), idle.connection));
+                return Some(Grant::Idle(Permit::on(self.clone()), idle.connection));
             }
-            self.left(state, 1);
-            after.dropped.push(idle);
+            self.release_permits(state, 1);
+            deferred.dropped.push(idle);
         }
         if state.open >= max && state.idle.is_empty() || !state.dials.begin(key.epoch()) {
             return None;
         }
         if state.open >= max {
-            self.shed(state, after, |_| Some(0));
+            self.close_idle(state, deferred, |_| Some(0));
         }
         state.open += 1;
         self.counts.open.fetch_add(1, Ordering::Relaxed);
@@ -332,22 +335,22 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
     }
 
     /// Closes an idle connection.
-    fn shed(
+    fn close_idle(
         &self,
         state: &mut State<K, B>,
-        after: &mut After<K, B>,
+        deferred: &mut Deferred<K, B>,
         which: impl FnOnce(&[Idle<K, B>]) -> Option<usize>,
     ) -> bool {
         let Some(at) = which(&state.idle) else {
             return false;
         };
-        after.dropped.push(state.idle.remove(at));
+        deferred.dropped.push(state.idle.remove(at));
         self.counts.idle.fetch_sub(1, Ordering::Relaxed);
-        self.left(state, 1);
+        self.release_permits(state, 1);
         true
     }
 
-    fn left(&self, state: &mut State<K, B>, places: usize) {
+    fn release_permits(&self, state: &mut State<K, B>, places: usize) {
         state.open = state.open.saturating_sub(places);
         self.counts.open.fetch_sub(places, Ordering::Relaxed);
     }
@@ -357,7 +360,7 @@ impl<K: Key, B: Pooled> Shelf<K, B> {
     }
 }
 
-impl<K: Key, B: Pooled> After<K, B> {
+impl<K: Key, B: Pooled> Deferred<K, B> {
     const fn new() -> Self {
         Self {
             served: Vec::new(),
@@ -368,8 +371,8 @@ impl<K: Key, B: Pooled> After<K, B> {
     /// Notifies the waiters and drops the closed connections. If a waiter has just left, dropping its grant passes the
     /// permit to the next.
     fn finish(self) {
-        for Served { tell, grant } in self.served {
-            drop(tell.send(grant));
+        for Served { sender, grant } in self.served {
+            drop(sender.send(grant));
         }
         drop(self.dropped);
     }

@@ -13,7 +13,7 @@ const TEXTS_MAX: usize = 64;
 
 /// The resource that a statement acquires or releases if it succeeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hold {
+pub(crate) enum ResourceChange {
     /// No resource.
     None,
     /// With `true`, acquires one user lock if the result is 1. With `false`, may acquire an unknown number.
@@ -33,7 +33,7 @@ pub(crate) enum Hold {
     /// `EXECUTE name`.
     ExecuteText,
     /// `DEALLOCATE PREPARE name`.
-    ForgetText,
+    DeallocateText,
     /// Ends the session's XA transaction. A session that has one cannot end another session's.
     EndXa,
     /// May acquire resources that its text does not show.
@@ -43,7 +43,7 @@ pub(crate) enum Hold {
 /// One session's resource counts.
 #[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
 #[derive(Debug, Default)]
-pub(crate) struct Holdings {
+pub(crate) struct SessionResources {
     locks: u32,
     /// Locks may have been taken that were not counted.
     locks_unsure: bool,
@@ -65,20 +65,20 @@ struct Text {
     opaque: bool,
 }
 
-impl Hold {
+impl ResourceChange {
     /// Whether the first value of the result is needed.
-    pub(crate) const fn asks_for_value(self) -> bool {
+    pub(crate) const fn needs_result_value(self) -> bool {
         matches!(self, Self::TakeLock(true) | Self::ReleaseLock)
     }
 }
 
-impl Holdings {
+impl SessionResources {
     /// A statement has run on the primary, with or without success.
     pub(crate) const fn ran(&mut self, needs: &Needs) {
         let changes_rows = matches!(needs.effect, Effect::Dml | Effect::DmlReturning | Effect::Load(_));
         self.triggers_unchecked |= changes_rows;
         self.locks_unsure |= changes_rows && needs.facts.has(Facts::CALLS_ROUTINE);
-        self.used_sequence |= needs.facts.has(Facts::TAKES_NUMBERS);
+        self.used_sequence |= needs.facts.has(Facts::TAKES_SEQUENCE_VALUES);
     }
 
     /// Whether stored code may have taken user locks that no statement shows.
@@ -107,30 +107,34 @@ impl Holdings {
     }
 
     /// Records a successful statement and the first value of its result. Returns the pin that ends, if any.
-    pub(crate) fn done(&mut self, hold: Hold, value: Option<i64>) -> Option<Pin> {
+    pub(crate) fn done(&mut self, hold: ResourceChange, value: Option<i64>) -> Option<Pin> {
         match hold {
-            Hold::TakeLock(true) if value.is_some() => {
+            ResourceChange::TakeLock(true) if value.is_some() => {
                 self.locks = self.locks.saturating_add(u32::from(value == Some(1)));
                 return (self.locks == 0 && !self.locks_unsure).then_some(Pin::UserLock);
             }
-            Hold::TakeLock(_) => self.locks_unsure = true,
-            Hold::ReleaseLock if value == Some(1) => {
+            ResourceChange::TakeLock(_) => self.locks_unsure = true,
+            ResourceChange::ReleaseLock if value == Some(1) => {
                 self.locks = self.locks.saturating_sub(1);
                 return (self.locks == 0 && !self.locks_unsure).then_some(Pin::UserLock);
             }
-            Hold::ReleaseLocks => {
+            ResourceChange::ReleaseLocks => {
                 (self.locks, self.locks_unsure) = (0, false);
                 return Some(Pin::UserLock);
             }
-            Hold::OpenHandler => self.handlers = self.handlers.saturating_add(1),
-            Hold::CloseHandler => {
+            ResourceChange::OpenHandler => self.handlers = self.handlers.saturating_add(1),
+            ResourceChange::CloseHandler => {
                 self.handlers = self.handlers.saturating_sub(1);
                 return (self.handlers == 0 && !self.handlers_unsure).then_some(Pin::Handler);
             }
-            Hold::UnlockTables => return Some(Pin::LockedTables),
-            Hold::EndXa => return Some(Pin::XaTransaction),
-            Hold::Opaque => (self.locks_unsure, self.handlers_unsure) = (true, true),
-            Hold::None | Hold::ReleaseLock | Hold::PrepareText | Hold::ExecuteText | Hold::ForgetText => {}
+            ResourceChange::UnlockTables => return Some(Pin::LockedTables),
+            ResourceChange::EndXa => return Some(Pin::XaTransaction),
+            ResourceChange::Opaque => (self.locks_unsure, self.handlers_unsure) = (true, true),
+            ResourceChange::None
+            | ResourceChange::ReleaseLock
+            | ResourceChange::PrepareText
+            | ResourceChange::ExecuteText
+            | ResourceChange::DeallocateText => {}
         }
         None
     }
@@ -151,12 +155,12 @@ impl Holdings {
     pub(crate) fn executed(&mut self, name: &[u8]) {
         let known = self.texts.iter().find(|text| text.name.eq_ignore_ascii_case(name));
         if known.is_none_or(|text| text.opaque) {
-            self.done(Hold::Opaque, None);
+            self.done(ResourceChange::Opaque, None);
         }
     }
 
     /// Records a `DEALLOCATE PREPARE`. Returns the pin that ends, if any.
-    pub(crate) fn forgot(&mut self, name: &[u8]) -> Option<Pin> {
+    pub(crate) fn deallocated(&mut self, name: &[u8]) -> Option<Pin> {
         self.texts.retain(|text| !text.name.eq_ignore_ascii_case(name));
         (self.texts.is_empty() && !self.texts_unsure).then_some(Pin::PreparedText)
     }
@@ -168,60 +172,80 @@ mod tests {
 
     #[test]
     fn the_last_lock_that_is_given_back_ends_the_pin() {
-        let mut held = Holdings::default();
-        assert_eq!(held.done(Hold::TakeLock(true), Some(1)), None);
-        assert_eq!(held.done(Hold::TakeLock(true), Some(1)), None, "twice, or another one");
-        assert_eq!(held.done(Hold::TakeLock(true), Some(0)), None, "others are held");
-        assert_eq!(held.done(Hold::ReleaseLock, Some(1)), None);
-        assert_eq!(held.done(Hold::ReleaseLock, Some(0)), None, "somebody else's");
-        assert_eq!(held.done(Hold::ReleaseLock, Some(1)), Some(Pin::UserLock));
-        assert_eq!(held.done(Hold::TakeLock(true), Some(0)), Some(Pin::UserLock), "not got");
+        let mut held = SessionResources::default();
+        assert_eq!(held.done(ResourceChange::TakeLock(true), Some(1)), None);
+        assert_eq!(
+            held.done(ResourceChange::TakeLock(true), Some(1)),
+            None,
+            "twice, or another one"
+        );
+        assert_eq!(
+            held.done(ResourceChange::TakeLock(true), Some(0)),
+            None,
+            "others are held"
+        );
+        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), None);
+        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(0)), None, "somebody else's");
+        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
+        assert_eq!(
+            held.done(ResourceChange::TakeLock(true), Some(0)),
+            Some(Pin::UserLock),
+            "not got"
+        );
     }
 
     #[test]
     fn what_was_not_counted_keeps_the_pin_until_all_are_given_back() {
-        for unseen in [Hold::TakeLock(false), Hold::TakeLock(true), Hold::Opaque] {
-            let mut held = Holdings::default();
-            held.done(Hold::TakeLock(true), Some(1));
+        for unseen in [
+            ResourceChange::TakeLock(false),
+            ResourceChange::TakeLock(true),
+            ResourceChange::Opaque,
+        ] {
+            let mut held = SessionResources::default();
+            held.done(ResourceChange::TakeLock(true), Some(1));
             held.done(unseen, None);
-            assert_eq!(held.done(Hold::ReleaseLock, Some(1)), None, "{unseen:?}");
-            assert_eq!(held.done(Hold::ReleaseLocks, None), Some(Pin::UserLock));
-            held.done(Hold::TakeLock(true), Some(1));
-            assert_eq!(held.done(Hold::ReleaseLock, Some(1)), Some(Pin::UserLock));
+            assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), None, "{unseen:?}");
+            assert_eq!(held.done(ResourceChange::ReleaseLocks, None), Some(Pin::UserLock));
+            held.done(ResourceChange::TakeLock(true), Some(1));
+            assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
         }
     }
 
     #[test]
     fn handlers_are_counted() {
-        let mut held = Holdings::default();
-        held.done(Hold::OpenHandler, None);
-        held.done(Hold::OpenHandler, None);
-        assert_eq!(held.done(Hold::CloseHandler, None), None);
-        assert_eq!(held.done(Hold::CloseHandler, None), Some(Pin::Handler));
-        held.done(Hold::OpenHandler, None);
-        held.done(Hold::Opaque, None);
-        assert_eq!(held.done(Hold::CloseHandler, None), None);
+        let mut held = SessionResources::default();
+        held.done(ResourceChange::OpenHandler, None);
+        held.done(ResourceChange::OpenHandler, None);
+        assert_eq!(held.done(ResourceChange::CloseHandler, None), None);
+        assert_eq!(held.done(ResourceChange::CloseHandler, None), Some(Pin::Handler));
+        held.done(ResourceChange::OpenHandler, None);
+        held.done(ResourceChange::Opaque, None);
+        assert_eq!(held.done(ResourceChange::CloseHandler, None), None);
     }
 
     #[test]
     fn texts_are_known_by_name_and_what_they_do_by_their_text() {
-        let mut held = Holdings::default();
+        let mut held = SessionResources::default();
         held.prepared(b"a", false);
         held.prepared(b"A", true);
         held.prepared(b"b", false);
-        held.done(Hold::TakeLock(true), Some(1));
+        held.done(ResourceChange::TakeLock(true), Some(1));
         held.executed(b"b");
-        assert_eq!(held.done(Hold::ReleaseLock, Some(1)), Some(Pin::UserLock));
+        assert_eq!(held.done(ResourceChange::ReleaseLock, Some(1)), Some(Pin::UserLock));
         held.executed(b"a");
-        held.done(Hold::TakeLock(true), Some(1));
-        assert_eq!(held.done(Hold::ReleaseLock, Some(1)), None, "it may have taken another");
-        assert_eq!((held.forgot(b"a"), held.forgot(b"x")), (None, None));
-        assert_eq!(held.forgot(b"B"), Some(Pin::PreparedText));
+        held.done(ResourceChange::TakeLock(true), Some(1));
+        assert_eq!(
+            held.done(ResourceChange::ReleaseLock, Some(1)),
+            None,
+            "it may have taken another"
+        );
+        assert_eq!((held.deallocated(b"a"), held.deallocated(b"x")), (None, None));
+        assert_eq!(held.deallocated(b"B"), Some(Pin::PreparedText));
         for nth in 0..=TEXTS_MAX {
             held.prepared(nth.to_string().as_bytes(), false);
         }
         for nth in 0..=TEXTS_MAX {
-            assert_eq!(held.forgot(nth.to_string().as_bytes()), None, "one was not kept");
+            assert_eq!(held.deallocated(nth.to_string().as_bytes()), None, "one was not kept");
         }
     }
 }

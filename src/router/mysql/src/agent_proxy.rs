@@ -27,17 +27,17 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// A connection to an agent. Boxed, because it is large and is moved through many futures.
-pub(crate) type DoorStream = Box<TlsStream<TcpStream>>;
+pub(crate) type ProxyStream = Box<TlsStream<TcpStream>>;
 
 /// Whether the agent has neither closed the connection nor sent anything unread.
-pub(crate) fn is_silent(stream: &DoorStream) -> bool {
+pub(crate) fn is_idle(stream: &ProxyStream) -> bool {
     let (socket, tls) = stream.get_ref();
     let peeked = recv(socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT);
     tls.wants_read() && matches!(peeked, Err(rustix::io::Errno::AGAIN))
 }
 
 /// The identity with which this router connects to agents, and its records of failed attempts.
-pub struct Visitor {
+pub struct RouterIdentity {
     /// The MariaDB cluster.
     pub cluster: ClusterId,
     /// This router's id.
@@ -55,7 +55,7 @@ pub struct Visitor {
 }
 
 /// The purpose of a connection.
-enum Errand {
+enum ConnectionPurpose {
     Login(Access, LoginAs),
     /// A binlog search. An older agent treats it as the router's own login.
     Search,
@@ -67,15 +67,15 @@ enum Errand {
 
 /// An admitted connection, by the peer at its other end.
 #[derive(Debug)]
-pub enum Passed {
+pub enum Admitted {
     /// The server, which sends its greeting next.
-    ToServer(DoorStream),
+    ToServer(ProxyStream),
     /// The agent, which waits for a binlog search, an account request or a position request.
-    ToAgent(DoorStream),
+    ToAgent(ProxyStream),
 }
 
-impl Passed {
-    fn into_stream(self) -> DoorStream {
+impl Admitted {
+    fn into_stream(self) -> ProxyStream {
         match self {
             Self::ToServer(stream) | Self::ToAgent(stream) => stream,
         }
@@ -84,7 +84,7 @@ impl Passed {
 
 /// Why a connection through an agent's proxy failed.
 #[derive(Debug, Error)]
-pub(crate) enum DoorError {
+pub(crate) enum AgentProxyError {
     #[error("cannot be reached ({0})")]
     Connect(io::Error),
     #[error("cannot be named in a certificate ({0})")]
@@ -92,7 +92,7 @@ pub(crate) enum DoorError {
     #[error("failed the TLS handshake ({0})")]
     Tls(io::Error),
     #[error("did not answer ({0})")]
-    Talk(LinkError),
+    Link(LinkError),
     #[error("refused: {why} ({code:?}, epoch {epoch})")]
     Refused {
         code: RefusalCode,
@@ -102,16 +102,16 @@ pub(crate) enum DoorError {
     #[error("answered for epoch {0}")]
     OtherEpoch(Epoch),
     #[error("did not answer within {0:?}")]
-    TooSlow(Duration),
+    Timeout(Duration),
 }
 
-impl DoorError {
+impl AgentProxyError {
     /// Whether this router cannot use the proxy in any epoch. Such failures are reported to the supervisors.
-    pub(crate) const fn shuts_out(&self) -> bool {
+    pub(crate) const fn is_persistent(&self) -> bool {
         match self {
             Self::Refused { code, .. } => code.is_lasting(),
             Self::OtherEpoch(_) => false,
-            Self::Connect(_) | Self::Name(_) | Self::Tls(_) | Self::Talk(_) | Self::TooSlow(_) => true,
+            Self::Connect(_) | Self::Name(_) | Self::Tls(_) | Self::Link(_) | Self::Timeout(_) => true,
         }
     }
 
@@ -119,126 +119,150 @@ impl DoorError {
     pub(crate) const fn kind(&self) -> ProxyFailure {
         match self {
             Self::Connect(_) => ProxyFailure::Connect,
-            Self::Name(_) | Self::Tls(_) | Self::Talk(_) => ProxyFailure::Handshake,
+            Self::Name(_) | Self::Tls(_) | Self::Link(_) => ProxyFailure::Handshake,
             Self::Refused { .. } | Self::OtherEpoch(_) => ProxyFailure::Refused,
-            Self::TooSlow(_) => ProxyFailure::Timeout,
+            Self::Timeout(_) => ProxyFailure::Timeout,
         }
     }
 }
 
-impl Visitor {
+impl RouterIdentity {
     /// Explains why this router has no primary. The tier may have one that the router has not learned of.
     pub fn why_closed(&self, route: &Route) -> String {
         why_refused(&self.refusals).unwrap_or_else(|| route.why_closed(Clock.now()))
     }
 
     /// Connects once for the router's own login. The stream's next byte is the server's greeting.
-    pub(crate) async fn knock(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<DoorStream, DoorError> {
-        let errand = Errand::Login(access, LoginAs::Router);
-        let passing = self.pass(door, epoch, errand, None::<fn()>);
-        self.within_limit(door, passing).await.map(Passed::into_stream)
+    pub(crate) async fn connect_as_router(
+        &self,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<ProxyStream, AgentProxyError> {
+        let kind = ConnectionPurpose::Login(access, LoginAs::Router);
+        let connecting = self.connect_and_greet(endpoint, epoch, kind, None::<fn()>);
+        self.within_limit(endpoint, connecting).await.map(Admitted::into_stream)
     }
 
     /// Connects once for a search of the open primary's binlog.
-    pub(crate) async fn search(&self, door: &Endpoint, epoch: Epoch) -> Result<Passed, DoorError> {
-        self.within_limit(door, self.pass(door, epoch, Errand::Search, None::<fn()>))
-            .await
+    pub(crate) async fn search(&self, endpoint: &Endpoint, epoch: Epoch) -> Result<Admitted, AgentProxyError> {
+        self.within_limit(
+            endpoint,
+            self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Search, None::<fn()>),
+        )
+        .await
     }
 
     /// Connects once for a request about accounts.
-    pub(crate) async fn accounts(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
-        self.within_limit(door, self.pass(door, epoch, Errand::Accounts(access), None::<fn()>))
-            .await
+    pub(crate) async fn accounts(
+        &self,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<Admitted, AgentProxyError> {
+        self.within_limit(
+            endpoint,
+            self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Accounts(access), None::<fn()>),
+        )
+        .await
     }
 
     /// Connects once for position requests.
-    pub(crate) async fn positions(&self, door: &Endpoint, epoch: Epoch, access: Access) -> Result<Passed, DoorError> {
-        self.within_limit(door, self.pass(door, epoch, Errand::Positions(access), None::<fn()>))
-            .await
+    pub(crate) async fn positions(
+        &self,
+        endpoint: &Endpoint,
+        epoch: Epoch,
+        access: Access,
+    ) -> Result<Admitted, AgentProxyError> {
+        self.within_limit(
+            endpoint,
+            self.connect_and_greet(endpoint, epoch, ConnectionPurpose::Positions(access), None::<fn()>),
+        )
+        .await
     }
 
-    /// Like [`Visitor::knock`], but for an application. `announced` is set if a PROXY header will be sent first. A
+    /// Like [`RouterIdentity::connect_as_router`], but for an application. `announced` is set if a PROXY header will be sent first. A
     /// writer that arrives before the epoch is open waits at the proxy, and the caller must cancel it when the epoch
     /// ends.
     ///
-    /// `at_door` is called once the costly steps are done and only the proxy's reply is outstanding.
-    pub(crate) async fn wait_at(
+    /// `on_hello_sent` is called once the costly steps are done and only the proxy's reply is outstanding.
+    pub(crate) async fn connect_for_client(
         &self,
-        door: &Endpoint,
+        endpoint: &Endpoint,
         epoch: Epoch,
         (access, announced): (Access, bool),
-        at_door: impl FnOnce(),
-    ) -> Result<DoorStream, DoorError> {
-        let errand = Errand::Login(access, LoginAs::Application { announced });
-        let passing = self.pass(door, epoch, errand, Some(at_door));
-        self.within_limit(door, passing).await.map(Passed::into_stream)
+        on_hello_sent: impl FnOnce(),
+    ) -> Result<ProxyStream, AgentProxyError> {
+        let kind = ConnectionPurpose::Login(access, LoginAs::Application { announced });
+        let connecting = self.connect_and_greet(endpoint, epoch, kind, Some(on_hello_sent));
+        self.within_limit(endpoint, connecting).await.map(Admitted::into_stream)
     }
 
     async fn within_limit(
         &self,
-        door: &Endpoint,
-        passing: impl Future<Output = Result<Passed, DoorError>>,
-    ) -> Result<Passed, DoorError> {
-        let patience = self.config.load().limits.dial_timeout();
-        let passed = timeout(patience, passing)
+        endpoint: &Endpoint,
+        connecting: impl Future<Output = Result<Admitted, AgentProxyError>>,
+    ) -> Result<Admitted, AgentProxyError> {
+        let dial_timeout = self.config.load().limits.dial_timeout();
+        let result = timeout(dial_timeout, connecting)
             .await
-            .unwrap_or(Err(DoorError::TooSlow(patience)));
-        let failure = passed.as_ref().err().filter(|error| error.shuts_out());
+            .unwrap_or(Err(AgentProxyError::Timeout(dial_timeout)));
+        let failure = result.as_ref().err().filter(|error| error.is_persistent());
         self.dials.note(
-            &door.node,
-            failure.map(|error| format!("{}: {error}", door.door)),
+            &endpoint.node,
+            failure.map(|error| format!("{}: {error}", endpoint.door)),
             Clock.now(),
         );
-        let refusal = match &passed {
-            Err(DoorError::Refused { code, why, .. }) if code.needs_supervisors() => Some(why.clone()),
+        let refusal = match &result {
+            Err(AgentProxyError::Refused { code, why, .. }) if code.needs_supervisors() => Some(why.clone()),
             _ => None,
         };
-        self.refusals.note(&door.node, refusal, Clock.now());
-        let is_closed = |error: &&DoorError| {
+        self.refusals.note(&endpoint.node, refusal, Clock.now());
+        let is_closed = |error: &&AgentProxyError| {
             matches!(
                 error,
-                DoorError::Refused {
+                AgentProxyError::Refused {
                     code: RefusalCode::NotOpen,
                     ..
                 }
             )
         };
-        let closed = passed.as_ref().err().filter(is_closed);
+        let closed = result.as_ref().err().filter(is_closed);
         self.closed.note(
-            &door.node,
-            closed.map(|error| format!("{}: {error}", door.door)),
+            &endpoint.node,
+            closed.map(|error| format!("{}: {error}", endpoint.door)),
             Clock.now(),
         );
-        passed
+        result
     }
 
-    async fn pass(
+    async fn connect_and_greet(
         &self,
-        door: &Endpoint,
+        endpoint: &Endpoint,
         epoch: Epoch,
-        errand: Errand,
-        at_door: Option<impl FnOnce()>,
-    ) -> Result<Passed, DoorError> {
-        let name = server_name(Role::Agent, Some(door.node.as_str())).map_err(DoorError::Name)?;
-        let stream = quorate_dns::connect(&door.door, Freshness::LastGood)
+        kind: ConnectionPurpose,
+        on_hello_sent: Option<impl FnOnce()>,
+    ) -> Result<Admitted, AgentProxyError> {
+        let name = server_name(Role::Agent, Some(endpoint.node.as_str())).map_err(AgentProxyError::Name)?;
+        let stream = quorate_dns::connect(&endpoint.door, Freshness::LastGood)
             .await
-            .map_err(DoorError::Connect)?;
-        socket::tune_proxy(&stream).map_err(DoorError::Connect)?;
+            .map_err(AgentProxyError::Connect)?;
+        socket::tune_proxy(&stream).map_err(AgentProxyError::Connect)?;
         let handshake = Box::pin(TlsConnector::from(self.tls.clone()).connect(name, stream));
-        let mut stream = Box::new(handshake.await.map_err(DoorError::Tls)?);
-        let searches = matches!(errand, Errand::Search);
-        let accounts = matches!(errand, Errand::Accounts(_));
-        let positions = matches!(errand, Errand::Positions(_));
-        let (access, login) = match errand {
-            Errand::Login(access, login) => (access, login),
-            Errand::Accounts(access) | Errand::Positions(access) => (access, LoginAs::Router),
-            Errand::Search => (Access::Write, LoginAs::Router),
+        let mut stream = Box::new(handshake.await.map_err(AgentProxyError::Tls)?);
+        let searches = matches!(kind, ConnectionPurpose::Search);
+        let accounts = matches!(kind, ConnectionPurpose::Accounts(_));
+        let positions = matches!(kind, ConnectionPurpose::Positions(_));
+        let (access, login) = match kind {
+            ConnectionPurpose::Login(access, login) => (access, login),
+            ConnectionPurpose::Accounts(access) | ConnectionPurpose::Positions(access) => (access, LoginAs::Router),
+            ConnectionPurpose::Search => (Access::Write, LoginAs::Router),
         };
         let purpose = Purpose::Client {
             router: self.router.clone(),
             write: access == Access::Write,
             // A reader does not wait, since it can try other nodes.
-            waits: at_door.is_some() && access == Access::Write,
+            waits: on_hello_sent.is_some() && access == Access::Write,
             login: Some(login),
             searches,
             accounts,
@@ -250,24 +274,24 @@ impl Visitor {
             epoch,
             purpose,
         };
-        link::send(&mut stream, &hello).await.map_err(DoorError::Talk)?;
-        if let Some(at_door) = at_door {
-            at_door();
+        link::send(&mut stream, &hello).await.map_err(AgentProxyError::Link)?;
+        if let Some(on_hello_sent) = on_hello_sent {
+            on_hello_sent();
         }
-        match link::receive(&mut stream).await.map_err(DoorError::Talk)? {
-            DoorWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Passed::ToServer(stream)),
+        match link::receive(&mut stream).await.map_err(AgentProxyError::Link)? {
+            DoorWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Admitted::ToServer(stream)),
             DoorWelcome::Searches { epoch: theirs }
             | DoorWelcome::Accounts { epoch: theirs }
             | DoorWelcome::Positions { epoch: theirs }
                 if theirs == epoch =>
             {
-                Ok(Passed::ToAgent(stream))
+                Ok(Admitted::ToAgent(stream))
             }
             DoorWelcome::Admitted { epoch: theirs }
             | DoorWelcome::Searches { epoch: theirs }
             | DoorWelcome::Accounts { epoch: theirs }
-            | DoorWelcome::Positions { epoch: theirs } => Err(DoorError::OtherEpoch(theirs)),
-            DoorWelcome::Refused { code, epoch, why } => Err(DoorError::Refused {
+            | DoorWelcome::Positions { epoch: theirs } => Err(AgentProxyError::OtherEpoch(theirs)),
+            DoorWelcome::Refused { code, epoch, why } => Err(AgentProxyError::Refused {
                 code: code.decode(&why),
                 epoch,
                 why,

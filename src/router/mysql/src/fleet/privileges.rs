@@ -14,11 +14,11 @@ const ACCOUNTS_MAX: usize = 10_000;
 
 /// The version of its account's privileges with which a connection logged in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rights {
+pub(crate) enum PrivilegeVersion {
     /// Not queried yet, or the session is about to log in again.
-    Unasked,
+    NotQueried,
     /// The account can do nothing until it sets a password. Only the primary can report when it has.
-    Nothing,
+    PasswordExpired,
     /// The grants are known.
     Known {
         /// The grants were last changed at or before this sequence number.
@@ -31,23 +31,23 @@ pub(crate) enum Rights {
 }
 
 /// A user name, with the client's address if that is passed to the servers.
-pub(crate) type Who = (String, Option<IpAddr>);
+pub(crate) type AccountKey = (String, Option<IpAddr>);
 
 /// The grants of each account, and the position at which this router first saw them.
 #[derive(Debug, Default)]
-pub(crate) struct Grants(Mutex<HashMap<Who, (u128, u64)>>);
+pub(crate) struct Grants(Mutex<HashMap<AccountKey, (u128, u64)>>);
 
-impl Rights {
+impl PrivilegeVersion {
     /// The sequence number that a server must have applied for a login there to get these privileges.
     pub(crate) const fn since(self) -> u64 {
         match self {
             Self::Known { since, .. } => since,
-            Self::Unasked | Self::Nothing => 0,
+            Self::NotQueried | Self::PasswordExpired => 0,
         }
     }
 
     /// Whether these privileges match the current hash of the account's grants.
-    pub(crate) const fn are(self, now: u128) -> bool {
+    pub(crate) const fn match_grants(self, now: u128) -> bool {
         matches!(self, Self::Known { grants, .. } if grants == now)
     }
 
@@ -55,7 +55,7 @@ impl Rights {
     /// known privileges without a role.
     pub(crate) fn fit(self, wanted: Self) -> bool {
         match wanted {
-            Self::Unasked => matches!(self, Self::Known { role: false, .. }),
+            Self::NotQueried => matches!(self, Self::Known { role: false, .. }),
             _ => self == wanted,
         }
     }
@@ -63,12 +63,12 @@ impl Rights {
 
 impl Grants {
     /// Records an account's grants at `position`, and returns the position at which this router first saw them.
-    pub(crate) fn since(&self, who: Who, grants: u128, position: u64) -> u64 {
+    pub(crate) fn since(&self, account: AccountKey, grants: u128, position: u64) -> u64 {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if seen.len() >= ACCOUNTS_MAX && !seen.contains_key(&who) {
+        if seen.len() >= ACCOUNTS_MAX && !seen.contains_key(&account) {
             seen.clear();
         }
-        let (known, since) = seen.entry(who).or_insert((grants, position));
+        let (known, since) = seen.entry(account).or_insert((grants, position));
         // A reply that was overtaken by a newer one is not recorded.
         if *known != grants && *since <= position {
             (*known, *since) = (grants, position);
@@ -81,36 +81,39 @@ impl Grants {
 mod tests {
     use super::*;
 
-    fn who(user: &str) -> Who {
+    fn account(user: &str) -> AccountKey {
         (user.to_owned(), None)
     }
 
     #[test]
     fn rights_that_were_taken_and_given_again_are_new_ones() {
         let grants = Grants::default();
-        assert_eq!(grants.since(who("a"), 1, 10), 10);
-        assert_eq!(grants.since(who("a"), 1, 20), 10, "nothing has changed");
-        assert_eq!(grants.since(who("b"), 2, 20), 20);
-        assert_eq!(grants.since(who("a"), 2, 30), 30);
-        assert_eq!(grants.since(who("a"), 1, 40), 40);
-        assert_eq!(grants.since(who("a"), 2, 35), 35, "an answer that was overtaken");
-        assert_eq!(grants.since(who("a"), 1, 50), 40);
+        assert_eq!(grants.since(account("a"), 1, 10), 10);
+        assert_eq!(grants.since(account("a"), 1, 20), 10, "nothing has changed");
+        assert_eq!(grants.since(account("b"), 2, 20), 20);
+        assert_eq!(grants.since(account("a"), 2, 30), 30);
+        assert_eq!(grants.since(account("a"), 1, 40), 40);
+        assert_eq!(grants.since(account("a"), 2, 35), 35, "an answer that was overtaken");
+        assert_eq!(grants.since(account("a"), 1, 50), 40);
     }
 
     #[test]
     fn a_login_takes_no_connection_with_a_role() {
-        let known = |since, role| Rights::Known { since, grants: 1, role };
+        let known = |since, role| PrivilegeVersion::Known { since, grants: 1, role };
         assert!(known(1, false).fit(known(1, false)) && known(1, true).fit(known(1, true)));
         assert!(!known(1, false).fit(known(2, false)));
-        assert!(known(1, false).fit(Rights::Unasked) && !known(1, true).fit(Rights::Unasked));
-        assert!(!Rights::Unasked.fit(Rights::Unasked) && !Rights::Nothing.fit(Rights::Unasked));
+        assert!(known(1, false).fit(PrivilegeVersion::NotQueried) && !known(1, true).fit(PrivilegeVersion::NotQueried));
+        assert!(
+            !PrivilegeVersion::NotQueried.fit(PrivilegeVersion::NotQueried)
+                && !PrivilegeVersion::PasswordExpired.fit(PrivilegeVersion::NotQueried)
+        );
     }
 
     #[test]
     fn the_accounts_that_are_remembered_are_bounded() {
         let grants = Grants::default();
         for nth in 0..=ACCOUNTS_MAX as u64 {
-            grants.since(who(&nth.to_string()), 1, nth);
+            grants.since(account(&nth.to_string()), 1, nth);
         }
         assert!(grants.0.lock().unwrap().len() <= ACCOUNTS_MAX);
     }
