@@ -51,7 +51,8 @@ impl std::fmt::Debug for Access {
 impl Source {
     fn read(side: &RedisSide) -> Result<Self, Error> {
         let password = side.password_file.as_ref().map(fs::read_to_string).transpose();
-        let password = password.map_err(|error| wrong("redis.password_file", format!("cannot be read: {error}")))?;
+        let password =
+            password.map_err(|error| config_error("redis.password_file", format!("cannot be read: {error}")))?;
         Ok(Self {
             user: side.user.clone(),
             password: password.map(Zeroizing::new),
@@ -69,7 +70,7 @@ impl Access {
     fn of(source: Source) -> Result<Self, Error> {
         let tls = source.tls.as_ref().map(|tls| {
             let own = tls.cert.as_deref().zip(tls.key.as_deref());
-            Tls::load(&tls.ca, own, tls.name.as_deref()).map_err(|error| wrong("redis.tls", error.to_string()))
+            Tls::load(&tls.ca, own, tls.name.as_deref()).map_err(|error| config_error("redis.tls", error.to_string()))
         });
         let tls = tls.transpose()?;
         let password = source.password.as_ref();
@@ -116,7 +117,7 @@ pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
         let mut logged = None;
         loop {
             sleep(READ_EVERY).await;
-            let problem = take_up(&cluster).await.err();
+            let problem = apply_changes(&cluster).await.err();
             if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
                 tracing::error!(
                     problem,
@@ -129,7 +130,7 @@ pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
     stop.run_until_cancelled(reloading).await;
 }
 
-async fn take_up(cluster: &Cluster) -> Result<(), String> {
+async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
     let side = cluster.config.load_full();
     let (present, mut addresses) = (cluster.access(), side.nodes.clone());
     let read = spawn_blocking(move || present.changed(&side)).await;
@@ -140,7 +141,7 @@ async fn take_up(cluster: &Cluster) -> Result<(), String> {
     addresses.extend(
         cluster
             .map()
-            .everybody()
+            .all_nodes()
             .take(TRIED_MAX)
             .map(|node| node.address.clone()),
     );
@@ -156,7 +157,7 @@ async fn take_up(cluster: &Cluster) -> Result<(), String> {
 }
 
 /// The error for an invalid configuration field.
-pub(super) fn wrong(field: &str, problem: String) -> Error {
+pub(super) fn config_error(field: &str, problem: String) -> Error {
     Error::Config {
         field: field.to_owned(),
         problem,

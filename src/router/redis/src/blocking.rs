@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::commands::lowered;
+use super::commands::with_lowercase;
 use super::wire::frame::{elements_of, text};
 use super::wire::request::Request;
 
@@ -23,7 +23,7 @@ pub(crate) struct Timeout {
 impl Timeout {
     /// `None` if the request has no timeout, is malformed, or is a module command.
     pub(crate) fn of(request: &Request) -> Option<Self> {
-        let (at, in_ms) = lowered(request.name(), |name| match name {
+        let (at, in_ms) = with_lowercase(request.name(), |name| match name {
             b"blpop" | b"brpop" | b"brpoplpush" | b"blmove" | b"bzpopmin" | b"bzpopmax" => {
                 Some((request.len().checked_sub(1)?, false))
             }
@@ -37,7 +37,7 @@ impl Timeout {
     }
 
     /// The request with its timeout reduced by `waited`.
-    pub(crate) fn rest(self, request: &Request, waited: Duration) -> Bytes {
+    pub(crate) fn with_remaining(self, request: &Request, waited: Duration) -> Bytes {
         let left = self.length.saturating_sub(waited).max(LEFT_MIN);
         let left = if self.in_ms {
             left.as_millis().to_string()
@@ -49,14 +49,14 @@ impl Timeout {
 }
 
 /// The argument indexes of the key and the ID of each stream that an `XREAD` reads from its end (`$`).
-pub(crate) fn open_ends(request: &Request) -> Vec<(usize, usize)> {
-    let streams = (1..request.len()).find(|at| request.says(*at, "streams"));
-    let Some(first) = streams.filter(|_| request.says(0, "xread")).map(|at| at + 1) else {
+pub(crate) fn dollar_id_positions(request: &Request) -> Vec<(usize, usize)> {
+    let streams = (1..request.len()).find(|at| request.arg_is(*at, "streams"));
+    let Some(first) = streams.filter(|_| request.arg_is(0, "xread")).map(|at| at + 1) else {
         return Vec::new();
     };
     let count = (request.len() - first) / 2;
     let places = (first..first + count).map(|key| (key, key + count));
-    places.filter(|(_, id)| request.says(*id, "$")).collect()
+    places.filter(|(_, id)| request.arg_is(*id, "$")).collect()
 }
 
 /// The ID in a reply to `XREVRANGE … COUNT 1`: `0-0` for an empty stream, `None` for an error.
@@ -71,13 +71,13 @@ pub(crate) fn last_id(reply: &[u8]) -> Option<&[u8]> {
 /// named `block`.
 fn block_option(request: &Request) -> Option<usize> {
     let (mut at, mut found) = (1, None);
-    while at < request.len() && !request.says(at, "streams") {
-        if request.says(at, "block") {
+    while at < request.len() && !request.arg_is(at, "streams") {
+        if request.arg_is(at, "block") {
             found = Some(at + 1);
         }
         at += match () {
-            () if request.says(at, "group") => 3,
-            () if request.says(at, "noack") => 1,
+            () if request.arg_is(at, "group") => 3,
+            () if request.arg_is(at, "noack") => 1,
             () => 2,
         };
     }
@@ -108,8 +108,10 @@ mod tests {
             ),
         ] {
             let first = request(first);
-            let rest = Timeout::of(&first).unwrap().rest(&first, Duration::from_secs(4));
-            assert_eq!(rest, request(again).bytes);
+            let with_remaining = Timeout::of(&first)
+                .unwrap()
+                .with_remaining(&first, Duration::from_secs(4));
+            assert_eq!(with_remaining, request(again).bytes);
         }
     }
 

@@ -4,7 +4,7 @@
 //! and the caller may wait for it. A late reply is forwarded only if a poll that began after the reply names the same
 //! master.
 
-mod moves;
+mod migrations;
 mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,13 +28,13 @@ use super::metrics::RedisMetrics;
 pub(crate) use watcher::Watcher;
 
 /// Interval between polls while a master does not answer a login.
-const WAITING: Duration = Duration::from_millis(100);
+const LOGIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest wait for a requested poll.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// A node that has answered a poll within this time is responsive. No frozen master is replaced sooner.
-const AWAKE: Duration = Duration::from_secs(1);
+const RESPONSIVE_WITHIN: Duration = Duration::from_secs(1);
 /// A node that has not answered for this time is unresponsive. Routine polls are a second apart.
-const ASLEEP: Duration = Duration::from_secs(2);
+const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 /// Cluster state that all threads and sessions share.
 #[derive(Debug)]
@@ -43,15 +43,15 @@ pub(crate) struct Cluster {
     /// The command table. Published after the first map, because commands for all masters cannot be routed without one.
     commands: ArcSwapOption<Commands>,
     /// The newest command table that a connection has fetched. It takes effect at the end of the poll.
-    learnt: ArcSwapOption<Commands>,
+    fetched_commands: ArcSwapOption<Commands>,
     /// Lets one connection at a time fetch the command table; otherwise startup would parse that of every node.
-    learning: Semaphore,
+    fetch_permit: Semaphore,
     /// Polls are numbered. `wanted` is the last one requested, and `done` the last one completed.
     wanted: watch::Sender<u64>,
     done: watch::Sender<u64>,
     /// The last poll that did not rely on a single node while others were silent.
-    witnessed: AtomicU64,
-    /// When each node last answered a poll, by address. Entries older than `ASLEEP` are dropped.
+    corroborated: AtomicU64,
+    /// When each node last answered a poll, by address. Entries older than `UNRESPONSIVE_AFTER` are dropped.
     answered: Mutex<BTreeMap<String, Instant>>,
     /// Addresses of nodes with an outstanding reply, which the next poll must include.
     awaited: Mutex<BTreeSet<String>>,
@@ -77,11 +77,11 @@ impl Cluster {
             peers: Mutex::default(),
             map: ArcSwap::default(),
             commands: ArcSwapOption::empty(),
-            learnt: ArcSwapOption::empty(),
-            learning: Semaphore::new(1),
+            fetched_commands: ArcSwapOption::empty(),
+            fetch_permit: Semaphore::new(1),
             wanted: watch::Sender::new(1),
             done: watch::Sender::new(0),
-            witnessed: AtomicU64::new(0),
+            corroborated: AtomicU64::new(0),
             metrics,
         })
     }
@@ -95,7 +95,7 @@ impl Cluster {
     pub(crate) fn set_access(&self, access: Access) {
         self.access.store(Arc::new(access));
         self.peers().clear();
-        self.hint();
+        self.request_poll();
     }
 
     /// The TLS settings for a new connection to a node.
@@ -105,22 +105,22 @@ impl Cluster {
 
     /// Queries a node with the router's own login. The connection is cached; if it fails, the query is repeated once on
     /// a new one.
-    pub(crate) async fn ask<T, F>(&self, address: &str, question: impl Fn(Peer) -> F) -> Result<T, NodeQueryError>
+    pub(crate) async fn query<T, F>(&self, address: &str, run_query: impl Fn(Peer) -> F) -> Result<T, NodeQueryError>
     where
         F: Future<Output = Result<T, NodeQueryError>>,
     {
         let kept = self.peers().get(address).cloned();
         if let Some(peer) = kept
-            && let Ok(answer) = question(peer).await
+            && let Ok(answer) = run_query(peer).await
         {
             return Ok(answer);
         }
         let map = Arc::clone(&self.map());
         self.peers()
-            .retain(|kept, _| kept != address && map.everybody().any(|node| node.address == *kept));
+            .retain(|kept, _| kept != address && map.all_nodes().any(|node| node.address == *kept));
         let peer = Box::pin(self.access().client.peer(address)).await?;
         self.peers().insert(address.to_owned(), peer.clone());
-        question(peer).await
+        run_query(peer).await
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<String, Peer>> {
@@ -131,9 +131,9 @@ impl Cluster {
     /// no slots in the map either, but it still claims some itself, or reports that it is a replica.
     pub(crate) async fn may_import(&self, node: &Node) -> bool {
         let said = self
-            .ask(&node.address, |mut peer| async move { peer.nodes().await })
+            .query(&node.address, |mut peer| async move { peer.nodes().await })
             .await;
-        self.look_again().await;
+        self.await_poll().await;
         let own = said.ok().and_then(|nodes| nodes.into_values().find(|line| line.myself));
         own.is_some_and(|own| {
             own.master().is_none() && (own.slots.is_empty() || self.map().masters().iter().any(|it| it.id == own.id))
@@ -142,19 +142,19 @@ impl Cluster {
 
     fn note_answer(&self, address: &str) {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answered.retain(|_, at| at.elapsed() < ASLEEP);
+        answered.retain(|_, at| at.elapsed() < UNRESPONSIVE_AFTER);
         answered.insert(address.to_owned(), Instant::now());
     }
 
     /// Whether a master that was replaced `ago` may still reject its pending requests, which spares their clients an
     /// `UNCERTAIN`. After a switchover it does so when its pause ends.
     pub(crate) fn may_yet_refuse(&self, node: &Node, ago: Duration) -> bool {
-        ago < PAUSE_MAX && self.has_answered(node, AWAKE)
+        ago < PAUSE_MAX && self.has_answered(node, RESPONSIVE_WITHIN)
     }
 
     /// Includes a node with an outstanding reply in the next poll. In a large cluster a poll covers only some nodes,
     /// and the rest would seem unresponsive.
-    pub(crate) fn wait_for(&self, node: &Node) {
+    pub(crate) fn include_in_next_poll(&self, node: &Node) {
         self.awaited().insert(node.address.clone());
     }
 
@@ -162,9 +162,9 @@ impl Cluster {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node has answered no poll for `ASLEEP`.
-    pub(crate) fn is_asleep(&self, node: &Node) -> bool {
-        !self.has_answered(node, ASLEEP)
+    /// Whether a node has answered no poll for `UNRESPONSIVE_AFTER`.
+    pub(crate) fn is_unresponsive(&self, node: &Node) -> bool {
+        !self.has_answered(node, UNRESPONSIVE_AFTER)
     }
 
     fn has_answered(&self, node: &Node, within: Duration) -> bool {
@@ -183,7 +183,7 @@ impl Cluster {
     }
 
     /// Requests a poll without waiting for it.
-    pub(crate) fn hint(&self) {
+    pub(crate) fn request_poll(&self) {
         let done = *self.done.borrow();
         self.wanted.send_if_modified(|wanted| {
             let more = *wanted <= done;
@@ -193,7 +193,7 @@ impl Cluster {
     }
 
     /// Waits for a poll that began after this call, for at most a second.
-    pub(crate) async fn look_again(&self) {
+    pub(crate) async fn await_poll(&self) {
         let mut number = 0;
         self.wanted.send_modify(|wanted| {
             *wanted += 1;
@@ -203,23 +203,23 @@ impl Cluster {
         let _ = timeout(WAIT_MAX, done.wait_for(|done| *done >= number)).await;
     }
 
-    /// As [`Self::look_again`], but repeats until a poll is corroborated by a second node, or no second node can be
+    /// As [`Self::await_poll`], but repeats until a poll is corroborated by a second node, or no second node can be
     /// expected. A replaced master that resumes still reports itself as the master. Fails after `SILENCE_MAX`.
-    pub(crate) async fn second_opinion(&self) -> Result<(), Lost> {
+    pub(crate) async fn await_corroborated_poll(&self) -> Result<(), Lost> {
         let before = *self.wanted.borrow();
-        let witnessed = async {
-            while self.witnessed.load(Ordering::Acquire) <= before {
-                self.look_again().await;
+        let corroborated = async {
+            while self.corroborated.load(Ordering::Acquire) <= before {
+                self.await_poll().await;
             }
         };
-        timeout(SILENCE_MAX, witnessed).await.map_err(|_| Lost::Silent)
+        timeout(SILENCE_MAX, corroborated).await.map_err(|_| Lost::Silent)
     }
 
     /// Polls until `node` is no longer a master.
     pub(crate) async fn until_replaced(&self, node: &Node) {
         loop {
-            sleep(WAITING).await;
-            self.look_again().await;
+            sleep(LOGIN_POLL_INTERVAL).await;
+            self.await_poll().await;
             if !self.map().has_master(node) {
                 return;
             }

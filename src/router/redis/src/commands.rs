@@ -12,7 +12,7 @@ use super::wire::request::Request;
 const NAME_MAX: usize = 32;
 
 /// Routing that `COMMAND` does not report: each node has its own ACL users and its own subscribers.
-const UNTOLD: [(&[u8], &[u8], Asks, Joins); 9] = [
+const ROUTING_OVERRIDES: [(&[u8], &[u8], Asks, Joins); 9] = [
     (b"acl", b"setuser", Asks::Nodes, Joins::All),
     (b"acl", b"deluser", Asks::Nodes, Joins::All),
     (b"acl", b"save", Asks::Nodes, Joins::All),
@@ -28,14 +28,14 @@ const UNTOLD: [(&[u8], &[u8], Asks, Joins); 9] = [
 #[derive(Debug)]
 pub(crate) struct Commands {
     /// Looked up for each request. Only servers fill it, so the hash need not resist attacks.
-    by_name: FnvHashMap<Vec<u8>, Known>,
+    by_name: FnvHashMap<Vec<u8>, CommandEntry>,
     /// The server version, such as `7.0.15`.
     pub(crate) version: String,
 }
 
 /// An entry of the command table.
 #[derive(Debug)]
-pub(crate) struct Known {
+pub(crate) struct CommandEntry {
     pub(crate) command: Command,
     pub(crate) special: Option<Special>,
 }
@@ -53,7 +53,7 @@ pub(crate) enum Special {
     Auth,
     Client,
     /// `ASKING`: acknowledged and ignored, because clients see no cluster.
-    Fine,
+    Ignored,
     Multi,
     Exec,
     Discard,
@@ -89,7 +89,7 @@ impl Special {
             b"hello" => Self::Hello,
             b"auth" => Self::Auth,
             b"client" => Self::Client,
-            b"asking" => Self::Fine,
+            b"asking" => Self::Ignored,
             b"readonly" => Self::ReadOnly,
             b"readwrite" => Self::ReadWrite,
             b"multi" => Self::Multi,
@@ -119,7 +119,7 @@ impl Special {
                 | Self::Select
                 | Self::Quit
                 | Self::Client
-                | Self::Fine
+                | Self::Ignored
                 | Self::ReadOnly
                 | Self::ReadWrite
                 | Self::Cluster
@@ -131,7 +131,7 @@ impl Special {
 impl Commands {
     pub(crate) fn new(commands: BTreeMap<Vec<u8>, Command>, version: String) -> Self {
         let known = commands.into_iter().map(|(name, mut command)| {
-            for (container, word, asks, joins) in UNTOLD {
+            for (container, word, asks, joins) in ROUTING_OVERRIDES {
                 if name == container
                     && let Some(command) = command.subcommands.get_mut(word)
                 {
@@ -144,7 +144,7 @@ impl Commands {
                 command.asks = Asks::Owner;
             }
             let special = Special::of(&name);
-            (name, Known { command, special })
+            (name, CommandEntry { command, special })
         });
         Self {
             by_name: known.collect(),
@@ -158,27 +158,27 @@ impl Commands {
     }
 
     /// Looks up a command, ignoring case.
-    pub(crate) fn find(&self, name: &[u8]) -> Option<&Known> {
-        lowered(name, |name| self.by_name.get(name))
+    pub(crate) fn find(&self, name: &[u8]) -> Option<&CommandEntry> {
+        with_lowercase(name, |name| self.by_name.get(name))
     }
 }
 
-impl Known {
+impl CommandEntry {
     /// The metadata of the request's subcommand, or else of the command itself.
     pub(crate) fn command(&self, request: &Request) -> &Command {
         if self.command.subcommands.is_empty() {
             return &self.command;
         }
         let word = request.get(1).unwrap_or_default();
-        lowered(word, |word| self.command.subcommands.get(word)).unwrap_or(&self.command)
+        with_lowercase(word, |word| self.command.subcommands.get(word)).unwrap_or(&self.command)
     }
 }
 
-/// Calls `look` with the name in lower case. Returns `None` for a name longer than `NAME_MAX`.
-pub(crate) fn lowered<T>(name: &[u8], look: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
+/// Calls `lookup` with the name in lower case. Returns `None` for a name longer than `NAME_MAX`.
+pub(crate) fn with_lowercase<T>(name: &[u8], lookup: impl FnOnce(&[u8]) -> Option<T>) -> Option<T> {
     let mut lower = [0; NAME_MAX];
     let lower = lower.get_mut(..name.len())?;
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
-    look(lower)
+    lookup(lower)
 }

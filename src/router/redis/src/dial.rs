@@ -24,7 +24,7 @@ const DIAL_MAX: Duration = Duration::from_secs(1);
 /// timeout, which is 15 seconds by default.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A host that has not acknowledged sent data for this long is considered lost.
-const UNHEARD_MAX: Duration = Duration::from_secs(10);
+const UNACKED_MAX: Duration = Duration::from_secs(10);
 
 /// The credentials and protocol version of a client. Clients with the same login share connections.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl From<Malformed> for Lost {
 
 /// A connection to one node. It is either dedicated to one client or owned by the task of a shared connection.
 #[derive(Debug)]
-pub(crate) struct Alone {
+pub(crate) struct NodeConnection {
     pub(crate) node: Arc<Node>,
     pub(crate) stream: Socket,
     pub(crate) input: BytesMut,
@@ -87,41 +87,41 @@ pub(crate) struct Alone {
     /// commands.
     pub(crate) skip: u32,
     /// The first error among those replies.
-    pub(crate) trouble: Option<Bytes>,
+    pub(crate) first_error: Option<Bytes>,
 }
 
-impl Alone {
+impl NodeConnection {
     /// Connects and logs in.
     ///
-    /// A busy server accepts the connection but answers the login late, so `patience` bounds the whole operation.
+    /// A busy server accepts the connection but answers the login late, so `login_timeout` bounds the whole operation.
     pub(crate) async fn open(
         tls: Option<&Tls>,
         node: &Arc<Node>,
         login: &Login,
-        patience: Duration,
+        login_timeout: Duration,
     ) -> Result<Self, Lost> {
         let silent = || Lost::Gone(format!("no connection within {DIAL_MAX:?}"));
         let opening = async {
             let connected = timeout(DIAL_MAX, quorate_dns::connect(&node.address, Freshness::CURRENT)).await;
             let stream = connected.map_err(|_| silent())??;
             tune_proxy(&stream)?;
-            tune_link(&stream, UNHEARD_MAX)?;
+            tune_link(&stream, UNACKED_MAX)?;
             let stream = match tls {
                 Some(tls) => Socket::encrypted(tls.connect(&node.address, stream).await?),
                 None => Socket::Plain(stream),
             };
-            let mut alone = Self {
+            let mut connection = Self {
                 node: node.clone(),
                 stream,
                 input: BytesMut::new(),
                 framer: Framer::default(),
                 skip: 0,
-                trouble: None,
+                first_error: None,
             };
-            alone.log_in(login).await?;
-            Ok(alone)
+            connection.log_in(login).await?;
+            Ok(connection)
         };
-        timeout(patience, opening).await.unwrap_or(Err(Lost::Silent))
+        timeout(login_timeout, opening).await.unwrap_or(Err(Lost::Silent))
     }
 
     async fn log_in(&mut self, login: &Login) -> Result<(), Lost> {
@@ -141,10 +141,10 @@ impl Alone {
                 }
             }
         }
-        let answer = self.ask(&command(&words)).await?;
+        let answer = self.round_trip(&command(&words)).await?;
         if answer.starts_with(b"-") {
-            let said = String::from_utf8_lossy(text(&answer).unwrap_or_default()).into_owned();
-            return Err(Lost::Refused(said));
+            let message = String::from_utf8_lossy(text(&answer).unwrap_or_default()).into_owned();
+            return Err(Lost::Refused(message));
         }
         Ok(())
     }
@@ -155,14 +155,14 @@ impl Alone {
     }
 
     /// Sends a request.
-    pub(crate) async fn tell(&mut self, request: &[u8]) -> io::Result<()> {
+    pub(crate) async fn send(&mut self, request: &[u8]) -> io::Result<()> {
         self.stream.write_all(request).await?;
         self.stream.flush().await
     }
 
     /// Sends a request and waits for its reply.
-    pub(crate) async fn ask(&mut self, request: &[u8]) -> Result<Bytes, Lost> {
-        self.tell(request).await?;
+    pub(crate) async fn round_trip(&mut self, request: &[u8]) -> Result<Bytes, Lost> {
+        self.send(request).await?;
         self.reply().await
     }
 
@@ -177,7 +177,7 @@ impl Alone {
                         Some(left) => self.skip = left,
                     }
                     if is_error(&reply) {
-                        self.trouble.get_or_insert(reply);
+                        self.first_error.get_or_insert(reply);
                     }
                     continue;
                 }

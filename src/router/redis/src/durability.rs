@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_model::redis::Command;
 
-use super::hub::{Hub, locked};
+use super::connection_pool::{ConnectionPool, locked};
 use super::wire::request::Request;
 pub(crate) use barrier::{Barrier, Waiter};
 use rule::Blocker;
@@ -60,16 +60,16 @@ impl Monitors {
     }
 
     /// A write waits for admission at `address`. Starts its monitor, or makes it poll now.
-    pub(crate) fn request(&self, address: &str, hub: &Hub) {
+    pub(crate) fn request(&self, address: &str, pool: &ConnectionPool) {
         let mut all = locked(&self.0);
         if let Some((barrier, _)) = all.get(address) {
             return barrier.wake.notify_one();
         }
-        let barrier = Arc::new(Barrier::new(address.to_owned(), hub.metrics.clone()));
+        let barrier = Arc::new(Barrier::new(address.to_owned(), pool.metrics.clone()));
         all.insert(address.to_owned(), (barrier.clone(), Admission::Unknown));
         drop(all);
-        hub.tasks
-            .spawn(monitor::run(hub.cluster.clone(), barrier, hub.stop.clone()));
+        pool.tasks
+            .spawn(monitor::run(pool.cluster.clone(), barrier, pool.stop.clone()));
     }
 
     /// The error for a write that was not admitted in time.
@@ -94,5 +94,5 @@ impl Monitors {
 
 /// Whether a command may change data. Scripts are flagged neither as reads nor as writes, but they have a key specification.
 pub(crate) fn may_write(command: &Command, request: &Request) -> bool {
-    command.writes || (!command.reads && !command.keys.is_empty() && !request.says(0, "spublish"))
+    command.writes || (!command.reads && !command.keys.is_empty() && !request.arg_is(0, "spublish"))
 }

@@ -30,8 +30,8 @@ pub(super) async fn admit(mut client: TcpStream, tls: Option<&Arc<ClientTls>>) -
         return encrypted.map_err(io::Error::other)?.map(Socket::encrypted);
     }
     if tls.required() {
-        let said = error("ERR this router takes encrypted connections only (`client_tls.required`)");
-        client.write_all(&said).await?;
+        let refusal = error("ERR this router takes encrypted connections only (`client_tls.required`)");
+        client.write_all(&refusal).await?;
         return Err(io::ErrorKind::PermissionDenied.into());
     }
     Ok(Socket::Plain(client))

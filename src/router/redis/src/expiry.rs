@@ -11,11 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_model::redis::Command;
 
-use super::commands::lowered;
+use super::commands::with_lowercase;
+use super::connection_pool::ConnectionPool;
 use super::dial::SILENCE_MAX;
-use super::hub::Hub;
 use super::miss::Miss;
-use super::ticket::{Again, Place, Recipient, Ticket};
+use super::ticket::{Destination, Recipient, Retry, Ticket};
 use super::wire::compose::command;
 use super::wire::frame::integer;
 use super::wire::request::Request;
@@ -73,15 +73,21 @@ impl Expiry {
     }
 
     /// Sets the TTLs after the write. Unlike other cache requests, these wait for a failover.
-    pub(crate) fn apply(&self, hub: &Arc<Hub>, large: bool) {
+    pub(crate) fn apply(&self, pool: &Arc<ConnectionPool>, large: bool) {
         let seconds = self.ttl.as_secs().to_string();
-        let (map, until) = (hub.cluster.map(), hub.clock.now().after(SILENCE_MAX));
+        let (map, until) = (pool.cluster.map(), pool.clock.now().after(SILENCE_MAX));
         for (key, probe) in &self.keys {
             if !probe.as_deref().is_some_and(Probe::is_persistent) {
                 let expire = command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"]);
-                let mut ticket = Ticket::new(expire, Place::Slot(slot(key)), Again::Same, until, Recipient::Nobody);
+                let mut ticket = Ticket::new(
+                    expire,
+                    Destination::Slot(slot(key)),
+                    Retry::Idempotent,
+                    until,
+                    Recipient::Discard,
+                );
                 ticket.large = large;
-                hub.send(&map, ticket);
+                pool.send(&map, ticket);
             }
         }
     }
@@ -97,9 +103,9 @@ fn creatable_keys(rules: &Command, request: &Request) -> Option<Vec<usize>> {
     let is_ttl = |at| {
         ["EX", "PX", "EXAT", "PXAT"]
             .iter()
-            .any(|option| request.says(at, option))
+            .any(|option| request.arg_is(at, option))
     };
-    lowered(request.name(), |name| match name {
+    with_lowercase(request.name(), |name| match name {
         b"set" if (3..request.len()).any(is_ttl) => None,
         b"setex" | b"psetex" | b"getex" | b"getdel" | b"del" | b"unlink" | b"persist" | b"expire" | b"pexpire"
         | b"expireat" | b"pexpireat" | b"hdel" | b"srem" | b"zrem" | b"lrem" | b"ltrim" | b"lpop" | b"rpop"
@@ -109,7 +115,7 @@ fn creatable_keys(rules: &Command, request: &Request) -> Option<Vec<usize>> {
         }
         // `COMMAND` does not say where its destination is.
         b"sort" => (3..request.len())
-            .rfind(|at| request.says(at - 1, "store"))
+            .rfind(|at| request.arg_is(at - 1, "store"))
             .map(|at| vec![at]),
         b"eval" | b"evalsha" | b"fcall" => Some(all()),
         _ => (rules.writes && !rules.blocks).then(all),

@@ -59,7 +59,7 @@ impl Gather {
     }
 
     /// Stores one partial reply. The last one triggers the merged reply.
-    pub(crate) fn give(&self, part: usize, reply: Reply<'_>) {
+    pub(crate) fn deliver(&self, part: usize, reply: Reply<'_>) {
         let mut parts = self.parts.lock().unwrap_or_else(PoisonError::into_inner);
         if parts.charge.account().eviction().is_some() {
             parts.got.clear();
@@ -78,7 +78,7 @@ impl Gather {
         parts.charge.set(0);
         let got: Vec<Bytes> = std::mem::take(&mut parts.got).into_iter().flatten().collect();
         drop(parts);
-        self.replies.give(self.number, Reply::Large(self.join(&got)));
+        self.replies.deliver(self.number, Reply::Large(self.join(&got)));
     }
 
     fn join(&self, parts: &[Bytes]) -> Bytes {
@@ -95,7 +95,7 @@ impl Gather {
             Joins::All | Joins::Special => return first(),
             Joins::List => return self.list(parts).unwrap_or_else(first),
             Joins::And | Joins::Or | Joins::Sum if numbers().next().is_none() => {
-                return self.each(parts).unwrap_or_else(first);
+                return self.elementwise(parts).unwrap_or_else(first);
             }
             Joins::And => i64::from(numbers().all(|number| number != 0)),
             Joins::Or => i64::from(numbers().any(|number| number != 0)),
@@ -127,22 +127,22 @@ impl Gather {
     }
 
     /// Merges lists of numbers element by element, for `SCRIPT EXISTS a b` and `PUBSUB NUMSUB a b`.
-    fn each(&self, parts: &[Bytes]) -> Option<Bytes> {
+    fn elementwise(&self, parts: &[Bytes]) -> Option<Bytes> {
         let lists: Vec<Vec<&[u8]>> = parts.iter().map(|part| elements_of(part)).collect::<Option<_>>()?;
         let places = lists.iter().map(Vec::len).min()?;
         let mut out = BytesMut::new();
         compose::list(&mut out, places);
         for place in 0..places {
-            let said = || lists.iter().filter_map(|list| integer(list.get(place)?));
-            if said().next().is_none() {
+            let numbers = || lists.iter().filter_map(|list| integer(list.get(place)?));
+            if numbers().next().is_none() {
                 // A channel name, which is the same in all parts.
                 out.extend_from_slice(lists.first()?.get(place)?);
                 continue;
             }
             let number = match self.joins {
-                Joins::Or => i64::from(said().any(|number| number != 0)),
-                Joins::Sum => said().fold(0, i64::saturating_add),
-                _ => i64::from(said().all(|number| number != 0)),
+                Joins::Or => i64::from(numbers().any(|number| number != 0)),
+                Joins::Sum => numbers().fold(0, i64::saturating_add),
+                _ => i64::from(numbers().all(|number| number != 0)),
             };
             compose::integer(&mut out, number);
         }
@@ -163,10 +163,10 @@ mod tests {
 
     fn joined(joins: Joins, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
         let replies = Replies::unlimited();
-        let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.ask());
+        let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.reserve());
         for (nth, part) in parts.iter().enumerate().rev() {
             assert!(!replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
-            gather.give(nth, Reply::Small(part));
+            gather.deliver(nth, Reply::Small(part));
         }
         assert!(replies.collect(&mut Outgoing::default(), Waker::noop()).idle);
         let parts: Vec<Bytes> = parts.iter().map(|part| Bytes::from_static(part)).collect();

@@ -6,29 +6,28 @@
 //!                         cluster: polls the nodes, immediately on request
 //! ```
 //!
-//! Start with [`session`], then `Hub`. `Hub::judge` and `Line` implement the guarantees for a lost master: a command
+//! Start with [`session`], then `ConnectionPool`. `ConnectionPool::judge` and `Line` implement the guarantees for a lost master: a command
 //! that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`; and a replaced master's late replies
 //! are not forwarded.
 
-mod absent;
 mod access;
+mod backend_connection;
 mod blocking;
 mod budget;
-mod carrier;
+mod circuit_breaker;
 mod cluster;
 mod commands;
+mod connection_pool;
+mod connection_task;
 mod dial;
 pub mod durability;
 mod entry;
 mod expiry;
 mod gather;
-mod hub;
-mod hubs;
-mod line;
 mod map;
 pub mod metrics;
 mod miss;
-mod pool;
+mod pools;
 mod refused;
 mod replicas;
 mod replies;
@@ -36,6 +35,7 @@ mod scan;
 mod scripts;
 mod session;
 mod ticket;
+mod wait_connections;
 mod wire;
 
 use std::sync::Arc;
@@ -52,22 +52,22 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use access::{Access, wrong};
+use access::{Access, config_error};
 use budget::Budget;
 use cluster::{Cluster, Watcher};
+use connection_pool::PoolContext;
 use entry::admit;
-use hub::Around;
-use hubs::Hubs;
 use metrics::RedisMetrics;
+use pools::PoolRegistry;
 use replicas::Replicas;
 use scripts::Scripts;
-use session::{Manner, Session};
+use session::{ListenerMode, Session};
 use wire::compose::error;
 
 /// Serves Redis clients.
 #[derive(Debug)]
 pub struct Redis {
-    hubs: Arc<Hubs>,
+    pools: Arc<PoolRegistry>,
     clients: AtomicU64,
     tls: Option<Arc<ClientTls>>,
     stopping: CancellationToken,
@@ -93,7 +93,7 @@ impl Files {
         Ok(Self {
             access: Access::load(side)?,
             clients: clients
-                .map_err(|error| wrong("client_tls", error.to_string()))?
+                .map_err(|error| config_error("client_tls", error.to_string()))?
                 .map(Arc::new),
         })
     }
@@ -118,7 +118,7 @@ impl Redis {
             tasks.spawn(tls.clone().keep_fresh(stop.clone()));
         }
         tasks.spawn(watcher.run(stop.clone()));
-        let around = Around {
+        let context = PoolContext {
             cluster,
             replicas,
             scripts: Arc::new(Scripts::default()),
@@ -129,7 +129,7 @@ impl Redis {
             tasks: tasks.clone(),
         };
         Arc::new(Self {
-            hubs: Arc::new(Hubs::new(around)),
+            pools: Arc::new(PoolRegistry::new(context)),
             clients: AtomicU64::new(0),
             tls: files.clients,
             stopping: stopping.clone(),
@@ -138,7 +138,7 @@ impl Redis {
     }
 
     /// Serves one client until it leaves.
-    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>, manner: Manner) {
+    pub async fn serve(self: Arc<Self>, client: TcpStream, slot: Option<ConnectionGuard>, mode: ListenerMode) {
         if client.set_nodelay(true).is_err() {
             return;
         }
@@ -153,18 +153,18 @@ impl Redis {
             .await;
         let Some(Ok(client)) = admitted else { return };
         let id = self.clients.fetch_add(1, Ordering::Relaxed) + 1;
-        let metrics = &self.hubs.around().metrics;
+        let metrics = &self.pools.context().metrics;
         metrics.clients.increment(1.0);
-        let session = Session::new(client, self.hubs.clone(), manner, id);
+        let session = Session::new(client, self.pools.clone(), mode, id);
         session.run(self.stopping.clone(), self.stopped.clone()).await;
         metrics.clients.decrement(1.0);
     }
 }
 
 /// The modes of the store listener and the cache listener.
-pub const fn manners(side: &RedisSide) -> (Manner, Manner) {
-    let store = Manner::Store { wait: side.wait() };
-    let cache = Manner::Cache {
+pub const fn listener_modes(side: &RedisSide) -> (ListenerMode, ListenerMode) {
+    let store = ListenerMode::Store { wait: side.wait() };
+    let cache = ListenerMode::Cache {
         wait: side.cache_wait(),
         keep: side.cache_keep(),
     };

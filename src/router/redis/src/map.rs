@@ -15,16 +15,17 @@ use super::durability::{Barrier, Barriers};
 
 /// One node's `CLUSTER NODES` output, with the address that was polled and the node's run ID.
 #[derive(Debug, Clone)]
-pub(crate) struct Said {
+pub(crate) struct NodeReport {
     pub(crate) address: String,
     pub(crate) run: String,
     pub(crate) nodes: BTreeMap<NodeId, NodeLine>,
 }
 
 /// The number of distinct processes that reported. One may have been polled at two addresses.
-pub(crate) fn speakers(said: &[impl Borrow<Said>]) -> usize {
-    said.iter()
-        .map(|said| &said.borrow().run)
+pub(crate) fn count_reporters(reported: &[impl Borrow<NodeReport>]) -> usize {
+    reported
+        .iter()
+        .map(|reported| &reported.borrow().run)
         .collect::<BTreeSet<_>>()
         .len()
 }
@@ -87,7 +88,7 @@ impl Map {
     }
 
     /// All nodes.
-    pub(crate) fn everybody(&self) -> impl Iterator<Item = &Arc<Node>> {
+    pub(crate) fn all_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.masters.iter().chain(&self.replicas)
     }
 
@@ -107,7 +108,7 @@ impl Map {
 
     /// Whether the map has this node with the same run ID.
     pub(crate) fn has_process(&self, node: &Node) -> bool {
-        let mut all = self.everybody();
+        let mut all = self.all_nodes();
         all.any(|other| other.id == node.id && other.run == node.run)
     }
 
@@ -136,14 +137,14 @@ impl Map {
 
     /// Builds the next map from new reports. The claim with the higher config epoch wins a slot. A lower epoch than in
     /// this map is accepted only if a majority of nodes reported, because a single node may be stale.
-    pub(crate) fn merge(&self, said: &[Said]) -> Self {
-        let said = &self.of_this_cluster(said)[..];
-        if said.is_empty() {
+    pub(crate) fn merge(&self, reported: &[NodeReport]) -> Self {
+        let reported = &self.of_this_cluster(reported)[..];
+        if reported.is_empty() {
             return self.clone();
         }
         let mut best: Vec<Option<Claim<'_>>> = vec![None; usize::from(SLOTS)];
         let mut applied = BTreeMap::new();
-        for line in said.iter().flat_map(|said| said.nodes.values()) {
+        for line in reported.iter().flat_map(|reported| reported.nodes.values()) {
             if line.role != Role::Master || line.address.is_none() {
                 continue;
             }
@@ -164,10 +165,10 @@ impl Map {
                 }
             }
         }
-        let known = self.everybody().count();
-        let most = speakers(said) * 2 > known;
+        let known = self.all_nodes().count();
+        let has_majority = count_reporters(reported) * 2 > known;
         let mut masters: BTreeMap<&NodeId, Node> = BTreeMap::new();
-        for (slot, place) in best.iter_mut().enumerate().take_while(|_| !most) {
+        for (slot, place) in best.iter_mut().enumerate().take_while(|_| !has_majority) {
             let before = u16::try_from(slot).ok().and_then(|slot| self.owner(slot));
             if let Some(before) = before.filter(|before| place.is_none_or(|now| now.epoch < before.epoch)) {
                 *place = Some(Claim {
@@ -182,7 +183,9 @@ impl Map {
             .iter()
             .filter_map(|(slots, _)| best.get(usize::from(slots.start))?.as_ref())
         {
-            masters.entry(claim.of).or_insert_with(|| self.described(claim, said));
+            masters
+                .entry(claim.of)
+                .or_insert_with(|| self.described(claim, reported));
         }
         // Order masters by their slots. That order survives a failover, and `SCAN` cursors rely on it.
         let mut order: Vec<&NodeId> = runs.iter().map(|(_, owner)| *owner).collect();
@@ -193,7 +196,7 @@ impl Map {
             .iter()
             .filter_map(|(slots, owner)| Some((slots.clone(), *places.get(owner)?)))
             .collect();
-        let replicas = self.replicas_of(said, &masters);
+        let replicas = self.replicas_of(reported, &masters);
         Self {
             owners,
             masters: order.iter().filter_map(|id| masters.remove(id)).map(Arc::new).collect(),
@@ -204,56 +207,59 @@ impl Map {
     }
 
     /// The map with an updated run ID, if the report comes from a master whose run ID changed.
-    pub(crate) fn after_restart(&self, said: &Said) -> Option<Self> {
-        let is_speaker =
-            |node: &Arc<Node>| node.address == said.address && said.nodes.get(&node.id).is_some_and(|line| line.myself);
+    pub(crate) fn after_restart(&self, reported: &NodeReport) -> Option<Self> {
+        let is_reporter = |node: &Arc<Node>| {
+            node.address == reported.address && reported.nodes.get(&node.id).is_some_and(|line| line.myself)
+        };
         let nth = self
             .masters
             .iter()
-            .position(|node| is_speaker(node) && node.run != said.run)?;
+            .position(|node| is_reporter(node) && node.run != reported.run)?;
         let mut map = self.clone();
-        Arc::make_mut(map.masters.get_mut(nth)?).run.clone_from(&said.run);
+        Arc::make_mut(map.masters.get_mut(nth)?).run.clone_from(&reported.run);
         Some(map)
     }
 
     /// Drops reports that name no known node. Such a node was reset or belongs to another cluster, so its claims are
     /// invalid here.
-    fn of_this_cluster<'a>(&self, said: &'a [Said]) -> Vec<&'a Said> {
-        let known = self.everybody().count();
-        let largest = said.iter().max_by_key(|said| said.nodes.len());
-        let belongs = |one: &&Said| {
+    fn of_this_cluster<'a>(&self, reported: &'a [NodeReport]) -> Vec<&'a NodeReport> {
+        let known = self.all_nodes().count();
+        let largest = reported.iter().max_by_key(|reported| reported.nodes.len());
+        let belongs = |one: &&NodeReport| {
             if known > 0 {
-                self.everybody().any(|node| one.nodes.contains_key(&node.id))
+                self.all_nodes().any(|node| one.nodes.contains_key(&node.id))
             } else {
                 largest.is_some_and(|largest| largest.nodes.keys().any(|id| one.nodes.contains_key(id)))
             }
         };
-        let related: Vec<&Said> = said.iter().filter(belongs).collect();
+        let related: Vec<&NodeReport> = reported.iter().filter(belongs).collect();
         // If a majority answers and none of them is related, the cluster was recreated.
-        if related.is_empty() && speakers(said) * 2 > known {
-            return said.iter().collect();
+        if related.is_empty() && count_reporters(reported) * 2 > known {
+            return reported.iter().collect();
         }
         related
     }
 
     /// Determines a node's address and run ID from its own report, the previous map or other nodes' reports.
-    fn described(&self, claim: &Claim<'_>, said: &[&Said]) -> Node {
-        let looked_for = said.iter().find_map(|said| said.nodes.get(claim.of)?.address.clone());
+    fn described(&self, claim: &Claim<'_>, reported: &[&NodeReport]) -> Node {
+        let announced = reported
+            .iter()
+            .find_map(|reported| reported.nodes.get(claim.of)?.address.clone());
         // A seed address may be a second path to the node, such as a load balancer. Prefer the address that the node
         // announces.
-        let is_announced = |address: &String| looked_for.as_ref().is_none_or(|place| place == address);
-        let own = said
+        let is_announced = |address: &String| announced.as_ref().is_none_or(|place| place == address);
+        let own = reported
             .iter()
-            .filter(|said| said.nodes.get(claim.of).is_some_and(|line| line.myself))
-            .min_by_key(|said| !is_announced(&said.address));
-        let before = self.everybody().find(|node| node.id == *claim.of);
+            .filter(|reported| reported.nodes.get(claim.of).is_some_and(|line| line.myself))
+            .min_by_key(|reported| !is_announced(&reported.address));
+        let before = self.all_nodes().find(|node| node.id == *claim.of);
         // A poll may omit the node, or its reply may be late, so keep the known values.
         let (address, run) = match (own, before) {
             (_, Some(before)) if is_announced(&before.address) && own.is_none_or(|own| own.run == before.run) => {
                 (before.address.clone(), before.run.clone())
             }
             (Some(own), _) => (own.address.clone(), own.run.clone()),
-            _ => (looked_for.unwrap_or_default(), String::new()),
+            _ => (announced.unwrap_or_default(), String::new()),
         };
         Node {
             id: claim.of.clone(),
@@ -263,22 +269,22 @@ impl Map {
         }
     }
 
-    fn replicas_of(&self, said: &[&Said], masters: &BTreeMap<&NodeId, Node>) -> Vec<Arc<Node>> {
+    fn replicas_of(&self, reported: &[&NodeReport], masters: &BTreeMap<&NodeId, Node>) -> Vec<Arc<Node>> {
         let mut found: BTreeMap<&NodeId, Arc<Node>> = BTreeMap::new();
-        for line in said.iter().flat_map(|said| said.nodes.values()) {
+        for line in reported.iter().flat_map(|reported| reported.nodes.values()) {
             if !masters.contains_key(&line.id) && line.address.is_some() && !line.handshake {
                 // A replica reports its master's epoch, and other nodes learn of a change late, so ignore it.
                 let claim = Claim { epoch: 0, of: &line.id };
                 found
                     .entry(&line.id)
-                    .or_insert_with(|| Arc::new(self.described(&claim, said)));
+                    .or_insert_with(|| Arc::new(self.described(&claim, reported)));
             }
         }
         found.into_values().collect()
     }
 
     /// Whether both maps route identically.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
         self.owners == other.owners
             && self.masters == other.masters
             && self.replicas == other.replicas
@@ -324,12 +330,12 @@ pub(crate) fn example(runs: &[&str]) -> Map {
         tests::line(&format!("node{nth}"), u64::from(nth) + 1, first..=last)
     });
     let nodes: BTreeMap<NodeId, NodeLine> = nodes.map(|line| (line.id.clone(), line)).collect();
-    let said: Vec<Said> = runs
+    let reported: Vec<NodeReport> = runs
         .iter()
         .enumerate()
         .map(|(nth, run)| tests::said(nth, run, &nodes))
         .collect();
-    Map::default().merge(&said)
+    Map::default().merge(&reported)
 }
 
 /// The same with one replica for each master.

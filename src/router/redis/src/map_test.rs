@@ -28,11 +28,11 @@ pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine
     }
 }
 
-pub(super) fn said(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) -> Said {
+pub(super) fn said(nth: usize, run: &str, nodes: &BTreeMap<NodeId, NodeLine>) -> NodeReport {
     let own = NodeId::new(format!("node{nth}"));
     let mut nodes = nodes.clone();
     nodes.get_mut(&own).unwrap().myself = true;
-    Said {
+    NodeReport {
         address: format!("node{nth}:6379"),
         run: run.to_owned(),
         nodes,
@@ -93,7 +93,7 @@ fn who_does_not_answer_in_time_is_the_same_still() {
 
 #[test]
 fn a_node_of_another_cluster_is_never_believed() {
-    let foreign = Said {
+    let foreign = NodeReport {
         address: "foreign:6379".to_owned(),
         run: "f".to_owned(),
         nodes: of(&[NodeLine {
@@ -106,13 +106,13 @@ fn a_node_of_another_cluster_is_never_believed() {
     let first = Map::default().merge(&[foreign.clone(), said(0, "a", &ours), said(1, "b", &ours)]);
     assert_eq!(owners(&first), ["node0", "node1"]);
     let next = first.merge(&[foreign.clone(), said(1, "b", &ours)]);
-    assert!(next.is_like(&first), "{next:?}");
+    assert!(next.is_equivalent(&first), "{next:?}");
     assert!(
-        next.merge(std::slice::from_ref(&foreign)).is_like(&first),
+        next.merge(std::slice::from_ref(&foreign)).is_equivalent(&first),
         "it alone answers"
     );
     // A cluster that was recreated at the same addresses.
-    let second = Said {
+    let second = NodeReport {
         run: "g".to_owned(),
         ..foreign.clone()
     };
@@ -143,7 +143,7 @@ fn a_late_answer_tells_of_a_restart_and_of_nothing_else() {
     let (before, claim) = (example(&["a", "b"]), of(&[line("node1", 9, 0..=16383)]));
     assert!(before.after_restart(&said(1, "b", &claim)).is_none());
     let after = before.after_restart(&said(1, "again", &claim)).unwrap();
-    assert!(after.is_like(&example(&["a", "again"])));
+    assert!(after.is_equivalent(&example(&["a", "again"])));
 }
 
 #[test]
@@ -160,8 +160,8 @@ fn three() -> BTreeMap<NodeId, NodeLine> {
     ])
 }
 
-fn through_balancer(run: &str) -> Said {
-    Said {
+fn through_balancer(run: &str) -> NodeReport {
+    NodeReport {
         address: "balancer:6379".to_owned(),
         ..said(0, run, &three())
     }
@@ -170,7 +170,7 @@ fn through_balancer(run: &str) -> Said {
 #[test]
 fn a_node_that_answers_at_a_second_address_has_not_moved() {
     let before = example(&["a", "b", "c"]);
-    assert!(before.merge(&[through_balancer("a")]).is_like(&before));
+    assert!(before.merge(&[through_balancer("a")]).is_equivalent(&before));
     let restarted = before.merge(&[through_balancer("again"), said(0, "again", &three())]);
     assert_eq!(restarted.owner(0).unwrap().address, "node0:6379");
 }

@@ -5,7 +5,7 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
-use super::commands::lowered;
+use super::commands::with_lowercase;
 use super::wire::compose::{OK, Protocol, list, nil};
 use super::wire::request::Request;
 
@@ -27,7 +27,7 @@ pub(crate) enum Miss {
     /// `OK`, as if the value had been stored and evicted at once.
     Stored,
     /// `CLUSTERDOWN`: the command has no plausible fallback.
-    Away,
+    Unavailable,
     /// A conditional write or an invalidation. It is never faked, and waits longer for a slow master.
     Strict,
     /// It cannot be faked, and timed out after it was sent.
@@ -38,13 +38,13 @@ impl Miss {
     /// Chooses the fallback for a request.
     pub(crate) fn of(request: &Request) -> Self {
         let keys = request.len().saturating_sub(1);
-        let known = lowered(request.name(), |name| {
+        let known = with_lowercase(request.name(), |name| {
             Some(match name {
                 b"set" if !request.from(3).all(is_ttl_option) => Self::Strict,
                 b"zadd"
                     if ["NX", "XX", "GT", "LT", "CH", "INCR"]
                         .iter()
-                        .any(|option| request.says(2, option)) =>
+                        .any(|option| request.arg_is(2, option)) =>
                 {
                     Self::Strict
                 }
@@ -64,13 +64,13 @@ impl Miss {
                 _ => return None,
             })
         });
-        known.unwrap_or(Self::Away)
+        known.unwrap_or(Self::Unavailable)
     }
 
     /// The reply after a timeout. The master may still execute the request.
     pub(crate) const fn after_timeout(self) -> Self {
         match self {
-            Self::Away | Self::Strict => Self::Uncertain,
+            Self::Unavailable | Self::Strict => Self::Uncertain,
             other => other,
         }
     }
@@ -93,7 +93,7 @@ impl Miss {
             Self::Uncertain => Bytes::from_static(
                 b"-UNCERTAIN the cache did not reply in time; the command may or may not be executed\r\n",
             ),
-            Self::Away | Self::Strict => Bytes::from_static(b"-CLUSTERDOWN the cache is unavailable\r\n"),
+            Self::Unavailable | Self::Strict => Bytes::from_static(b"-CLUSTERDOWN the cache is unavailable\r\n"),
         }
     }
 }

@@ -17,11 +17,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::carrier::Asked;
-use super::hub::Hub;
+use super::connection_pool::ConnectionPool;
+use super::connection_task::PendingRequest;
 use super::map::Node;
 use super::replies::Reply;
-use super::ticket::{Again, Cause, Ticket};
+use super::ticket::{Cause, Retry, Ticket};
 use super::wire::frame::lacks_replicas;
 
 /// Refused requests of one connection and the requests behind them, with their replies, by client.
@@ -29,31 +29,32 @@ use super::wire::frame::lacks_replicas;
 pub(super) struct Refused(BTreeMap<usize, Vec<(Ticket, Bytes)>>);
 
 impl Refused {
-    /// As [`Hub::judge`], unless the request was refused or comes behind one that was.
-    pub(super) fn judge(
+    /// As [`ConnectionPool::handle_reply`], unless the request was refused or comes behind one that was.
+    pub(super) fn handle_reply(
         &mut self,
-        hub: &Arc<Hub>,
+        pool: &Arc<ConnectionPool>,
         mut ticket: Ticket,
         reply: Reply<'_>,
         by: &Arc<Node>,
         replaced: bool,
     ) {
         let refused = lacks_replicas(reply.bytes());
-        let is_turned_away = ticket.is_turned_away(reply.bytes()) || hub.awaits_importer(&ticket, reply.bytes());
-        if !refused && !is_turned_away && self.0.is_empty() {
-            return hub.judge(ticket, reply, by, replaced);
+        let must_wait = ticket.must_wait(reply.bytes()) || pool.awaits_importer(&ticket, reply.bytes());
+        if !refused && !must_wait && self.0.is_empty() {
+            return pool.handle_reply(ticket, reply, by, replaced);
         }
         // Requests on the cache port are never held.
         let Some(client) = client(&ticket).filter(|_| ticket.miss.is_none()) else {
-            return hub.judge(ticket, reply, by, replaced);
+            return pool.handle_reply(ticket, reply, by, replaced);
         };
         let waits = if refused {
-            hub.clock.now() < ticket.until && hub.scripts.had_no_effect(&ticket.request, reply.bytes())
+            pool.clock.now() < ticket.until && pool.scripts.had_no_effect(&ticket.request, reply.bytes())
         } else {
             let mut earlier = self.0.get(&client).into_iter().flatten();
-            let had_no_effect = ticket.again == Again::Harmless || ticket.is_redirected(reply.bytes());
-            is_turned_away
-                || (had_no_effect && earlier.any(|(it, said)| lacks_replicas(said) || it.slot() == ticket.slot()))
+            let had_no_effect = ticket.retry == Retry::ReadOnly || ticket.is_redirected(reply.bytes());
+            must_wait
+                || (had_no_effect
+                    && earlier.any(|(it, earlier_reply)| lacks_replicas(earlier_reply) || it.slot() == ticket.slot()))
         };
         if waits {
             ticket.hold();
@@ -63,32 +64,32 @@ impl Refused {
         if let Some(earlier) = self.0.get_mut(&client).filter(|_| ticket.writes()) {
             // If retried, these earlier requests would be executed after this write.
             let of_any_slot = any_lacks_replicas(earlier);
-            let passed = earlier.extract_if(.., |(it, said)| {
-                !it.is_redirected(said) && (of_any_slot || it.slot() == ticket.slot())
+            let passed = earlier.extract_if(.., |(it, earlier_reply)| {
+                !it.is_redirected(earlier_reply) && (of_any_slot || it.slot() == ticket.slot())
             });
             for (earlier, reply) in passed {
-                hub.judge(earlier, Reply::Large(reply), by, replaced);
+                pool.handle_reply(earlier, Reply::Large(reply), by, replaced);
             }
         }
-        hub.judge(ticket, reply, by, replaced);
+        pool.handle_reply(ticket, reply, by, replaced);
     }
 
     /// Parks the requests of all clients that have none among `unanswered`.
-    pub(super) fn park(&mut self, hub: &Hub, unanswered: &VecDeque<(u64, Asked)>) {
+    pub(super) fn park(&mut self, pool: &ConnectionPool, unanswered: &VecDeque<(u64, PendingRequest)>) {
         if self.0.is_empty() {
             return;
         }
         let busy: BTreeSet<usize> = unanswered
             .iter()
-            .filter_map(|(_, asked)| client(&asked.ticket))
+            .filter_map(|(_, pending)| client(&pending.ticket))
             .collect();
         for (_, requests) in self.0.extract_if(.., |client, _| !busy.contains(client)) {
             let lacks_replicas = any_lacks_replicas(&requests);
             for (ticket, reply) in requests {
                 if lacks_replicas {
-                    hub.park_for(ticket, Cause::NoReplica);
+                    pool.park_for(ticket, Cause::NoReplica);
                 } else {
-                    hub.retry(ticket, &reply);
+                    pool.retry(ticket, &reply);
                 }
             }
         }

@@ -26,7 +26,7 @@ use super::map::{Map, Node};
 /// millisecond.
 const EVERY: Duration = Duration::from_millis(400);
 /// Timeout for one node's reply.
-const LOOK_MAX: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Polling stops after this long without a replica read.
 const WANTED_FOR: Duration = Duration::from_secs(10);
 
@@ -34,11 +34,11 @@ const WANTED_FOR: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Replicas {
     /// Keyed by the master's ID.
-    near: ArcSwap<BTreeMap<NodeId, Vec<Arc<Node>>>>,
+    eligible: ArcSwap<BTreeMap<NodeId, Vec<Arc<Node>>>>,
     turn: AtomicUsize,
     /// When a replica was last requested, in microseconds.
     wanted: AtomicU64,
-    news: Notify,
+    demand: Notify,
 }
 
 impl Replicas {
@@ -47,26 +47,27 @@ impl Replicas {
         let now = Clock.now().as_micros();
         let before = self.wanted.swap(now, Ordering::Relaxed);
         if Duration::from_micros(now.saturating_sub(before)) > EVERY {
-            self.news.notify_one();
+            self.demand.notify_one();
         }
-        let near = self.near.load();
-        let all = near.get(&master.id)?;
+        let eligible = self.eligible.load();
+        let all = eligible.get(&master.id)?;
         all.get(self.turn.fetch_add(1, Ordering::Relaxed) % all.len().max(1))
             .cloned()
     }
 
     /// All eligible replicas of `master`.
     pub(crate) fn all_of(&self, master: &Node) -> Vec<Arc<Node>> {
-        self.near.load().get(&master.id).cloned().unwrap_or_default()
+        self.eligible.load().get(&master.id).cloned().unwrap_or_default()
     }
 
     /// Excludes an unresponsive replica until the next poll.
     pub(crate) fn avoid(&self, node: &Node) {
-        self.near.rcu(|near| {
-            let mut near = BTreeMap::clone(near);
-            near.values_mut()
+        self.eligible.rcu(|eligible| {
+            let mut eligible = BTreeMap::clone(eligible);
+            eligible
+                .values_mut()
                 .for_each(|all| all.retain(|other| other.id != node.id));
-            near
+            eligible
         });
     }
 
@@ -77,7 +78,7 @@ impl Replicas {
 
     /// Polls until `stop`.
     pub(crate) async fn watch(self: Arc<Self>, cluster: Arc<Cluster>, stop: CancellationToken) {
-        let mut looks = Looks {
+        let mut poller = OffsetPoller {
             peers: BTreeMap::new(),
             before: BTreeMap::new(),
         };
@@ -85,13 +86,13 @@ impl Replicas {
             loop {
                 if self.is_wanted() {
                     let map = Arc::clone(&cluster.map());
-                    self.near
-                        .store(Arc::new(looks.near(&map, &cluster.access().client).await));
+                    self.eligible
+                        .store(Arc::new(poller.eligible(&map, &cluster.access().client).await));
                     sleep(EVERY).await;
                 } else {
-                    self.near.store(Arc::default());
-                    looks.before.clear();
-                    self.news.notified().await;
+                    self.eligible.store(Arc::default());
+                    poller.before.clear();
+                    self.demand.notified().await;
                 }
             }
         };
@@ -99,56 +100,56 @@ impl Replicas {
     }
 }
 
-struct Looks {
+struct OffsetPoller {
     peers: BTreeMap<String, Peer>,
     /// Each master's replication state at the previous poll.
     before: BTreeMap<NodeId, Replication>,
 }
 
-impl Looks {
-    async fn near(&mut self, map: &Map, client: &Client) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
-        let asked = map.everybody().map(|node| {
+impl OffsetPoller {
+    async fn eligible(&mut self, map: &Map, client: &Client) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
+        let queries = map.all_nodes().map(|node| {
             let known = self.peers.remove(&node.address);
             async move {
-                let asking = async {
+                let query = async {
                     let mut peer = match known {
                         Some(peer) => peer,
                         None => client.peer(&node.address).await?,
                     };
-                    let said = peer.replication().await?;
-                    Ok::<_, quorate_redis::NodeQueryError>((peer, said))
+                    let reported = peer.replication().await?;
+                    Ok::<_, quorate_redis::NodeQueryError>((peer, reported))
                 };
-                let (peer, said) = timeout(LOOK_MAX, asking).await.ok()?.ok()?;
-                Some((node.clone(), peer, said))
+                let (peer, reported) = timeout(POLL_TIMEOUT, query).await.ok()?.ok()?;
+                Some((node.clone(), peer, reported))
             }
         });
-        let mut said = BTreeMap::new();
-        for (node, peer, replication) in join_all(asked).await.into_iter().flatten() {
+        let mut reported = BTreeMap::new();
+        for (node, peer, replication) in join_all(queries).await.into_iter().flatten() {
             self.peers.insert(node.address.clone(), peer);
-            said.insert(node.id.clone(), replication);
+            reported.insert(node.id.clone(), replication);
         }
-        let near = near(map, &self.before, &said);
+        let near = eligible(map, &self.before, &reported);
         let masters = map.masters().iter();
-        self.before = masters.filter_map(|master| said.remove_entry(&master.id)).collect();
+        self.before = masters.filter_map(|master| reported.remove_entry(&master.id)).collect();
         near
     }
 }
 
 /// For each master, the replicas that have reached its offset of the previous poll.
-fn near(
+fn eligible(
     map: &Map,
     before: &BTreeMap<NodeId, Replication>,
-    said: &BTreeMap<NodeId, Replication>,
+    reported: &BTreeMap<NodeId, Replication>,
 ) -> BTreeMap<NodeId, Vec<Arc<Node>>> {
     let of = |master: &Arc<Node>| {
         let had = before.get(&master.id)?;
         let has_it = |node: &&Arc<Node>| {
-            said.get(&node.id).is_some_and(|replica| {
+            reported.get(&node.id).is_some_and(|replica| {
                 replica.link_up && !replica.syncing && replica.history == had.history && replica.offset >= had.offset
             })
         };
-        let near: Vec<Arc<Node>> = map.replicas().iter().filter(has_it).cloned().collect();
-        Some((master.id.clone(), near))
+        let eligible: Vec<Arc<Node>> = map.replicas().iter().filter(has_it).cloned().collect();
+        Some((master.id.clone(), eligible))
     };
     map.masters().iter().filter_map(of).collect()
 }
@@ -178,14 +179,14 @@ mod tests {
         ]
         .into();
         let found = |one_at: Replication, other_at: Replication| {
-            let said = [(one.id.clone(), one_at), (other.id.clone(), other_at)].into();
-            let near = near(&map, &before, &said);
+            let reported = [(one.id.clone(), one_at), (other.id.clone(), other_at)].into();
+            let near = eligible(&map, &before, &reported);
             [first, second].map(|master| near[&master.id].len())
         };
         assert_eq!(found(at("x", 100, true), at("y", 120, true)), [1, 1]);
         assert_eq!(found(at("x", 99, true), at("y", 100, false)), [0, 0]);
         assert_eq!(found(at("x", 100, true), at("x", 100, true)), [2, 0]);
-        let never = near(&map, &BTreeMap::new(), &BTreeMap::new());
+        let never = eligible(&map, &BTreeMap::new(), &BTreeMap::new());
         assert!(never.is_empty(), "nobody knows yet where the masters were");
     }
 }

@@ -14,9 +14,9 @@ use super::wire::outgoing::{LARGE, Outgoing};
 /// Bytes of replies that may wait for a slow client before its further requests are held back.
 pub(crate) const READY_MAX: usize = 256 * 1024;
 /// Upper bound on the growth of a client's request window.
-const ASKED_MAX: usize = 1024;
+const WINDOW_GROWTH_MAX: usize = 1024;
 /// The initial request window, before the size of the replies is known.
-const ASKED_FIRST: usize = 32;
+const INITIAL_WINDOW: usize = 32;
 
 /// One client's replies.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ struct Inner {
     held: usize,
     /// A decaying maximum of recent reply sizes, in bytes.
     largest: usize,
-    /// The number of replies received, capped at `ASKED_MAX`.
+    /// The number of replies received, capped at `WINDOW_GROWTH_MAX`.
     answered: usize,
     writers: Vec<Writer>,
     waker: Option<Waker>,
@@ -54,16 +54,16 @@ struct Writer {
     /// The node as it was at the first write. If its epoch has changed since, it may have been a replica meanwhile and
     /// lost writes.
     node: Arc<Node>,
-    vouched: Vouched,
+    wait_status: WaitStatus,
 }
 
 /// The result of `WAIT` for a client's writes to one master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Vouched {
+pub(crate) enum WaitStatus {
     /// No `WAIT` has confirmed them yet.
-    Open,
+    Unconfirmed,
     /// As many replicas have them as the client requested.
-    Yes,
+    Confirmed,
     /// The master was replaced, so they can never be confirmed. `WAIT` returns 0 until the client writes again.
     Never,
 }
@@ -131,7 +131,7 @@ impl Replies {
     }
 
     /// Reserves a place for the next request's reply and returns its number.
-    pub(crate) fn ask(&self) -> u64 {
+    pub(crate) fn reserve(&self) -> u64 {
         let mut inner = self.lock();
         let number = inner.next + inner.waiting.len() as u64;
         inner.waiting.push_back(None);
@@ -145,7 +145,7 @@ impl Replies {
     }
 
     /// Appends the reply to a request that the router answers itself.
-    pub(crate) fn say(&self, reply: Bytes) {
+    pub(crate) fn push_reply(&self, reply: Bytes) {
         let mut inner = self.lock();
         if inner.waiting.is_empty() {
             inner.next += 1;
@@ -157,21 +157,21 @@ impl Replies {
     }
 
     /// Appends output that takes no place in the request order, such as a Pub/Sub message.
-    pub(crate) fn tell(&self, message: Bytes) {
+    pub(crate) fn push_message(&self, message: Bytes) {
         let mut inner = self.lock();
         inner.ready.push(message);
         inner.update_charge();
     }
 
     /// Delivers the reply to the request `number`. Does nothing if that request is already answered.
-    pub(crate) fn give(&self, number: u64, reply: Reply<'_>) {
+    pub(crate) fn deliver(&self, number: u64, reply: Reply<'_>) {
         let mut inner = self.lock();
         if inner.charge.account().eviction().is_some() {
             return;
         }
         let size = reply.bytes().len();
         inner.largest = size.max(inner.largest - inner.largest / 8);
-        inner.answered = inner.answered.saturating_add(1).min(ASKED_MAX);
+        inner.answered = inner.answered.saturating_add(1).min(WINDOW_GROWTH_MAX);
         let Some(ahead) = number.checked_sub(inner.next) else {
             return;
         };
@@ -210,7 +210,12 @@ impl Replies {
     /// Whether a master has carried out writes that no `WAIT` has covered.
     pub(crate) fn has_open_writes(&self, node: &Node) -> bool {
         let inner = self.lock();
-        let open = || inner.writers.iter().filter(|writer| writer.vouched == Vouched::Open);
+        let open = || {
+            inner
+                .writers
+                .iter()
+                .filter(|writer| writer.wait_status == WaitStatus::Unconfirmed)
+        };
         // This runs on every write and node IDs are long, so compare pointers first.
         open().any(|writer| std::ptr::eq(&*writer.node, node)) || open().any(|writer| writer.node.id == node.id)
     }
@@ -220,27 +225,29 @@ impl Replies {
         if !self.has_open_writes(node) {
             let mut inner = self.lock();
             // A new write clears the `Never` entries, and replaces this master's confirmed entry.
-            let stays = |writer: &Writer| writer.vouched != Vouched::Never && writer.node.id != node.id;
+            let stays = |writer: &Writer| writer.wait_status != WaitStatus::Never && writer.node.id != node.id;
             inner.writers.retain(stays);
             inner.writers.push(Writer {
                 node: node.clone(),
-                vouched: Vouched::Open,
+                wait_status: WaitStatus::Unconfirmed,
             });
         }
     }
 
     /// The masters that have executed this client's writes.
-    pub(crate) fn writers(&self) -> Vec<(Arc<Node>, Vouched)> {
+    pub(crate) fn writers(&self) -> Vec<(Arc<Node>, WaitStatus)> {
         let inner = self.lock();
         let writers = inner.writers.iter();
-        writers.map(|writer| (writer.node.clone(), writer.vouched)).collect()
+        writers
+            .map(|writer| (writer.node.clone(), writer.wait_status))
+            .collect()
     }
 
     /// Records the result of `WAIT` for the writes to `node`.
-    pub(crate) fn vouch(&self, node: &Node, vouched: Vouched) {
+    pub(crate) fn set_wait_status(&self, node: &Node, wait_status: WaitStatus) {
         let mut inner = self.lock();
         let of_it = inner.writers.iter_mut().filter(|writer| writer.node.id == node.id);
-        of_it.for_each(|writer| writer.vouched = vouched);
+        of_it.for_each(|writer| writer.wait_status = wait_status);
     }
 
     /// Counts a request as parked (`more`) or as released.
@@ -259,7 +266,7 @@ impl Replies {
     }
 
     /// Moves sendable replies to `out`. `waker` is woken when there are more, or when more requests may be sent.
-    pub(crate) fn collect(&self, out: &mut Outgoing, waker: &Waker) -> Standing {
+    pub(crate) fn collect(&self, out: &mut Outgoing, waker: &Waker) -> Window {
         let mut inner = self.lock();
         out.take(&mut inner.ready);
         inner.update_charge();
@@ -267,8 +274,8 @@ impl Replies {
             inner.waker = Some(waker.clone());
         }
         // Keep the window small when replies are large, because a reply cannot be stopped once it is requested.
-        let fit = (READY_MAX / inner.largest.max(1)).clamp(1, ASKED_FIRST + inner.answered);
-        Standing {
+        let fit = (READY_MAX / inner.largest.max(1)).clamp(1, INITIAL_WINDOW + inner.answered);
+        Window {
             idle: inner.waiting.is_empty(),
             room: if inner.held > 0 {
                 0
@@ -287,7 +294,7 @@ impl Replies {
 
 /// The state of a client's request window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct Window {
     /// All requests are answered.
     pub(crate) idle: bool,
     /// How many more requests may be sent.
@@ -307,7 +314,7 @@ pub(crate) const fn is_large(length: usize) -> bool {
 mod tests {
     use super::*;
 
-    fn sent(replies: &Replies) -> (usize, Standing) {
+    fn sent(replies: &Replies) -> (usize, Window) {
         let mut out = Outgoing::default();
         let standing = replies.collect(&mut out, Waker::noop());
         (out.len(), standing)
@@ -316,16 +323,16 @@ mod tests {
     #[test]
     fn replies_keep_the_order_of_the_requests() {
         let replies = Replies::unlimited();
-        let numbers = [replies.ask(), replies.ask(), replies.ask()];
-        replies.say(Bytes::from_static(b"+dddd\r\n"));
-        replies.give(numbers[2], Reply::Small(b"+c\r\n"));
-        replies.give(numbers[1], Reply::Small(b"+b\r\n"));
+        let numbers = [replies.reserve(), replies.reserve(), replies.reserve()];
+        replies.push_reply(Bytes::from_static(b"+dddd\r\n"));
+        replies.deliver(numbers[2], Reply::Small(b"+c\r\n"));
+        replies.deliver(numbers[1], Reply::Small(b"+b\r\n"));
         assert_eq!(sent(&replies).0, 0);
         assert_eq!(sent(&replies).1.next, numbers[0]);
-        replies.give(numbers[0], Reply::Small(b"+a\r\n"));
+        replies.deliver(numbers[0], Reply::Small(b"+a\r\n"));
         let (bytes, standing) = sent(&replies);
         assert_eq!((bytes, standing.idle), (4 * 3 + 7, true));
-        replies.give(numbers[0], Reply::Small(b"+late\r\n"));
+        replies.deliver(numbers[0], Reply::Small(b"+late\r\n"));
         assert_eq!(sent(&replies).0, 0);
     }
 
@@ -337,28 +344,31 @@ mod tests {
         replies.wrote(first);
         replies.wrote(second);
         replies.wrote(first);
-        replies.vouch(second, Vouched::Yes);
-        replies.vouch(first, Vouched::Never);
-        let all = [(first.clone(), Vouched::Never), (second.clone(), Vouched::Yes)];
+        replies.set_wait_status(second, WaitStatus::Confirmed);
+        replies.set_wait_status(first, WaitStatus::Never);
+        let all = [
+            (first.clone(), WaitStatus::Never),
+            (second.clone(), WaitStatus::Confirmed),
+        ];
         assert_eq!(replies.writers(), all, "asked again it says the same");
         replies.wrote(second);
-        assert_eq!(replies.writers(), [(second.clone(), Vouched::Open)]);
+        assert_eq!(replies.writers(), [(second.clone(), WaitStatus::Unconfirmed)]);
     }
 
     #[test]
     fn of_large_replies_few_are_asked_for() {
         let replies = Replies::unlimited();
-        let first = replies.ask();
+        let first = replies.reserve();
         assert!(sent(&replies).1.room > 0);
-        replies.give(first, Reply::Large(Bytes::from(vec![0; READY_MAX])));
-        replies.ask();
+        replies.deliver(first, Reply::Large(Bytes::from(vec![0; READY_MAX])));
+        replies.reserve();
         assert!(sent(&replies).1.room == 0);
     }
 
     #[test]
     fn nothing_overtakes_a_request_that_waits_for_a_master() {
         let replies = Replies::unlimited();
-        replies.ask();
+        replies.reserve();
         replies.hold(true);
         assert!(sent(&replies).1.room == 0);
         replies.hold(false);

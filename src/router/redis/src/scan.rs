@@ -13,37 +13,37 @@ use super::wire::frame::{elements_of, text};
 /// The number of shards and of fingerprints that a cursor can encode. That leaves 2^41 values for the server's cursor,
 /// far more than any hash table needs, within the integer range of every client.
 const SHARDS: u64 = 1024;
-const MARKS: u64 = 256;
+const FINGERPRINTS: u64 = 256;
 
 /// The shard that is being scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Shard {
     nth: u64,
-    mark: u64,
+    fingerprint: u64,
     last: bool,
 }
 
 /// Decodes a client's cursor into the shard and the server's cursor, which is 0 if the fingerprint has changed.
-pub(crate) fn resume(position: &[u8], map: &Map) -> Option<(Shard, u64)> {
-    let position: u64 = std::str::from_utf8(position).ok()?.parse().ok()?;
-    let (rest, nth) = (position / SHARDS, position % SHARDS);
-    let (inner, mark) = (rest / MARKS, rest % MARKS);
+pub(crate) fn resume(cursor: &[u8], map: &Map) -> Option<(Shard, u64)> {
+    let cursor: u64 = std::str::from_utf8(cursor).ok()?.parse().ok()?;
+    let (rest, nth) = (cursor / SHARDS, cursor % SHARDS);
+    let (inner, fingerprint) = (rest / FINGERPRINTS, rest % FINGERPRINTS);
     let masters = map.masters();
     let master = masters.get(usize::try_from(nth).ok()?)?;
-    let now = mark_of(master);
+    let now = fingerprint_of(master);
     let shard = Shard {
         nth,
-        mark: now,
+        fingerprint: now,
         last: nth + 1 == masters.len() as u64,
     };
-    Some((shard, if mark == now { inner } else { 0 }))
+    Some((shard, if fingerprint == now { inner } else { 0 }))
 }
 
-fn mark_of(master: &Node) -> u64 {
+fn fingerprint_of(master: &Node) -> u64 {
     let text = master.run.bytes().chain(master.id.as_str().bytes());
     let sum = text.fold(master.epoch, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
     // Never 0, which is the fingerprint at the start of a shard.
-    1 + sum % (MARKS - 1)
+    1 + sum % (FINGERPRINTS - 1)
 }
 
 impl Shard {
@@ -56,7 +56,7 @@ impl Shard {
     pub(crate) fn restart(&self) -> Bytes {
         let mut out = BytesMut::new();
         list(&mut out, 2);
-        value(&mut out, (self.mark * SHARDS + self.nth).to_string().as_bytes());
+        value(&mut out, (self.fingerprint * SHARDS + self.nth).to_string().as_bytes());
         list(&mut out, 0);
         out.freeze()
     }
@@ -64,19 +64,19 @@ impl Shard {
     /// The server's reply with its cursor replaced by the client's next cursor.
     pub(crate) fn translate(&self, reply: &[u8]) -> Option<Bytes> {
         let elements = elements_of(reply)?;
-        let [position, keys] = elements.as_slice() else {
+        let [cursor, keys] = elements.as_slice() else {
             return None;
         };
-        let inner: u64 = std::str::from_utf8(text(position)?).ok()?.parse().ok()?;
-        let position = match (inner, self.last) {
+        let inner: u64 = std::str::from_utf8(text(cursor)?).ok()?.parse().ok()?;
+        let cursor = match (inner, self.last) {
             (0, true) => 0,
             // The start of the next shard, where the fingerprint does not matter.
             (0, false) => self.nth + 1,
-            _ => (inner * MARKS + self.mark) * SHARDS + self.nth,
+            _ => (inner * FINGERPRINTS + self.fingerprint) * SHARDS + self.nth,
         };
         let mut out = BytesMut::with_capacity(reply.len() + 16);
         list(&mut out, 2);
-        value(&mut out, position.to_string().as_bytes());
+        value(&mut out, cursor.to_string().as_bytes());
         out.extend_from_slice(keys);
         Some(out.freeze())
     }
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
     use crate::map::example;
 
-    fn position(reply: &Bytes) -> Vec<u8> {
+    fn cursor(reply: &Bytes) -> Vec<u8> {
         text(elements_of(reply).unwrap()[0]).unwrap().to_vec()
     }
 
@@ -98,12 +98,12 @@ mod tests {
         assert_eq!((first.nth(), inner), (0, 0));
         let on = first.translate(b"*2\r\n$2\r\n17\r\n*1\r\n$1\r\na\r\n").unwrap();
         assert!(on.ends_with(b"*1\r\n$1\r\na\r\n"));
-        assert_eq!(resume(&position(&on), &map).unwrap(), (first, 17));
+        assert_eq!(resume(&cursor(&on), &map).unwrap(), (first, 17));
         let next = first.translate(b"*2\r\n$1\r\n0\r\n*0\r\n").unwrap();
-        let (second, inner) = resume(&position(&next), &map).unwrap();
+        let (second, inner) = resume(&cursor(&next), &map).unwrap();
         assert_eq!((second.nth(), inner), (1, 0));
         let end = second.translate(b"*2\r\n$1\r\n0\r\n*0\r\n").unwrap();
-        assert_eq!(position(&end), b"0");
+        assert_eq!(cursor(&end), b"0");
     }
 
     #[test]
@@ -114,10 +114,10 @@ mod tests {
             .0
             .translate(b"*2\r\n$2\r\n17\r\n*0\r\n")
             .unwrap();
-        assert_eq!(resume(&position(&on), &example(&["restarted", "run2"])).unwrap().1, 0);
+        assert_eq!(resume(&cursor(&on), &example(&["restarted", "run2"])).unwrap().1, 0);
         let restart = resume(b"0", &map).unwrap().0.restart();
-        assert_ne!(position(&restart), b"0");
-        assert_eq!(resume(&position(&restart), &map).unwrap().1, 0);
+        assert_ne!(cursor(&restart), b"0");
+        assert_eq!(resume(&cursor(&restart), &map).unwrap().1, 0);
         assert_eq!(resume(b"900", &map), None);
         assert_eq!(resume(b"x", &map), None);
     }

@@ -32,7 +32,7 @@ impl Scripts {
     /// Caches the script of an `EVAL`, which is how ioredis loads scripts. Other clients generate a new script for each
     /// call, so these may use only half the cache.
     pub(crate) fn note_call(&self, request: &Request) {
-        if request.says(0, "eval")
+        if request.arg_is(0, "eval")
             && let Some(script) = request.get(1)
         {
             self.keep_within(script, SCRIPTS_MAX / 2, BYTES_MAX / 2);
@@ -56,11 +56,11 @@ impl Scripts {
     }
 
     /// Rewrites an `EVALSHA` as an `EVAL`. `None` for another command or an unknown script.
-    pub(crate) fn whole(&self, request: &Bytes) -> Option<Bytes> {
+    pub(crate) fn as_eval(&self, request: &Bytes) -> Option<Bytes> {
         let request = Request::read(request)?;
         let name: &[u8] = match () {
-            () if request.says(0, "evalsha") => b"EVAL",
-            () if request.says(0, "evalsha_ro") => b"EVAL_RO",
+            () if request.arg_is(0, "evalsha") => b"EVAL",
+            () if request.arg_is(0, "evalsha_ro") => b"EVAL_RO",
             () => return None,
         };
         let digest = request.get(1)?.to_ascii_lowercase();
@@ -80,17 +80,17 @@ impl Scripts {
     /// Commands, functions and scripts that begin with `#!` are refused before they run. Any other script is refused at its first write, so it
     /// has changed no key. But it may have published a message, or made up the error: that is ruled out only if its text is known.
     pub(crate) fn had_no_effect(&self, request: &Bytes, reply: &[u8]) -> bool {
-        let whole = self.whole(request);
-        let Some(request) = Request::read(whole.as_ref().unwrap_or(request)) else {
+        let as_eval = self.as_eval(request);
+        let Some(request) = Request::read(as_eval.as_ref().unwrap_or(request)) else {
             return false;
         };
-        if request.says(0, "evalsha") || request.says(0, "evalsha_ro") {
+        if request.arg_is(0, "evalsha") || request.arg_is(0, "evalsha_ro") {
             return false;
         }
-        if request.says(0, "fcall") || request.says(0, "fcall_ro") {
+        if request.arg_is(0, "fcall") || request.arg_is(0, "fcall_ro") {
             return reply == REFUSED_AT_ONCE;
         }
-        if !request.says(0, "eval") && !request.says(0, "eval_ro") {
+        if !request.arg_is(0, "eval") && !request.arg_is(0, "eval_ro") {
             return true;
         }
         let names = |word: &[u8]| {
@@ -122,7 +122,7 @@ pub(crate) fn is_own_error(request: &Bytes, reply: &[u8]) -> bool {
         _ => SERVERS.iter().any(|part| text.contains(part)),
     };
     let calls = ["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"];
-    !is_servers && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.says(0, name)))
+    !is_servers && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))
 }
 
 #[cfg(test)]
@@ -134,10 +134,10 @@ mod tests {
         let scripts = Scripts::default();
         scripts.keep(b"return 1");
         let digest = b"E0E1F9FABFC9D4800C877A703B823AC0578FF8DB";
-        let call = scripts.whole(&command(&[b"evalsha", digest, b"1", b"k"])).unwrap();
+        let call = scripts.as_eval(&command(&[b"evalsha", digest, b"1", b"k"])).unwrap();
         assert_eq!(call, command(&[b"EVAL", b"return 1", b"1", b"k"]));
-        assert_eq!(scripts.whole(&command(&[b"EVALSHA", b"00", b"0"])), None);
-        assert_eq!(scripts.whole(&command(&[b"GET", digest])), None);
+        assert_eq!(scripts.as_eval(&command(&[b"EVALSHA", b"00", b"0"])), None);
+        assert_eq!(scripts.as_eval(&command(&[b"GET", digest])), None);
     }
 
     #[test]

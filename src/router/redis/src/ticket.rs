@@ -15,7 +15,7 @@ use super::replies::{Replies, Reply};
 use super::scan;
 use super::scripts::is_own_error;
 use super::wire::compose::error;
-use super::wire::frame::is_elsewhere;
+use super::wire::frame::is_retryable_rejection;
 use super::wire::request::Request;
 
 /// How often a request's deadline may be extended after its master was lost.
@@ -27,15 +27,15 @@ const LOST_MAX: Duration = Duration::from_secs(3);
 #[derive(Debug)]
 pub(crate) struct Ticket {
     pub(crate) request: Bytes,
-    pub(crate) place: Place,
-    pub(crate) again: Again,
+    pub(crate) place: Destination,
+    pub(crate) retry: Retry,
     /// The deadline for finding a master.
     pub(crate) until: Moment,
     /// Remaining deadline extensions.
     renewals: u8,
     pub(crate) to: Recipient,
     /// The number of replies to skip before the final one, because a transaction is sent as one request.
-    pub(crate) before: u32,
+    pub(crate) replies_to_skip: u32,
     /// The request or its reply may be large, so it uses a separate connection.
     pub(crate) large: bool,
     /// On the cache port, the fallback reply to give instead of parking the request.
@@ -63,29 +63,29 @@ pub(crate) enum Cause {
     /// It was redirected to a node whose address the cluster has lost.
     AddressLost,
     /// Its slot is moving, and not all of its keys are at one master.
-    HalfMoved,
+    PartiallyMigrated,
 }
 
 /// A request's destination.
 #[derive(Debug, Clone)]
-pub(crate) enum Place {
+pub(crate) enum Destination {
     /// The owner of a slot.
     Slot(u16),
     /// A replica of that owner, or the owner itself.
-    Near(u16),
+    ReplicaOf(u16),
     /// Any master. The same number selects the same master while the masters are unchanged.
-    Anybody(usize),
+    AnyMaster(usize),
     /// This node, and only it.
     Node(Arc<Node>),
 }
 
 /// Whether a request may be retried when its outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Again {
+pub(crate) enum Retry {
     /// It is read-only.
-    Harmless,
+    ReadOnly,
     /// It is an idempotent write.
-    Same,
+    Idempotent,
     /// A retry could apply it twice.
     Never,
 }
@@ -106,20 +106,20 @@ pub(crate) enum Recipient {
     /// The router, which checks the TTL of a key before a write.
     Probe(Arc<Probe>),
     /// The reply is discarded, as for the router's own requests.
-    Nobody,
+    Discard,
 }
 
 impl Recipient {
-    pub(crate) fn give(&self, reply: Reply<'_>) {
+    pub(crate) fn deliver(&self, reply: Reply<'_>) {
         match self {
-            Self::Client { replies, number } => replies.give(*number, reply),
-            Self::Part { gather, part } => gather.give(*part, reply),
+            Self::Client { replies, number } => replies.deliver(*number, reply),
+            Self::Part { gather, part } => gather.deliver(*part, reply),
             Self::Scan { replies, number, shard } => {
                 let translated = shard.translate(reply.bytes());
-                replies.give(*number, translated.map_or(reply, Reply::Large));
+                replies.deliver(*number, translated.map_or(reply, Reply::Large));
             }
             Self::Probe(probe) => probe.record(reply.bytes()),
-            Self::Nobody => {}
+            Self::Discard => {}
         }
     }
 
@@ -127,22 +127,22 @@ impl Recipient {
         match self {
             Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
             Self::Part { gather, .. } => Some(gather.replies()),
-            Self::Probe(_) | Self::Nobody => None,
+            Self::Probe(_) | Self::Discard => None,
         }
     }
 }
 
 impl Ticket {
     /// Creates a request with the deadline `until`.
-    pub(crate) const fn new(request: Bytes, place: Place, again: Again, until: Moment, to: Recipient) -> Self {
+    pub(crate) const fn new(request: Bytes, place: Destination, retry: Retry, until: Moment, to: Recipient) -> Self {
         Self {
             request,
             place,
-            again,
+            retry,
             until,
             renewals: RENEWALS,
             to,
-            before: 0,
+            replies_to_skip: 0,
             large: false,
             miss: None,
             expiry: None,
@@ -156,36 +156,40 @@ impl Ticket {
 
     /// Whether it may change a key, so that `WAIT` must know its master.
     pub(crate) const fn writes(&self) -> bool {
-        matches!((&self.place, self.again), (Place::Slot(_), Again::Same | Again::Never))
+        matches!(
+            (&self.place, self.retry),
+            (Destination::Slot(_), Retry::Idempotent | Retry::Never)
+        )
     }
 
     /// Whether it only publishes a message, which also works on a replica.
     pub(crate) fn publishes(&self) -> bool {
-        Request::read(&self.request).is_some_and(|request| request.says(0, "publish") || request.says(0, "spublish"))
+        Request::read(&self.request)
+            .is_some_and(|request| request.arg_is(0, "publish") || request.arg_is(0, "spublish"))
     }
 
     /// The slot of its keys.
     pub(crate) const fn slot(&self) -> Option<u16> {
         match self.place {
-            Place::Slot(slot) | Place::Near(slot) => Some(slot),
-            Place::Anybody(_) | Place::Node(_) => None,
+            Destination::Slot(slot) | Destination::ReplicaOf(slot) => Some(slot),
+            Destination::AnyMaster(_) | Destination::Node(_) => None,
         }
     }
 
     /// Whether `reply` shows that the request was not executed, and should be retried elsewhere or later.
     pub(crate) fn is_redirected(&self, reply: &[u8]) -> bool {
-        is_elsewhere(reply) && !is_own_error(&self.request, reply)
+        is_retryable_rejection(reply) && !is_own_error(&self.request, reply)
     }
 
     /// As `is_redirected`, excluding `ASK`, which is followed at once instead of waiting for a poll.
-    pub(crate) fn is_turned_away(&self, reply: &[u8]) -> bool {
+    pub(crate) fn must_wait(&self, reply: &[u8]) -> bool {
         self.is_redirected(reply) && !reply.starts_with(b"-ASK")
     }
 
     /// Delivers the reply.
     pub(crate) fn answer(mut self, reply: Reply<'_>) {
         self.release();
-        self.to.give(reply);
+        self.to.deliver(reply);
     }
 
     /// Fails the request with the error `why`. It becomes `UNCERTAIN` if an earlier attempt or another part of a
@@ -205,14 +209,14 @@ impl Ticket {
     /// Fails a request whose deadline has passed.
     pub(crate) fn expire(self) {
         let missing = match (&self.place, self.cause) {
-            (Place::Slot(slot), Cause::AddressLost) => {
+            (Destination::Slot(slot), Cause::AddressLost) => {
                 format!("slot {slot} is redirected to a node without an address (noaddr)")
             }
-            (Place::Slot(slot), Cause::HalfMoved) => {
+            (Destination::Slot(slot), Cause::PartiallyMigrated) => {
                 format!("slot {slot} is partially migrated, and no master has all these keys")
             }
-            (Place::Slot(slot) | Place::Near(slot), _) => format!("no master serves slot {slot}"),
-            (Place::Anybody(_) | Place::Node(_), _) => "no master answers".to_owned(),
+            (Destination::Slot(slot) | Destination::ReplicaOf(slot), _) => format!("no master serves slot {slot}"),
+            (Destination::AnyMaster(_) | Destination::Node(_), _) => "no master answers".to_owned(),
         };
         self.refuse(&format!("CLUSTERDOWN {missing}; `quorate status` says why"));
     }

@@ -6,7 +6,7 @@ use quorate_router_core::config::{LiveRedis, S3Side};
 use quorate_router_core::connection_limit::ConnectionLimit;
 use quorate_router_inference::Protocol;
 use quorate_router_redis::metrics::RedisMetrics;
-use quorate_router_redis::{Files, Redis, manners};
+use quorate_router_redis::{Files, Redis, listener_modes};
 use quorate_router_s3::metrics::S3Metrics;
 use quorate_router_s3::{Cache, S3};
 use tokio::net::TcpListener;
@@ -66,7 +66,7 @@ impl Parts {
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
-        let (store, cache) = manners(&side.load());
+        let (store, cache) = listener_modes(&side.load());
         let sockets = [("redis", Some(sockets.store), store), ("cache", sockets.cache, cache)];
         for (name, socket, manner) in sockets {
             let Some(socket) = socket else { continue };

@@ -9,7 +9,7 @@ use quorate_model::Moment;
 use tokio::sync::{Notify, oneshot};
 
 use crate::budget::Charge;
-use crate::hub::locked;
+use crate::connection_pool::locked;
 use crate::metrics::RedisMetrics;
 use crate::replies::{Reply, is_large};
 use crate::ticket::Recipient;
@@ -153,7 +153,7 @@ impl Withheld {
         // The client's reply queue charges it from here on.
         drop(self.charge);
         match self.waiter {
-            Waiter::Shared(to) => to.give(Reply::Large(self.reply)),
+            Waiter::Shared(to) => to.deliver(Reply::Large(self.reply)),
             Waiter::Dedicated(session) => drop(session.send(self.reply)),
         }
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::rule::{Replica, ReplicaState, Verdict, replicated_offset};
 use super::{Admission, Barrier};
 use crate::cluster::Cluster;
-use crate::hub::locked;
+use crate::connection_pool::locked;
 
 /// Between polls while no write waits.
 const IDLE: Duration = Duration::from_millis(500);
@@ -60,7 +60,7 @@ struct Sample {
 
 /// Whether the monitored node is still the master.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Tenure {
+enum MasterState {
     Leads,
     /// It is a replica now, and may yet prove that its successor has everything.
     Demoted,
@@ -96,7 +96,7 @@ fn publish(cluster: &Cluster, master: &str, admission: Admission) {
     if !cluster.monitors.set(master, admission) {
         return;
     }
-    cluster.hint();
+    cluster.request_poll();
     match admission {
         Admission::Open => tracing::info!(master, "a Redis master takes replicated writes"),
         Admission::Blocked(reason) => tracing::warn!(master, %reason, "a Redis master cannot take replicated writes"),
@@ -124,7 +124,7 @@ impl<'a> Monitor<'a> {
         let mut fruitless = 0_u64;
         loop {
             let pending = self.barrier.pending();
-            let tenure = self.poll_master(pending.end).await;
+            let master_state = self.poll_master(pending.end).await;
             let verdict = self.poll_replicas().await;
             while self.batches.pop_front_if(|(end, _)| *end <= pending.start).is_some() {}
             if let Verdict::Through(safe) | Verdict::Promoted(safe) = verdict {
@@ -132,11 +132,11 @@ impl<'a> Monitor<'a> {
                     self.barrier.confirm(end);
                 }
             }
-            let admission = match (tenure, verdict) {
-                (Tenure::Over, _) => return,
-                (Tenure::Demoted, _) | (_, Verdict::Promoted(_)) => Admission::Unknown,
-                (Tenure::Leads, Verdict::Through(_)) => Admission::Open,
-                (Tenure::Leads, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
+            let admission = match (master_state, verdict) {
+                (MasterState::Over, _) => return,
+                (MasterState::Demoted, _) | (_, Verdict::Promoted(_)) => Admission::Unknown,
+                (MasterState::Leads, Verdict::Through(_)) => Admission::Open,
+                (MasterState::Leads, Verdict::Blocked(blocker)) => Admission::Blocked(blocker),
             };
             publish(self.cluster, &self.barrier.address, admission);
             let left = self.barrier.pending();
@@ -157,7 +157,7 @@ impl<'a> Monitor<'a> {
     }
 
     /// Finds an offset that covers the replies before the sequence number `end`.
-    async fn poll_master(&mut self, end: u64) -> Tenure {
+    async fn poll_master(&mut self, end: u64) -> MasterState {
         let (now, address) = (Clock.now(), &self.barrier.address);
         let is_outdated = now.since(self.roster_at) > ROSTER_MAX_AGE;
         match sample(self.cluster, address, &self.history, is_outdated).await {
@@ -168,7 +168,7 @@ impl<'a> Monitor<'a> {
                 if self.batches.back().is_none_or(|(last, _)| *last < end) {
                     self.batches.push_back((end, stream.offset));
                 }
-                Tenure::Leads
+                MasterState::Leads
             }
             Ok(Sample { stream, run, .. }) if stream.source.is_some() && run == self.run => {
                 // A successor grants a partial resynchronization only if it has the whole stream, as after a switchover.
@@ -176,14 +176,14 @@ impl<'a> Monitor<'a> {
                     self.barrier.confirm(end);
                 }
                 if now.since(*self.demoted_at.get_or_insert(now)) < self.cluster.config.load().wait() {
-                    Tenure::Demoted
+                    MasterState::Demoted
                 } else {
-                    Tenure::Over
+                    MasterState::Over
                 }
             }
             // A master that does not answer may only be busy.
-            Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => Tenure::Leads,
-            Ok(_) | Err(_) => Tenure::Over,
+            Err(error) if !is_refused(&error) && self.demoted_at.is_none() && self.owns_slots() => MasterState::Leads,
+            Ok(_) | Err(_) => MasterState::Over,
         }
     }
 
@@ -209,7 +209,7 @@ impl Member {
         let state = match &self.address {
             None => ReplicaState::Down,
             Some(address) => match cluster
-                .ask(address, |mut peer| async move { peer.replication().await })
+                .query(address, |mut peer| async move { peer.replication().await })
                 .await
             {
                 Ok(stream) => ReplicaState::Answers(Box::new(stream)),
@@ -228,7 +228,7 @@ impl Member {
 /// Reads `CLUSTER NODES` before `INFO replication`, so the node list is a master's view if the latter still shows a
 /// master.
 async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: bool) -> Result<Sample, NodeQueryError> {
-    let sampled = cluster.ask(address, |mut peer| async move {
+    let sampled = cluster.query(address, |mut peer| async move {
         let nodes = if with_nodes { Some(peer.nodes().await?) } else { None };
         let stream = peer.replication().await?;
         let run = if leads(&stream, history) {

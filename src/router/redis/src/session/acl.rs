@@ -11,9 +11,9 @@ use futures_util::future::{join, join_all};
 use tokio::time::{sleep, timeout};
 
 use super::Session;
-use crate::dial::Alone;
+use crate::dial::NodeConnection;
 use crate::map::Node;
-use crate::ticket::Place;
+use crate::ticket::Destination;
 use crate::wire::compose::error;
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
@@ -24,16 +24,19 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether a request changes ACL users.
 pub(super) fn changes_users(request: &Request) -> bool {
-    request.says(0, "acl") && ["setuser", "deluser", "load"].iter().any(|word| request.says(1, word))
+    request.arg_is(0, "acl")
+        && ["setuser", "deluser", "load"]
+            .iter()
+            .any(|word| request.arg_is(1, word))
 }
 
 impl Session {
     /// Returns the first error of a master, or else the first master's reply.
     pub(super) async fn change_users(&self, request: &Request) -> Bytes {
-        let map = Arc::clone(&self.hub.cluster.map());
-        let mut places: Vec<Place> = map.one_slot_each().into_iter().map(Place::Slot).collect();
+        let map = Arc::clone(&self.pool.cluster.map());
+        let mut places: Vec<Destination> = map.one_slot_each().into_iter().map(Destination::Slot).collect();
         if places.is_empty() {
-            places.push(self.anybody());
+            places.push(self.any_master());
         }
         let masters = places.iter().map(|place| self.change_master(place, request));
         let replicas = map
@@ -47,8 +50,8 @@ impl Session {
             .unwrap_or_else(|| error("CLUSTERDOWN no master is known"))
     }
 
-    async fn change_master(&self, place: &Place, request: &Request) -> Bytes {
-        match self.ask_alone(place, &request.bytes).await {
+    async fn change_master(&self, place: &Destination, request: &Request) -> Bytes {
+        match self.request_dedicated(place, &request.bytes).await {
             Ok((connection, reply)) if !is_error(&reply) => {
                 timeout(RECORD_TIMEOUT, self.until_recorded(&connection.node))
                     .await
@@ -60,9 +63,9 @@ impl Session {
     }
 
     async fn change_replica(&self, node: &Arc<Node>, request: &Request) -> Option<()> {
-        let tls = self.hub.cluster.tls();
-        let connection = Alone::open(tls.as_ref(), node, &self.hub.login, RECORD_TIMEOUT).await;
-        let reply = connection.ok()?.ask(&request.bytes).await.ok()?;
+        let tls = self.pool.cluster.tls();
+        let connection = NodeConnection::open(tls.as_ref(), node, &self.pool.login, RECORD_TIMEOUT).await;
+        let reply = connection.ok()?.round_trip(&request.bytes).await.ok()?;
         if is_error(&reply) {
             return None;
         }
@@ -72,8 +75,8 @@ impl Session {
     /// Waits for a poll of the node's agent that starts after this call. Returns none if no agent records the node's users.
     async fn until_recorded(&self, node: &Node) -> Option<()> {
         let polls = async || {
-            let cluster = &self.hub.cluster;
-            let read = cluster.ask(&node.address, |mut peer| async move { peer.user_polls().await });
+            let cluster = &self.pool.cluster;
+            let read = cluster.query(&node.address, |mut peer| async move { peer.user_polls().await });
             read.await.ok().flatten()
         };
         // The next poll to end may have started already.

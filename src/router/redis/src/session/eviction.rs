@@ -41,7 +41,7 @@ struct Evicted {
 
 /// Frees the session's buffers, reports the limit and closes the connection.
 pub(super) async fn disconnect(session: Session, reason: Exceeded) {
-    session.hub.metrics.evicted.increment(1);
+    session.pool.metrics.evicted.increment(1);
     let address = session.stream.tcp().peer_addr().ok();
     tracing::warn!(client = session.id, ?address, %reason, "disconnecting a Redis client");
     if let Some(evicted) = Evicted::new(session, reason) {
@@ -72,7 +72,7 @@ impl Evicted {
                 "UNCERTAIN {reason}. The connection is closing; the command may or may not have been executed. \
                  Use smaller pipelines or values, or raise the limit"
             )),
-            charge: session.hub.budget.open_account().charge(0),
+            charge: session.pool.budget.open_account().charge(0),
         };
         evicted.drop_requests();
         while session.backlog.pop_into(&mut evicted.input) {

@@ -13,17 +13,17 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use crate::budget::{Account, Charge};
-use crate::dial::{Alone, Lost};
-use crate::hub::Hub;
-use crate::ticket::Place;
+use crate::connection_pool::ConnectionPool;
+use crate::dial::{Lost, NodeConnection};
+use crate::ticket::Destination;
 use crate::wire::compose::{command, error};
-use crate::wire::frame::{elements_of, is_elsewhere, is_error, text};
+use crate::wire::frame::{elements_of, is_error, is_retryable_rejection, text};
 use crate::wire::request::Request;
 
 /// Timeout for the confirmation of one request.
 pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
 /// The `PING` interval. A server that is silent for more than two intervals is considered lost.
-const BEAT: Duration = Duration::from_secs(1);
+const HEARTBEAT: Duration = Duration::from_secs(1);
 /// Interval between attempts to reconnect.
 const RETRY: Duration = Duration::from_millis(20);
 
@@ -54,13 +54,13 @@ impl Kind {
 }
 
 /// A message, or the last bytes before the client is disconnected: the server's refusal, or nothing after a gap.
-pub(super) type Heard = Result<(Bytes, Charge), Bytes>;
+pub(super) type FeedMessage = Result<(Bytes, Charge), Bytes>;
 
 pub(super) type Names = BTreeMap<Kind, BTreeSet<Bytes>>;
 
 /// A subscribe or unsubscribe request from the session to one of its connections.
 #[derive(Debug, Clone)]
-pub(super) struct Order {
+pub(super) struct SubscriptionChange {
     pub(super) kind: Kind,
     pub(super) listen: bool,
     pub(super) names: Vec<Bytes>,
@@ -68,7 +68,7 @@ pub(super) struct Order {
     pub(super) quiet: bool,
 }
 
-impl Order {
+impl SubscriptionChange {
     /// Adds or removes its names.
     pub(super) fn apply(&self, names: &mut Names) {
         self.names.iter().for_each(|name| self.apply_to(name, names));
@@ -98,15 +98,15 @@ impl Order {
 
 /// The task of one Pub/Sub connection.
 pub(super) struct Feed {
-    hub: Arc<Hub>,
+    pool: Arc<ConnectionPool>,
     account: Arc<Account>,
-    place: Place,
-    orders: mpsc::Receiver<Order>,
-    messages: mpsc::Sender<Heard>,
+    place: Destination,
+    changes: mpsc::Receiver<SubscriptionChange>,
+    messages: mpsc::Sender<FeedMessage>,
     /// The subscriptions that the server has confirmed.
     names: Names,
     /// The unconfirmed request, and the number of missing confirmations.
-    pending: Option<(Order, usize)>,
+    pending: Option<(SubscriptionChange, usize)>,
 }
 
 /// Why the connection ended.
@@ -120,23 +120,23 @@ enum End {
 impl Feed {
     /// Spawns the task, which ends when `messages` is closed.
     pub(super) fn start(
-        hub: &Arc<Hub>,
+        pool: &Arc<ConnectionPool>,
         account: &Arc<Account>,
-        place: Place,
-        messages: mpsc::Sender<Heard>,
-    ) -> mpsc::Sender<Order> {
-        let (sender, orders) = mpsc::channel(1);
+        place: Destination,
+        messages: mpsc::Sender<FeedMessage>,
+    ) -> mpsc::Sender<SubscriptionChange> {
+        let (sender, changes) = mpsc::channel(1);
         let feed = Self {
-            hub: hub.clone(),
+            pool: pool.clone(),
             account: account.clone(),
             place,
-            orders,
+            changes,
             messages,
             names: Names::new(),
             pending: None,
         };
-        let stop = hub.stop.clone();
-        hub.tasks
+        let stop = pool.stop.clone();
+        pool.tasks
             .spawn(async move { stop.run_until_cancelled(feed.run()).await });
         sender
     }
@@ -150,14 +150,14 @@ impl Feed {
             };
             match end {
                 End::Lost if self.has_subscribed() => {
-                    self.hub.cluster.hint();
-                    self.hub.metrics.subscriptions_lost.increment(1);
+                    self.pool.cluster.request_poll();
+                    self.pool.metrics.subscriptions_lost.increment(1);
                     // Send no error of the router's own: Celery reconnects after a closed connection, but raises on an
                     // error reply.
-                    let refusal = timeout(BEAT, self.refusal()).await.ok().flatten();
+                    let refusal = timeout(HEARTBEAT, self.refusal()).await.ok().flatten();
                     return drop(messages.send(Err(refusal.unwrap_or_default())).await);
                 }
-                End::Lost => self.hub.cluster.look_again().await,
+                End::Lost => self.pool.cluster.await_poll().await,
                 End::Left => return,
                 End::Refused(said) => return drop(messages.send(Err(said)).await),
             }
@@ -167,7 +167,7 @@ impl Feed {
 
     /// Whether the client relies on this connection for any channel.
     fn has_subscribed(&self) -> bool {
-        let is_partly_confirmed = |(order, missing): &(Order, usize)| *missing < order.names.len();
+        let is_partly_confirmed = |(change, missing): &(SubscriptionChange, usize)| *missing < change.names.len();
         self.names.values().any(|names| !names.is_empty()) || self.pending.as_ref().is_some_and(is_partly_confirmed)
     }
 
@@ -177,7 +177,7 @@ impl Feed {
             let mut words = vec![kind.subscribe()];
             words.extend(names.iter().map(AsRef::as_ref));
             let reply = match self.connect().await {
-                Ok(mut alone) => alone.ask(&command(&words)).await.ok()?,
+                Ok(mut connection) => connection.round_trip(&command(&words)).await.ok()?,
                 Err(End::Refused(reply)) => return Some(reply),
                 Err(End::Lost | End::Left) => return None,
             };
@@ -188,38 +188,38 @@ impl Feed {
         None
     }
 
-    async fn connect(&self) -> Result<Alone, End> {
-        let node = self.hub.node(&self.place).ok_or(End::Lost)?;
-        let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &self.hub.login, CONFIRM_MAX).await;
+    async fn connect(&self) -> Result<NodeConnection, End> {
+        let node = self.pool.node(&self.place).ok_or(End::Lost)?;
+        let opened = NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &self.pool.login, CONFIRM_MAX).await;
         opened.map_err(|why| match why {
-            Lost::Refused(said) if said.starts_with("WRONGPASS") => End::Refused(error(&said)),
+            Lost::Refused(refusal) if refusal.starts_with("WRONGPASS") => End::Refused(error(&refusal)),
             _ => {
-                self.hub.avoid(&node);
+                self.pool.avoid(&node);
                 End::Lost
             }
         })
     }
 
     async fn listen(&mut self) -> Result<Infallible, End> {
-        let mut alone = self.connect().await?;
-        if let Some((order, _)) = &self.pending {
-            alone.tell(&order.command()).await.map_err(|_| End::Lost)?;
+        let mut connection = self.connect().await?;
+        if let Some((change, _)) = &self.pending {
+            connection.send(&change.command()).await.map_err(|_| End::Lost)?;
         }
-        let mut beat = interval_at(Instant::now() + BEAT, BEAT);
+        let mut heartbeat = interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
         // Time spent waiting for the session is not the server's silence.
-        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent = 0_u8;
         loop {
             tokio::select! {
-                order = self.orders.recv(), if self.pending.is_none() => {
-                    let order = order.ok_or(End::Left)?;
-                    let (request, missing) = (order.command(), order.names.len());
-                    self.pending = Some((order, missing));
-                    alone.tell(&request).await.map_err(|_| End::Lost)?;
+                change = self.changes.recv(), if self.pending.is_none() => {
+                    let change = change.ok_or(End::Left)?;
+                    let (request, missing) = (change.command(), change.names.len());
+                    self.pending = Some((change, missing));
+                    connection.send(&request).await.map_err(|_| End::Lost)?;
                 }
-                message = alone.reply() => {
+                message = connection.reply() => {
                     silent = 0;
-                    if let Some(message) = self.sort(message.map_err(|_| End::Lost)?)? {
+                    if let Some(message) = self.process_message(message.map_err(|_| End::Lost)?)? {
                         let charge = self.account.charge(message.len());
                         if self.account.eviction().is_some() {
                             return Err(End::Left);
@@ -227,14 +227,14 @@ impl Feed {
                         self.messages.send(Ok((message, charge))).await.map_err(|_| End::Left)?;
                     }
                 }
-                _ = beat.tick() => {
+                _ = heartbeat.tick() => {
                     silent += 1;
-                    let is_there = match &self.place {
-                        Place::Slot(_) | Place::Near(_) => self.hub.cluster.map().has_master(&alone.node),
-                        Place::Anybody(_) | Place::Node(_) => true,
+                    let is_valid_target = match &self.place {
+                        Destination::Slot(_) | Destination::ReplicaOf(_) => self.pool.cluster.map().has_master(&connection.node),
+                        Destination::AnyMaster(_) | Destination::Node(_) => true,
                     };
-                    if silent > 2 || !is_there || alone.tell(&command(&[b"PING"])).await.is_err() {
-                        self.hub.avoid(&alone.node);
+                    if silent > 2 || !is_valid_target || connection.send(&command(&[b"PING"])).await.is_err() {
+                        self.pool.avoid(&connection.node);
                         return Err(End::Lost);
                     }
                 }
@@ -244,11 +244,11 @@ impl Feed {
 
     /// Processes a message from the server and returns what to forward to the session. An empty message confirms a
     /// quiet request.
-    fn sort(&mut self, message: Bytes) -> Result<Option<Bytes>, End> {
+    fn process_message(&mut self, message: Bytes) -> Result<Option<Bytes>, End> {
         if is_pong(&message) {
             return Ok(None);
         }
-        if is_elsewhere(&message) {
+        if is_retryable_rejection(&message) {
             return Err(End::Lost);
         }
         if is_error(&message) {
@@ -257,16 +257,16 @@ impl Feed {
         if !is_confirmation(&message) {
             return Ok(Some(message));
         }
-        let is_expected = |(order, _): &&mut (Order, usize)| order.listen != says_leaving(&message);
+        let is_expected = |(change, _): &&mut (SubscriptionChange, usize)| change.listen != is_unsubscribe(&message);
         // An unexpected confirmation means that the slot has moved away.
-        let (order, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
-        let told = if order.quiet { Bytes::new() } else { message };
+        let (change, missing) = self.pending.as_mut().filter(is_expected).ok_or(End::Lost)?;
+        let forwarded = if change.quiet { Bytes::new() } else { message };
         *missing -= 1;
         if *missing == 0 {
-            order.apply(&mut self.names);
+            change.apply(&mut self.names);
             self.pending = None;
         }
-        Ok(Some(told))
+        Ok(Some(forwarded))
     }
 }
 
@@ -275,7 +275,7 @@ pub(super) fn is_confirmation(message: &[u8]) -> bool {
     first_word(message).is_some_and(|word| word.ends_with(b"subscribe"))
 }
 
-fn says_leaving(message: &[u8]) -> bool {
+fn is_unsubscribe(message: &[u8]) -> bool {
     first_word(message).is_some_and(|word| word.ends_with(b"unsubscribe"))
 }
 

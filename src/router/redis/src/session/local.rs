@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
 use quorate_model::redis::Asks;
 
-use super::{Asked, Session};
-use crate::commands::{Known, Special, lowered};
+use super::{Dispatch, Session};
+use crate::commands::{CommandEntry, Special, with_lowercase};
 use crate::wire::compose::{OK, Protocol, error, integer, integer_reply, list, map, nil, value, value_reply};
 use crate::wire::request::Request;
 
@@ -16,15 +16,15 @@ impl Session {
     pub(super) fn special(
         &mut self,
         special: Special,
-        known: Option<&Known>,
+        known: Option<&CommandEntry>,
         request: Request,
         idle: bool,
         now: Moment,
-    ) -> Asked {
+    ) -> Dispatch {
         if known.is_some_and(|known| !known.command(&request).takes(request.len())) {
-            self.transaction.spoil();
-            self.replies.say(wrong_number(&request));
-            return Asked::Done(request);
+            self.transaction.abort();
+            self.replies.push_reply(wrong_number(&request));
+            return Dispatch::Done(request);
         }
         let reply = match special {
             Special::Ping => self.ping(&request),
@@ -35,7 +35,7 @@ impl Session {
                 self.ending = true;
                 OK
             }
-            Special::Fine => OK,
+            Special::Ignored => OK,
             Special::ReadOnly | Special::ReadWrite => {
                 self.read_only = Some(matches!(special, Special::ReadOnly));
                 OK
@@ -51,27 +51,27 @@ impl Session {
             Special::Multi | Special::Discard | Special::Unwatch => self.change_transaction(special),
             Special::Exec if !self.transaction.is_watching() => {
                 self.exec(now);
-                return Asked::Done(request);
+                return Dispatch::Done(request);
             }
             Special::Scan => {
                 self.scan(&request, now);
-                return Asked::Done(request);
+                return Dispatch::Done(request);
             }
             Special::RandomKey => {
                 if let Some(known) = known {
                     self.random_key(known, &request, now);
                 }
-                return Asked::Done(request);
+                return Dispatch::Done(request);
             }
-            Special::Script if !request.says(1, "kill") && !request.says(1, "stats") => {
+            Special::Script if !request.arg_is(1, "kill") && !request.arg_is(1, "stats") => {
                 self.note_scripts(&request);
                 if let Some(known) = known {
                     self.route(known.command(&request), &request, now);
                 }
-                return Asked::Done(request);
+                return Dispatch::Done(request);
             }
             // The session writes nothing while `WAIT` blocks, so flush earlier replies first.
-            Special::Wait if !self.is_flushed() => return Asked::Later(request),
+            Special::Wait if !self.is_flushed() => return Dispatch::Later(request),
             Special::Exec
             | Special::Script
             | Special::Reset
@@ -82,27 +82,27 @@ impl Session {
             | Special::Unsubscribe
             | Special::Wait => {
                 return if idle {
-                    Asked::Aside(request)
+                    Dispatch::SlowPath(request)
                 } else {
-                    Asked::Later(request)
+                    Dispatch::Later(request)
                 };
             }
         };
-        self.replies.say(reply);
-        Asked::Done(request)
+        self.replies.push_reply(reply);
+        Dispatch::Done(request)
     }
 
     /// Mirrors `SCRIPT LOAD` and `SCRIPT FLUSH` in the router's script cache.
     fn note_scripts(&self, request: &Request) {
-        if request.says(0, "script") && request.says(1, "load") {
-            self.hub.scripts.keep(request.get(2).unwrap_or_default());
-        } else if request.says(0, "script") && request.says(1, "flush") {
-            self.hub.scripts.flush();
+        if request.arg_is(0, "script") && request.arg_is(1, "load") {
+            self.pool.scripts.keep(request.get(2).unwrap_or_default());
+        } else if request.arg_is(0, "script") && request.arg_is(1, "flush") {
+            self.pool.scripts.flush();
         }
     }
 
     fn select(&mut self, request: &Request) -> Bytes {
-        self.wrong_database = !request.says(1, "0");
+        self.wrong_database = !request.arg_is(1, "0");
         if self.wrong_database { error(ONE_DATABASE) } else { OK }
     }
 
@@ -125,7 +125,7 @@ impl Session {
     /// `CLIENT`. Only subcommands about the client's own connection are supported.
     fn client(&mut self, request: &Request) -> Bytes {
         let word = request.get(1).unwrap_or_default();
-        let known = lowered(word, |word| {
+        let known = with_lowercase(word, |word| {
             Some(match word {
                 b"id" => integer_reply(i64::try_from(self.id).unwrap_or_default()),
                 b"getname" if self.name.is_empty() => nil(self.protocol()),
@@ -141,7 +141,7 @@ impl Session {
                     OK
                 }
                 b"setinfo" | b"no-evict" | b"no-touch" => OK,
-                b"reply" if request.says(2, "on") => OK,
+                b"reply" if request.arg_is(2, "on") => OK,
                 b"getredir" => integer_reply(-1),
                 b"info" | b"list" => value_reply(self.description().as_bytes()),
                 _ => return None,
@@ -157,7 +157,7 @@ impl Session {
         let address = self.stream.tcp().peer_addr().map(|address| address.to_string());
         let (name, resp) = (String::from_utf8_lossy(&self.name), self.version());
         let user = self
-            .hub
+            .pool
             .login
             .user
             .as_deref()
@@ -178,7 +178,7 @@ impl Session {
 
     /// The reply to `HELLO`, in the form of a standalone server.
     pub(super) fn greeting(&self) -> Bytes {
-        let commands = self.hub.cluster.commands();
+        let commands = self.pool.cluster.commands();
         let version = commands.as_ref().map_or("7.0.0", |commands| &commands.version);
         let mut out = BytesMut::new();
         map(&mut out, 7, self.protocol());

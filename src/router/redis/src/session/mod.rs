@@ -7,21 +7,21 @@
 //! ```
 //!
 //! Nearly all work happens in [`Session::turn`], which never waits: it writes ready replies, reads input and forwards
-//! requests. Other requests run in [`aside`], once all earlier ones are answered.
+//! requests. Other requests run in [`run_slow_path`], once all earlier ones are answered.
 
 mod acl;
-mod alone;
-mod aside;
 mod backlog;
 mod cork;
+mod deadlines;
+mod dedicated_connection;
 mod eviction;
 mod feed;
 mod in_flight;
 mod local;
-mod near;
-mod patience;
+mod replica_reads;
 mod replicated;
 mod route;
+mod slow_path;
 mod subscribe;
 mod transaction;
 mod wait;
@@ -38,27 +38,27 @@ use quorate_router_core::config::{Durability, ReplicaReads};
 use tokio_util::sync::CancellationToken;
 
 use super::budget::Charge;
+use super::connection_pool::ConnectionPool;
 use super::dial::Login;
-use super::hub::Hub;
-use super::hubs::Hubs;
 use super::map::Map;
-use super::replies::{READY_MAX, Replies, Standing};
-use super::ticket::{Again, Recipient, Ticket};
+use super::pools::PoolRegistry;
+use super::replies::{READY_MAX, Replies, Window};
+use super::ticket::{Recipient, Retry, Ticket};
 use super::wire::compose::{Protocol, error};
 use super::wire::outgoing::Outgoing;
 use super::wire::request::{Reader, Request};
 use super::wire::socket::Socket;
 use backlog::Backlog;
 use cork::Cork;
+use deadlines::Deadlines;
 use in_flight::InFlight;
-use near::NearReads;
-use patience::Patience;
+use replica_reads::PendingReplicaReads;
 use subscribe::Subscriptions;
 use transaction::Transaction;
 
 /// How a listener behaves when a master is unavailable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum ListenerMode {
     /// Commands wait up to `wait` for a master.
     Store { wait: Duration },
     /// A command that is not answered within `wait` gets a fallback reply. Created keys expire after `keep`.
@@ -77,9 +77,9 @@ pub(crate) struct Session {
     out: Outgoing,
     cork: Cork,
     replies: Arc<Replies>,
-    hubs: Arc<Hubs>,
-    hub: Arc<Hub>,
-    manner: Manner,
+    pools: Arc<PoolRegistry>,
+    pool: Arc<ConnectionPool>,
+    mode: ListenerMode,
     durability: Durability,
     id: u64,
     name: Bytes,
@@ -92,11 +92,11 @@ pub(crate) struct Session {
     /// Whether the client last sent `READONLY` (true) or `READWRITE`.
     read_only: Option<bool>,
     replica_reads: ReplicaReads,
-    near_reads: NearReads,
+    pending_replica_reads: PendingReplicaReads,
     keys: Vec<usize>,
     transaction: Transaction,
     subscriptions: Option<Subscriptions>,
-    patience: Option<Patience>,
+    deadlines: Option<Deadlines>,
     /// The last `SELECT` was refused, so the client may believe that it uses another database.
     wrong_database: bool,
     /// Close the connection once the outstanding replies are written.
@@ -107,21 +107,21 @@ pub(crate) struct Session {
 pub(crate) enum Pause {
     Over,
     /// This request needs the slow path.
-    Aside(Request),
+    SlowPath(Request),
 }
 
 /// The result of dispatching a request.
-enum Asked {
+enum Dispatch {
     Done(Request),
     /// It must wait until all earlier requests are answered.
     Later(Request),
-    Aside(Request),
+    SlowPath(Request),
 }
 
 impl Session {
-    pub(crate) fn new(stream: Socket, hubs: Arc<Hubs>, manner: Manner, id: u64) -> Self {
-        let hub = hubs.of(&Login::default());
-        let account = hub.budget.open_account();
+    pub(crate) fn new(stream: Socket, pools: Arc<PoolRegistry>, mode: ListenerMode, id: u64) -> Self {
+        let pool = pools.of(&Login::default());
+        let account = pool.budget.open_account();
         Self {
             stream,
             backlog: Backlog::default(),
@@ -132,9 +132,9 @@ impl Session {
             out: Outgoing::default(),
             cork: Cork::default(),
             replies: Replies::new(&account),
-            hubs,
-            hub,
-            manner,
+            pools,
+            pool,
+            mode,
             durability: Durability::default(),
             id,
             name: Bytes::new(),
@@ -143,13 +143,13 @@ impl Session {
             large: false,
             read_only: None,
             replica_reads: ReplicaReads::default(),
-            near_reads: NearReads::default(),
+            pending_replica_reads: PendingReplicaReads::default(),
             keys: Vec::new(),
             transaction: Transaction::default(),
             subscriptions: None,
-            patience: match manner {
-                Manner::Store { .. } => None,
-                Manner::Cache { wait, .. } => Some(Patience::new(wait)),
+            deadlines: match mode {
+                ListenerMode::Store { .. } => None,
+                ListenerMode::Cache { wait, .. } => Some(Deadlines::new(wait)),
             },
             wrong_database: false,
             ending: false,
@@ -174,14 +174,14 @@ impl Session {
                 };
                 match pause {
                     Pause::Over => return,
-                    Pause::Aside(request) => {
+                    Pause::SlowPath(request) => {
                         let done = tokio::select! {
-                            done = self.aside(request) => done,
+                            done = self.run_slow_path(request) => done,
                             _ = poll_fn(|cx| account.poll_eviction(cx.waker())) => Err(()),
                         };
                         if done.is_err() {
                             // It counts as unanswered.
-                            self.replies.ask();
+                            self.replies.reserve();
                             return;
                         }
                     }
@@ -199,23 +199,23 @@ impl Session {
     }
 
     fn protocol(&self) -> Protocol {
-        self.hub.login.protocol
+        self.pool.login.protocol
     }
 
     /// Applies the current settings.
     fn reload(&mut self) {
-        let side = self.hub.cluster.config.load();
+        let side = self.pool.cluster.config.load();
         let (client_mib, total_mib) = side.buffer_limits();
-        self.hub.budget.set_limits(client_mib, total_mib);
-        let (store, cache) = super::manners(&side);
-        (self.manner, self.replica_reads) = match &mut self.patience {
+        self.pool.budget.set_limits(client_mib, total_mib);
+        let (store, cache) = super::listener_modes(&side);
+        (self.mode, self.replica_reads) = match &mut self.deadlines {
             None => {
                 self.durability = side.durability;
                 (store, side.replica_reads)
             }
-            Some(patience) => {
-                patience.wait = side.cache_wait();
-                patience.strict_wait = side.wait().max(patience.wait);
+            Some(deadlines) => {
+                deadlines.wait = side.cache_wait();
+                deadlines.strict_wait = side.wait().max(deadlines.wait);
                 (cache, side.cache_replica_reads)
             }
         };
@@ -226,33 +226,33 @@ impl Session {
         self.reload();
         loop {
             // In this order, or messages would overtake the confirmation of their subscription.
-            let mut standing = self.replies.collect(&mut self.out, cx.waker());
-            self.hear(cx);
-            let Ok(wrote) = self.write(standing, cx) else {
+            let mut window = self.replies.collect(&mut self.out, cx.waker());
+            self.poll_messages(cx);
+            let Ok(wrote) = self.write(window, cx) else {
                 return Poll::Ready(Pause::Over);
             };
-            self.account(&mut standing, wrote);
+            self.account(&mut window, wrote);
             if self.charge.account().eviction().is_some() {
                 return Poll::Ready(Pause::Over);
             }
             if self.ending {
-                if (standing.idle && self.is_flushed()) || (!wrote && ready!(self.read_ahead(cx)).is_err()) {
+                if (window.idle && self.is_flushed()) || (!wrote && ready!(self.read_ahead(cx)).is_err()) {
                     return Poll::Ready(Pause::Over);
                 }
                 continue;
             }
-            self.lose_patience(standing, cx);
-            match self.ask(standing) {
+            self.expire_requests(window, cx);
+            match self.dispatch_input(window) {
                 Ok(None) => {}
-                Ok(Some(Asked::Aside(request))) => return Poll::Ready(Pause::Aside(request)),
+                Ok(Some(Dispatch::SlowPath(request))) => return Poll::Ready(Pause::SlowPath(request)),
                 Ok(Some(_)) => continue,
-                Err(said) => {
-                    self.replies.say(error(&format!("ERR {said}")));
+                Err(malformed) => {
+                    self.replies.push_reply(error(&format!("ERR {malformed}")));
                     self.ending = true;
                     continue;
                 }
             }
-            if self.next.is_some() || standing.room == 0 {
+            if self.next.is_some() || window.room == 0 {
                 // Reading resumes when the window has room again, which wakes this task.
                 if !wrote && ready!(self.read_ahead(cx)).is_err() {
                     return Poll::Ready(Pause::Over);
@@ -274,17 +274,17 @@ impl Session {
     }
 
     /// Charges the session's buffers, and holds back further requests while they are full.
-    fn account(&mut self, standing: &mut Standing, wrote: bool) {
+    fn account(&mut self, window: &mut Window, wrote: bool) {
         if wrote {
             self.backlog.note_progress();
         }
-        self.in_flight.release_before(standing.next);
+        self.in_flight.release_before(window.next);
         let next = self.next.as_ref().map_or(0, |request| request.bytes.len());
         let unsent = self.backlog.bytes() + self.input.len() + next + self.transaction.size();
         self.charge.set(unsent + self.in_flight.bytes() + self.out.len());
         // A subscriber that lags must still be able to unsubscribe.
-        if (self.out.len() >= READY_MAX && !self.is_subscribed()) || self.in_flight.is_full(&self.hub.budget) {
-            standing.room = 0;
+        if (self.out.len() >= READY_MAX && !self.is_subscribed()) || self.in_flight.is_full(&self.pool.budget) {
+            window.room = 0;
         }
     }
 
@@ -301,20 +301,20 @@ impl Session {
     }
 
     /// Parses and dispatches buffered requests. `None` if no request is complete, or the next one must wait.
-    fn ask(&mut self, standing: Standing) -> Result<Option<Asked>, super::wire::Malformed> {
-        let (mut idle, mut done) = (standing.idle, None);
+    fn dispatch_input(&mut self, window: Window) -> Result<Option<Dispatch>, super::wire::Malformed> {
+        let (mut idle, mut done) = (window.idle, None);
         // An idle client keeps no old map alive.
         self.map.take_if(|_| idle);
         if self.input.is_empty() && self.next.is_none() {
             return Ok(None);
         }
-        self.near_reads.forget_before(standing.next);
-        let now = self.hub.clock.now();
+        self.pending_replica_reads.forget_before(window.next);
+        let now = self.pool.clock.now();
         let is_outdated = self
             .map
             .as_ref()
-            .is_some_and(|map| !Arc::ptr_eq(map, &self.hub.cluster.map()));
-        for _ in 0..standing.room {
+            .is_some_and(|map| !Arc::ptr_eq(map, &self.pool.cluster.map()));
+        for _ in 0..window.room {
             let request = match self.next.take() {
                 Some(request) => request,
                 None => match self.reader.next(&mut self.input)? {
@@ -327,7 +327,7 @@ impl Session {
                     }
                 },
             };
-            let large = standing.large || super::replies::is_large(request.bytes.len());
+            let large = window.large || super::replies::is_large(request.bytes.len());
             if large != self.large || is_outdated {
                 // Order is not preserved across two connections, so wait for the outstanding replies.
                 if !idle {
@@ -335,27 +335,27 @@ impl Session {
                     break;
                 }
                 // A cache write that timed out is still queued, and holds a reference. A `DEL` must not overtake it.
-                if self.patience.is_none() || Arc::strong_count(&self.replies) == 1 {
+                if self.deadlines.is_none() || Arc::strong_count(&self.replies) == 1 {
                     self.large = large;
                 }
             }
             match self.dispatch(request, idle, now) {
-                Asked::Done(request) => {
+                Dispatch::Done(request) => {
                     self.reader.reuse(request);
-                    done = Some(Asked::Done(Request::default()));
+                    done = Some(Dispatch::Done(Request::default()));
                 }
-                Asked::Later(request) => {
+                Dispatch::Later(request) => {
                     self.next = Some(request);
                     break;
                 }
-                aside @ Asked::Aside(_) => return Ok(Some(aside)),
+                aside @ Dispatch::SlowPath(_) => return Ok(Some(aside)),
             }
             idle = false;
             if self.ending {
                 break;
             }
         }
-        if standing.idle && !idle {
+        if window.idle && !idle {
             self.cork.set(self.replies.end());
         }
         Ok(done)
@@ -363,27 +363,27 @@ impl Session {
 
     fn send(&mut self, ticket: Ticket) {
         self.in_flight.add(ticket.request.len(), || self.replies.end());
-        let map = self.map.get_or_insert_with(|| Arc::clone(&self.hub.cluster.map()));
+        let map = self.map.get_or_insert_with(|| Arc::clone(&self.pool.cluster.map()));
         if let Some(expiry) = &ticket.expiry {
             for (request, probe) in expiry.probes() {
                 let to = Recipient::Probe(probe);
-                let mut probe = Ticket::new(request, ticket.place.clone(), Again::Harmless, ticket.until, to);
+                let mut probe = Ticket::new(request, ticket.place.clone(), Retry::ReadOnly, ticket.until, to);
                 (probe.large, probe.miss) = (ticket.large, ticket.miss);
-                self.hub.send(map, probe);
+                self.pool.send(map, probe);
             }
         }
-        self.hub.send(map, ticket);
+        self.pool.send(map, ticket);
     }
 
     /// The deadline of a request that starts at `now`.
-    fn until(&self, now: Moment) -> Moment {
-        match self.manner {
-            Manner::Store { wait } | Manner::Cache { wait, .. } => now.after(wait),
+    fn deadline(&self, now: Moment) -> Moment {
+        match self.mode {
+            ListenerMode::Store { wait } | ListenerMode::Cache { wait, .. } => now.after(wait),
         }
     }
 
-    fn write(&mut self, standing: Standing, cx: &mut Context<'_>) -> std::io::Result<bool> {
-        Ok(!self.cork.holds(standing.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
+    fn write(&mut self, window: Window, cx: &mut Context<'_>) -> std::io::Result<bool> {
+        Ok(!self.cork.holds(window.next, self.out.len(), cx) && self.stream.send(&mut self.out, cx)? > 0)
     }
 
     /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Session;
-use super::alone::RETRY;
+use super::dedicated_connection::RETRY;
 use crate::durability::{Barrier, Guard, Waiter, may_write};
 use crate::map::Node;
 use crate::wire::compose::{error, nil, no_list};
@@ -26,7 +26,7 @@ impl Session {
     }
 
     pub(super) fn writes(&self, request: &Request) -> bool {
-        let commands = self.hub.cluster.commands();
+        let commands = self.pool.cluster.commands();
         let known = commands.as_ref().and_then(|commands| commands.find(request.name()));
         known.is_none_or(|known| may_write(known.command(request), request))
     }
@@ -36,20 +36,20 @@ impl Session {
         if self.guard(writes) != Guard::Write {
             return Ok(None);
         }
-        let cluster = &self.hub.cluster;
+        let cluster = &self.pool.cluster;
         if let Some(barrier) = cluster.map().barrier(&node.address) {
             return Ok(Some(barrier.clone()));
         }
-        cluster.monitors.request(&node.address, &self.hub);
+        cluster.monitors.request(&node.address, &self.pool);
         Err(error(&cluster.monitors.refusal(&node.address)))
     }
 
     /// As [`Self::admit`], but waits for up to `wait_ms` while `node` is a master.
     pub(super) async fn await_admission(&self, node: &Node, writes: bool) -> Result<Option<Arc<Barrier>>, Bytes> {
-        let until = self.until(self.hub.clock.now());
+        let until = self.deadline(self.pool.clock.now());
         loop {
             let admitted = self.admit(node, writes);
-            if admitted.is_ok() || self.hub.clock.now() >= until || !self.hub.cluster.map().has_master(node) {
+            if admitted.is_ok() || self.pool.clock.now() >= until || !self.pool.cluster.map().has_master(node) {
                 return admitted;
             }
             sleep(RETRY).await;
@@ -63,7 +63,7 @@ impl Session {
             return reply;
         };
         let (sender, confirmed) = oneshot::channel();
-        barrier.withhold(Waiter::Dedicated(sender), reply, self.hub.clock.now());
+        barrier.withhold(Waiter::Dedicated(sender), reply, self.pool.clock.now());
         let stopped = |_| error("UNCERTAIN the router stopped before a replica confirmed the command");
         confirmed.await.unwrap_or_else(stopped)
     }

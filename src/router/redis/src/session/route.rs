@@ -12,15 +12,15 @@ use quorate_model::redis::{Asks, Command, Joins};
 
 use super::acl::changes_users;
 use super::local::wrong_number;
-use super::{Asked, Manner, Session};
-use crate::commands::{Known, Special, lowered};
+use super::{Dispatch, ListenerMode, Session};
+use crate::commands::{CommandEntry, Special, with_lowercase};
 use crate::durability::may_write;
 use crate::expiry::Expiry;
 use crate::gather::Gather;
 use crate::miss::{Miss, is_ttl_option};
 use crate::replies::Reply;
 use crate::scan;
-use crate::ticket::{Again, Place, Recipient, Ticket};
+use crate::ticket::{Destination, Recipient, Retry, Ticket};
 use crate::wire::compose::{Protocol, command, error};
 use crate::wire::request::Request;
 use crate::wire::slot;
@@ -30,54 +30,54 @@ const WRONG_DATABASE: &str = "ERR the last SELECT on this connection was refused
     Send SELECT 0, or use database 0 in the client's URL";
 
 /// A request's destination and retry class.
-struct Way {
-    place: Place,
-    again: Again,
+struct Route {
+    place: Destination,
+    retry: Retry,
     writes: bool,
 }
 
-impl Way {
-    const fn new(place: Place, again: Again, writes: bool) -> Self {
-        Self { place, again, writes }
+impl Route {
+    const fn new(place: Destination, retry: Retry, writes: bool) -> Self {
+        Self { place, retry, writes }
     }
 }
 
 impl Session {
     /// Forwards one request, answers it locally, or defers it.
-    pub(super) fn dispatch(&mut self, request: Request, idle: bool, now: Moment) -> Asked {
-        if request.says(0, "post") || request.says(0, "host:") {
+    pub(super) fn dispatch(&mut self, request: Request, idle: bool, now: Moment) -> Dispatch {
+        if request.arg_is(0, "post") || request.arg_is(0, "host:") {
             // A cross-protocol request from a browser. A server would close the connection, which other clients share.
             self.ending = true;
-            return Asked::Done(request);
+            return Dispatch::Done(request);
         }
-        let commands = self.hub.cluster.commands();
+        let commands = self.pool.cluster.commands();
         let Some(commands) = commands.as_ref() else {
-            let special = lowered(request.name(), Special::of);
+            let special = with_lowercase(request.name(), Special::of);
             return match special.filter(|special| special.is_local()) {
                 Some(special) => self.special(special, None, request, idle, now),
-                None if idle => Asked::Aside(request),
-                None => Asked::Later(request),
+                None if idle => Dispatch::SlowPath(request),
+                None => Dispatch::Later(request),
             };
         };
         let known = commands.find(request.name());
         if self.wrong_database && known.is_none_or(|known| uses_database(known.command(&request))) {
-            self.transaction.spoil();
-            self.replies.say(error(WRONG_DATABASE));
-            return Asked::Done(request);
+            self.transaction.abort();
+            self.replies.push_reply(error(WRONG_DATABASE));
+            return Dispatch::Done(request);
         }
         let Some(known) = known else {
             // Forward an unknown command, so that the server returns its own error.
             if self.transaction.is_open() {
-                self.transaction.spoil();
+                self.transaction.abort();
             }
             // It may be a write of a module that has just been loaded.
-            let way = Way::new(self.anybody(), Again::Harmless, true);
-            self.one(&request, &way, now);
-            return Asked::Done(request);
+            let route = Route::new(self.any_master(), Retry::ReadOnly, true);
+            self.send_one(&request, &route, now);
+            return Dispatch::Done(request);
         };
         if let Some(refusal) = self.refused_while_subscribed(&request, known.special) {
-            self.replies.say(refusal);
-            return Asked::Done(request);
+            self.replies.push_reply(refusal);
+            return Dispatch::Done(request);
         }
         if self.transaction.is_open()
             && !matches!(
@@ -88,11 +88,11 @@ impl Session {
             )
         {
             self.queue(known, &request);
-            return Asked::Done(request);
+            return Dispatch::Done(request);
         }
         let command = known.command(&request);
         if self.overtakes_read(command, &request) {
-            return Asked::Later(request);
+            return Dispatch::Later(request);
         }
         if let Some(special) = known.special {
             return self.special(special, Some(known), request, idle, now);
@@ -100,14 +100,14 @@ impl Session {
         if (command.blocks && may_block(&request)) || (command.asks == Asks::Nodes && changes_users(&request)) {
             // The session writes nothing while the command blocks, so flush earlier replies first.
             return if idle && self.is_flushed() {
-                Asked::Aside(request)
+                Dispatch::SlowPath(request)
             } else {
-                Asked::Later(request)
+                Dispatch::Later(request)
             };
         }
-        self.hub.scripts.note_call(&request);
+        self.pool.scripts.note_call(&request);
         self.route(command, &request, now);
-        Asked::Done(request)
+        Dispatch::Done(request)
     }
 
     /// Sends a request to the servers that its keys and metadata select.
@@ -117,66 +117,72 @@ impl Session {
         let mut slots = keys.iter().filter_map(|at| request.get(*at)).map(slot);
         let first = slots.next();
         let together = first.is_none_or(|first| slots.all(|slot| slot == first));
-        let (again, writes) = (repeatable(command, request), may_write(command, request));
+        let (retry, writes) = (repeatable(command, request), may_write(command, request));
         match (first, command.asks) {
             (None, Asks::Shards | Asks::Nodes) if command.takes(request.len()) && command.joins != Joins::Special => {
-                self.everywhere(command, request, now);
+                self.broadcast(command, request, now);
             }
-            (None, _) => self.one(request, &Way::new(self.anybody(), again, writes), now),
+            (None, _) => self.send_one(request, &Route::new(self.any_master(), retry, writes), now),
             (Some(slot), _) if together => {
-                let way = Way::new(self.place(command, slot, keys.len()), again, writes);
-                self.one(request, &way, now);
+                let route = Route::new(self.place(command, slot, keys.len()), retry, writes);
+                self.send_one(request, &route, now);
             }
-            (Some(_), Asks::Owners) => self.split(command, request, &keys, again, now),
-            (Some(_), _) => self.replies.say(error(CROSSSLOT)),
+            (Some(_), Asks::Owners) => self.split(command, request, &keys, retry, now),
+            (Some(_), _) => self.replies.push_reply(error(CROSSSLOT)),
         }
         self.keys = keys;
     }
 
     /// The destination of commands that any master can serve. It is stable for each client, so that its published
     /// messages keep their order.
-    pub(super) fn anybody(&self) -> Place {
-        Place::Anybody(usize::try_from(self.id).unwrap_or_default())
+    pub(super) fn any_master(&self) -> Destination {
+        Destination::AnyMaster(usize::try_from(self.id).unwrap_or_default())
     }
 
-    fn ticket(&self, bytes: bytes::Bytes, way: &Way, now: Moment, to: Recipient) -> Ticket {
-        let mut ticket = Ticket::new(bytes, way.place.clone(), way.again, self.until(now), to);
+    fn ticket(&self, bytes: bytes::Bytes, route: &Route, now: Moment, to: Recipient) -> Ticket {
+        let mut ticket = Ticket::new(bytes, route.place.clone(), route.retry, self.deadline(now), to);
         ticket.large = self.large;
         if ticket.to.replies().is_some() {
-            ticket.guard = self.guard(way.writes);
+            ticket.guard = self.guard(route.writes);
         }
         ticket
     }
 
-    fn one(&mut self, request: &Request, way: &Way, now: Moment) {
-        let number = self.replies.ask();
+    fn send_one(&mut self, request: &Request, route: &Route, now: Moment) {
+        let number = self.replies.reserve();
         let to = Recipient::Client {
             replies: self.replies.clone(),
             number,
         };
-        let mut ticket = self.ticket(request.bytes.clone(), way, now, to);
+        let mut ticket = self.ticket(request.bytes.clone(), route, now, to);
         let slot = ticket.slot();
-        if self.patience.is_some()
-            && slot.is_some_and(|slot| self.hub.is_absent(slot, now))
+        if self.deadlines.is_some()
+            && slot.is_some_and(|slot| self.pool.is_breaker_open(slot, now))
             && Miss::of(request) != Miss::Strict
         {
-            return self.hub.have_nothing(&self.replies, number, Miss::of(request));
+            return self.pool.reply_with_miss(&self.replies, number, Miss::of(request));
         }
-        ticket.miss = self.expect(number, request, slot.and(Some(&way.place)), now);
+        ticket.miss = self.track_deadline(number, request, slot.and(Some(&route.place)), now);
         ticket.expiry = self.expiry(request);
         self.send(ticket);
     }
 
     /// On the cache port, starts the request's deadline and returns its fallback reply.
-    fn expect(&mut self, number: u64, request: &Request, place: Option<&Place>, now: Moment) -> Option<Miss> {
-        let patience = self.patience.as_mut()?;
+    fn track_deadline(
+        &mut self,
+        number: u64,
+        request: &Request,
+        place: Option<&Destination>,
+        now: Moment,
+    ) -> Option<Miss> {
+        let patience = self.deadlines.as_mut()?;
         let miss = Miss::of(request);
-        patience.asked(number, now, miss, place.cloned(), request.bytes.len());
+        patience.tracked(number, now, miss, place.cloned(), request.bytes.len());
         Some(miss)
     }
 
     /// Splits a multi-key command into one request for each slot.
-    fn split(&mut self, rules: &Command, request: &Request, keys: &[usize], again: Again, now: Moment) {
+    fn split(&mut self, rules: &Command, request: &Request, keys: &[usize], retry: Retry, now: Moment) {
         let step = match keys {
             [first, second, ..] => second - first,
             _ => 1,
@@ -184,10 +190,10 @@ impl Session {
         // Arguments before or after the keys would belong to no part. A key without its value would fail alone, after
         // the others are set.
         if keys.first() != Some(&1) || 1 + keys.len() * step < request.len() {
-            return self.replies.say(error(CROSSSLOT));
+            return self.replies.push_reply(error(CROSSSLOT));
         }
         if 1 + keys.len() * step > request.len() {
-            return self.replies.say(wrong_number(request));
+            return self.replies.push_reply(wrong_number(request));
         }
         let mut parts: Vec<(u16, Vec<&[u8]>)> = Vec::new();
         let (mut places, mut order) = (HashMap::new(), Vec::with_capacity(keys.len()));
@@ -204,25 +210,25 @@ impl Session {
             }
         }
         let writes = may_write(rules, request);
-        let ways = parts
+        let routes = parts
             .iter()
-            .map(|(slot, words)| Way::new(self.place(rules, *slot, (words.len() - 1) / step), again, writes));
-        let ways: Vec<Way> = ways.collect();
-        let number = self.replies.ask();
+            .map(|(slot, words)| Route::new(self.place(rules, *slot, (words.len() - 1) / step), retry, writes));
+        let routes: Vec<Route> = routes.collect();
+        let number = self.replies.reserve();
         // Only lists of values have an order.
         let order = (rules.joins == Joins::List).then_some(order);
         let gather = Gather::new(parts.len(), rules.joins, order, self.replies.clone(), number);
-        let miss = self.expect(number, request, None, now);
-        for (part, ((_, words), way)) in parts.iter().zip(ways).enumerate() {
+        let miss = self.track_deadline(number, request, None, now);
+        for (part, ((_, words), route)) in parts.iter().zip(routes).enumerate() {
             let to = Recipient::Part {
                 gather: gather.clone(),
                 part,
             };
-            let mut ticket = self.ticket(command(words), &way, now, to);
+            let mut ticket = self.ticket(command(words), &route, now, to);
             if let Some(part) = miss.and_then(|_| Request::read(&ticket.request)) {
                 let miss = Miss::of(&part);
-                if miss != Miss::Strict && ticket.slot().is_some_and(|slot| self.hub.is_absent(slot, now)) {
-                    self.hub.metrics.missed.increment(1);
+                if miss != Miss::Strict && ticket.slot().is_some_and(|slot| self.pool.is_breaker_open(slot, now)) {
+                    self.pool.metrics.missed.increment(1);
                     ticket.answer(Reply::Large(miss.reply(self.protocol())));
                     continue;
                 }
@@ -234,24 +240,24 @@ impl Session {
 
     /// Sends a command to all masters. One that applies to every node also goes to the replicas, whose replies are
     /// ignored.
-    pub(super) fn everywhere(&mut self, command: &Command, request: &Request, now: Moment) {
-        let map = self.hub.cluster.map();
+    pub(super) fn broadcast(&mut self, command: &Command, request: &Request, now: Moment) {
+        let map = self.pool.cluster.map();
         let shards = map.one_slot_each();
-        let (again, writes) = (repeatable(command, request), may_write(command, request));
+        let (retry, writes) = (repeatable(command, request), may_write(command, request));
         if shards.is_empty() {
-            return self.one(request, &Way::new(self.anybody(), again, writes), now);
+            return self.send_one(request, &Route::new(self.any_master(), retry, writes), now);
         }
-        let number = self.replies.ask();
-        let miss = self.expect(number, request, None, now);
+        let number = self.replies.reserve();
+        let miss = self.track_deadline(number, request, None, now);
         let gather = Gather::new(shards.len(), command.joins, None, self.replies.clone(), number);
         let parts = shards.into_iter().enumerate().map(|(part, slot)| {
             let gather = gather.clone();
-            (Place::Slot(slot), Recipient::Part { gather, part })
+            (Destination::Slot(slot), Recipient::Part { gather, part })
         });
         let replicas = map.replicas().iter().filter(|_| command.asks == Asks::Nodes);
-        let replicas = replicas.map(|node| (Place::Node(node.clone()), Recipient::Nobody));
+        let replicas = replicas.map(|node| (Destination::Node(node.clone()), Recipient::Discard));
         for (place, to) in parts.chain(replicas) {
-            let mut ticket = self.ticket(request.bytes.clone(), &Way::new(place, again, writes), now, to);
+            let mut ticket = self.ticket(request.bytes.clone(), &Route::new(place, retry, writes), now, to);
             ticket.miss = miss;
             self.send(ticket);
         }
@@ -259,46 +265,46 @@ impl Session {
 
     /// One step of a `SCAN` over all masters.
     pub(super) fn scan(&mut self, request: &Request, now: Moment) {
-        let map = self.hub.cluster.map();
+        let map = self.pool.cluster.map();
         let found = scan::resume(request.get(1).unwrap_or_default(), &map);
         let Some((shard, position)) = found else {
-            return self.replies.say(error("ERR invalid cursor"));
+            return self.replies.push_reply(error("ERR invalid cursor"));
         };
         let Some(master) = map.masters().get(shard.nth()).cloned() else {
-            return self.replies.say(error("ERR invalid cursor"));
+            return self.replies.push_reply(error("ERR invalid cursor"));
         };
         let position = position.to_string();
         let mut words: Vec<&[u8]> = vec![request.name(), position.as_bytes()];
         words.extend(request.from(2));
-        let number = self.replies.ask();
-        let miss = self.expect(number, request, None, now);
+        let number = self.replies.reserve();
+        let miss = self.track_deadline(number, request, None, now);
         let to = Recipient::Scan {
             replies: self.replies.clone(),
             number,
             shard,
         };
-        let way = Way::new(Place::Node(master), Again::Harmless, false);
-        let mut ticket = self.ticket(command(&words), &way, now, to);
+        let route = Route::new(Destination::Node(master), Retry::ReadOnly, false);
+        let mut ticket = self.ticket(command(&words), &route, now, to);
         ticket.miss = miss;
         self.send(ticket);
     }
 
     /// `RANDOMKEY`: queries all masters and picks one of the returned keys.
-    pub(super) fn random_key(&mut self, known: &Known, request: &Request, now: Moment) {
+    pub(super) fn random_key(&mut self, known: &CommandEntry, request: &Request, now: Moment) {
         let any = Command {
             asks: Asks::Shards,
             joins: Joins::One,
             ..known.command.clone()
         };
-        self.everywhere(&any, request, now);
+        self.broadcast(&any, request, now);
     }
 
     /// The keys of a request to which `cache_keep_s` applies.
     pub(super) fn expiry(&self, request: &Request) -> Option<Box<Expiry>> {
-        let Manner::Cache { keep: Some(keep), .. } = self.manner else {
+        let ListenerMode::Cache { keep: Some(keep), .. } = self.mode else {
             return None;
         };
-        let commands = self.hub.cluster.commands();
+        let commands = self.pool.cluster.commands();
         Expiry::of(commands.as_ref()?.find(request.name())?.command(request), request, keep)
     }
 
@@ -325,7 +331,7 @@ const fn uses_database(command: &Command) -> bool {
 
 /// `XREAD` and `XREADGROUP` block only with the `BLOCK` option.
 fn may_block(request: &Request) -> bool {
-    !(request.says(0, "xread") || request.says(0, "xreadgroup"))
+    !(request.arg_is(0, "xread") || request.arg_is(0, "xreadgroup"))
         || request.from(1).any(|word| word.eq_ignore_ascii_case(b"block"))
 }
 
@@ -335,11 +341,11 @@ fn is_plain_set_option(word: &[u8]) -> bool {
 }
 
 /// Classifies whether a command may be retried when its outcome is unknown.
-pub(super) fn repeatable(command: &Command, request: &Request) -> Again {
+pub(super) fn repeatable(command: &Command, request: &Request) -> Retry {
     if command.reads {
-        return Again::Harmless;
+        return Retry::ReadOnly;
     }
-    let same = lowered(request.name(), |name| {
+    let same = with_lowercase(request.name(), |name| {
         Some(match name {
             b"set" => request.from(3).all(is_plain_set_option),
             b"zadd" => !request.from(2).any(|word| word.eq_ignore_ascii_case(b"INCR")),
@@ -349,5 +355,9 @@ pub(super) fn repeatable(command: &Command, request: &Request) -> Again {
             _ => false,
         })
     });
-    if same == Some(true) { Again::Same } else { Again::Never }
+    if same == Some(true) {
+        Retry::Idempotent
+    } else {
+        Retry::Never
+    }
 }

@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
-use super::feed::{CONFIRM_MAX, Feed, Heard, Kind, Names, Order, is_confirmation};
+use super::feed::{CONFIRM_MAX, Feed, FeedMessage, Kind, Names, SubscriptionChange, is_confirmation};
 use super::local::wrong_number;
-use crate::hub::Hub;
-use crate::ticket::Place;
+use crate::connection_pool::ConnectionPool;
+use crate::ticket::Destination;
 use crate::wire::compose::{Protocol, error, integer, list, value};
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
@@ -30,9 +30,9 @@ const SHARDS_MAX: usize = 64;
 pub(crate) struct Subscriptions {
     names: Names,
     /// Connections by slot; the key is `None` for plain channels.
-    feeds: BTreeMap<Option<u16>, mpsc::Sender<Order>>,
-    messages: mpsc::Receiver<Heard>,
-    inbox: mpsc::Sender<Heard>,
+    feeds: BTreeMap<Option<u16>, mpsc::Sender<SubscriptionChange>>,
+    messages: mpsc::Receiver<FeedMessage>,
+    inbox: mpsc::Sender<FeedMessage>,
     /// One slot of each master, set at the first subscription to keyspace notifications.
     masters: Vec<u16>,
 }
@@ -55,46 +55,51 @@ impl Subscriptions {
 
     /// The subscription count for a confirmation. As on a server, sharded channels are counted separately.
     fn count(&self, kind: Kind) -> usize {
-        let is_alike = |other: Kind| (other == Kind::Sharded) == (kind == Kind::Sharded);
-        let alike = self.names.iter().filter(|(other, _)| is_alike(**other));
-        alike.map(|(_, names)| names.len()).sum()
+        let is_same_kind = |other: Kind| (other == Kind::Sharded) == (kind == Kind::Sharded);
+        let same_kind = self.names.iter().filter(|(other, _)| is_same_kind(**other));
+        same_kind.map(|(_, names)| names.len()).sum()
     }
 
     /// Groups `names` by connection. The flag marks groups whose confirmations another connection provides.
-    fn orders(&mut self, kind: Kind, names: Vec<Bytes>, hub: &Hub) -> BTreeMap<(bool, Option<u16>), Vec<Bytes>> {
-        let mut orders: BTreeMap<(bool, Option<u16>), Vec<Bytes>> = BTreeMap::new();
+    fn changes(
+        &mut self,
+        kind: Kind,
+        names: Vec<Bytes>,
+        pool: &ConnectionPool,
+    ) -> BTreeMap<(bool, Option<u16>), Vec<Bytes>> {
+        let mut changes: BTreeMap<(bool, Option<u16>), Vec<Bytes>> = BTreeMap::new();
         for name in names {
             if kind == Kind::Sharded {
-                orders.entry((false, Some(slot(&name)))).or_default().push(name);
+                changes.entry((false, Some(slot(&name)))).or_default().push(name);
             } else if name.starts_with(b"__key") {
                 // Each master sends keyspace notifications for its own keys only.
                 if self.masters.is_empty() {
-                    self.masters = hub.cluster.map().one_slot_each();
+                    self.masters = pool.cluster.map().one_slot_each();
                 }
                 for (nth, slot) in self.masters.iter().enumerate() {
-                    let order = orders.entry((nth > 0, Some(*slot))).or_default();
-                    order.push(name.clone());
+                    let change = changes.entry((nth > 0, Some(*slot))).or_default();
+                    change.push(name.clone());
                 }
             } else {
-                orders.entry((false, None)).or_default().push(name);
+                changes.entry((false, None)).or_default().push(name);
             }
         }
-        orders
+        changes
     }
 }
 
 impl Session {
     /// Moves all messages to the output buffer. Only polling an empty channel registers the waker for the next one.
-    pub(super) fn hear(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn poll_messages(&mut self, cx: &mut Context<'_>) {
         let Some(subscriptions) = &mut self.subscriptions else {
             return;
         };
         while !self.ending
-            && let Poll::Ready(Some(heard)) = subscriptions.messages.poll_recv(cx)
+            && let Poll::Ready(Some(received)) = subscriptions.messages.poll_recv(cx)
         {
-            self.ending = heard.is_err();
+            self.ending = received.is_err();
             self.out
-                .push(heard.map_or_else(|refusal| refusal, |(message, _)| message));
+                .push(received.map_or_else(|refusal| refusal, |(message, _)| message));
         }
     }
 
@@ -110,10 +115,10 @@ impl Session {
             .windows(3)
             .any(|part| part == b"uns");
         if listen && request.len() < 2 {
-            return self.replies.say(wrong_number(request));
+            return self.replies.push_reply(wrong_number(request));
         }
         let kind = Kind::of(request);
-        let hub = self.hub.clone();
+        let pool = self.pool.clone();
         let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
         let mut names: Vec<Bytes> = request.from(1).map(Bytes::copy_from_slice).collect();
         let known = subscriptions.names.entry(kind).or_default();
@@ -122,52 +127,53 @@ impl Session {
         }
         if names.is_empty() {
             let left = subscriptions.count(kind);
-            return self.replies.say(nothing_left(request, left, self.protocol()));
+            return self.replies.push_reply(nothing_left(request, left, self.protocol()));
         }
-        for ((quiet, feed), names) in subscriptions.orders(kind, names, &hub) {
-            let order = Order {
+        for ((quiet, feed), names) in subscriptions.changes(kind, names, &pool) {
+            let change = SubscriptionChange {
                 kind,
                 listen,
                 names,
                 quiet,
             };
-            if let Err(refusal) = self.order(feed, order).await {
-                return self.replies.say(refusal);
+            if let Err(refusal) = self.change(feed, change).await {
+                return self.replies.push_reply(refusal);
             }
         }
     }
 
     /// Sends a change to one connection and forwards its confirmations before any later reply. An error is an encoded
     /// reply.
-    async fn order(&mut self, slot: Option<u16>, order: Order) -> Result<(), Bytes> {
-        let place = slot.map_or_else(|| self.anybody(), Place::Slot);
+    async fn change(&mut self, slot: Option<u16>, change: SubscriptionChange) -> Result<(), Bytes> {
+        let place = slot.map_or_else(|| self.any_master(), Destination::Slot);
         let subscriptions = self.subscriptions.get_or_insert_with(Subscriptions::new);
         if subscriptions.feeds.len() >= SHARDS_MAX && !subscriptions.feeds.contains_key(&slot) {
             return Err(error("ERR sharded channels of too many slots for one client"));
         }
         let feed = subscriptions.feeds.entry(slot);
         let feed =
-            feed.or_insert_with(|| Feed::start(&self.hub, self.charge.account(), place, subscriptions.inbox.clone()));
-        let _ = feed.send(order.clone()).await;
-        let mut unconfirmed = order.names.iter().peekable();
+            feed.or_insert_with(|| Feed::start(&self.pool, self.charge.account(), place, subscriptions.inbox.clone()));
+        let _ = feed.send(change.clone()).await;
+        let mut unconfirmed = change.names.iter().peekable();
         while let Some(name) = unconfirmed.peek()
-            && let Ok(Some(heard)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
+            && let Ok(Some(received)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
         {
-            self.ending |= heard.is_err();
-            let (message, _) = heard?;
+            self.ending |= received.is_err();
+            let (message, _) = received?;
             // A server refuses all names of a command, or none.
             if is_error(&message) {
                 return Err(message);
             }
             if !message.is_empty() && !is_confirmation(&message) {
-                self.replies.tell(message);
+                self.replies.push_message(message);
                 continue;
             }
-            order.apply_to(name, &mut subscriptions.names);
+            change.apply_to(name, &mut subscriptions.names);
             unconfirmed.next();
-            self.replies.tell(recounted(message, subscriptions.count(order.kind)));
+            self.replies
+                .push_message(recounted(message, subscriptions.count(change.kind)));
         }
-        order.apply(&mut subscriptions.names);
+        change.apply(&mut subscriptions.names);
         Ok(())
     }
 }

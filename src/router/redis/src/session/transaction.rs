@@ -9,16 +9,16 @@ use quorate_model::Moment;
 use tokio::time::sleep;
 
 use super::Session;
-use super::alone::RETRY;
+use super::dedicated_connection::RETRY;
 use super::local::{ONE_DATABASE, is_for_all, wrong_number};
 use super::route::repeatable;
-use crate::commands::{Known, Special};
-use crate::dial::{Alone, Lost, SILENCE_MAX};
+use crate::commands::{CommandEntry, Special};
+use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
 use crate::durability::may_write;
 use crate::expiry::Expiry;
-use crate::ticket::{Again, Place, Recipient, Ticket};
+use crate::ticket::{Destination, Recipient, Retry, Ticket};
 use crate::wire::compose::{OK, error, no_list};
-use crate::wire::frame::{is_elsewhere, is_error, lacks_replicas};
+use crate::wire::frame::{is_error, is_retryable_rejection, lacks_replicas};
 use crate::wire::request::Request;
 use crate::wire::slot;
 
@@ -44,9 +44,9 @@ struct Queue {
     bytes: BytesMut,
     commands: u32,
     /// A command was rejected, so `EXEC` will fail.
-    spoilt: bool,
+    aborted: bool,
     /// The whole transaction may be retried.
-    harmless: bool,
+    idempotent: bool,
     /// A queued command reads. On a retry it would see the writes that follow it.
     reads: bool,
     /// A queued command may change data.
@@ -56,17 +56,17 @@ struct Queue {
 
 #[derive(Debug)]
 enum Watching {
-    On(Box<Alone>),
+    On(Box<NodeConnection>),
     /// The connection was lost, and with it the server's watch on the keys.
     Lost,
 }
 
 impl Queue {
-    const fn note(&mut self, again: Again) {
-        match again {
-            Again::Harmless => self.reads = true,
-            Again::Same => self.harmless &= !self.reads,
-            Again::Never => self.harmless = false,
+    const fn note(&mut self, retry: Retry) {
+        match retry {
+            Retry::ReadOnly => self.reads = true,
+            Retry::Idempotent => self.idempotent &= !self.reads,
+            Retry::Never => self.idempotent = false,
         }
     }
 }
@@ -85,9 +85,9 @@ impl Transaction {
         self.open.as_ref().map_or(0, |queue| queue.bytes.len())
     }
 
-    pub(super) fn spoil(&mut self) {
+    pub(super) fn abort(&mut self) {
         if let Some(queue) = &mut self.open {
-            queue.spoilt = true;
+            queue.aborted = true;
         }
     }
 }
@@ -98,7 +98,7 @@ impl Session {
         match (special, self.transaction.is_open()) {
             (Special::Multi, false) => {
                 self.transaction.open = Some(Queue {
-                    harmless: true,
+                    idempotent: true,
                     ..Queue::default()
                 });
                 if !self.transaction.is_watching() {
@@ -116,15 +116,15 @@ impl Session {
     }
 
     /// A command between `MULTI` and `EXEC`.
-    pub(super) fn queue(&mut self, known: &Known, request: &Request) {
+    pub(super) fn queue(&mut self, known: &CommandEntry, request: &Request) {
         let reply = self.refused_in_transaction(known, request);
         let expiry = self.expiry(request);
         let Some(queue) = &mut self.transaction.open else {
             return;
         };
         if let Some(reply) = reply {
-            queue.spoilt = true;
-            return self.replies.say(reply);
+            queue.aborted = true;
+            return self.replies.push_reply(reply);
         }
         queue.bytes.extend_from_slice(&request.bytes);
         queue.commands += 1;
@@ -135,16 +135,16 @@ impl Session {
             (Some(_), None) => {}
         }
         queue.note(repeatable(known.command(request), request));
-        self.replies.say(QUEUED.clone());
+        self.replies.push_reply(QUEUED.clone());
     }
 
-    fn refused_in_transaction(&mut self, known: &Known, request: &Request) -> Option<Bytes> {
+    fn refused_in_transaction(&mut self, known: &CommandEntry, request: &Request) -> Option<Bytes> {
         let command = known.command(request);
         if !command.takes(request.len()) {
             return Some(wrong_number(request));
         }
         // A Valkey may have further databases, and the connection is shared.
-        if known.special == Some(Special::Select) && !request.says(1, "0") {
+        if known.special == Some(Special::Select) && !request.arg_is(1, "0") {
             self.wrong_database = true;
             return Some(error(ONE_DATABASE));
         }
@@ -160,7 +160,7 @@ impl Session {
         self.keys = keys;
         let size = self.transaction.size();
         // Commands such as `FUNCTION LOAD` must reach every master.
-        let is_plain = known.special.is_none() || request.says(0, "function");
+        let is_plain = known.special.is_none() || request.arg_is(0, "function");
         if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
             return Some(error(&format!(
@@ -178,25 +178,29 @@ impl Session {
     pub(super) fn exec(&mut self, now: Moment) {
         let transaction = std::mem::take(&mut self.transaction);
         let Some(queue) = transaction.open else {
-            return self.replies.say(error("ERR EXEC without MULTI"));
+            return self.replies.push_reply(error("ERR EXEC without MULTI"));
         };
-        if queue.spoilt {
+        if queue.aborted {
             return self
                 .replies
-                .say(error("EXECABORT Transaction discarded because of previous errors."));
+                .push_reply(error("EXECABORT Transaction discarded because of previous errors."));
         }
         if queue.commands == 0 {
-            return self.replies.say(Bytes::from_static(b"*0\r\n"));
+            return self.replies.push_reply(Bytes::from_static(b"*0\r\n"));
         }
-        let place = transaction.slot.map_or_else(|| self.anybody(), Place::Slot);
-        let again = if queue.harmless { Again::Same } else { Again::Never };
+        let place = transaction.slot.map_or_else(|| self.any_master(), Destination::Slot);
+        let retry = if queue.idempotent {
+            Retry::Idempotent
+        } else {
+            Retry::Never
+        };
         let to = Recipient::Client {
             replies: self.replies.clone(),
-            number: self.replies.ask(),
+            number: self.replies.reserve(),
         };
         let before = queue.commands + 1;
-        let mut ticket = Ticket::new(whole(&queue.bytes), place, again, self.until(now), to);
-        (ticket.before, ticket.large) = (before, self.large);
+        let mut ticket = Ticket::new(wrap_in_multi(&queue.bytes), place, retry, self.deadline(now), to);
+        (ticket.replies_to_skip, ticket.large) = (before, self.large);
         ticket.guard = self.guard(queue.writes);
         ticket.expiry = queue.expiry;
         self.send(ticket);
@@ -222,26 +226,31 @@ impl Session {
             // A lost watch stays lost: a new connection would miss the changes made meanwhile.
             let (watching, reply) = match before {
                 Watching::Lost => (Watching::Lost, OK),
-                Watching::On(mut alone) => match self.ask_master(&mut alone, &request.bytes, SILENCE_MAX).await {
-                    Ok(reply) if !is_elsewhere(&reply) => (Watching::On(alone), reply),
-                    Ok(_) | Err(_) => (Watching::Lost, OK),
-                },
+                Watching::On(mut connection) => {
+                    match self.request_master(&mut connection, &request.bytes, SILENCE_MAX).await {
+                        Ok(reply) if !is_retryable_rejection(&reply) => (Watching::On(connection), reply),
+                        Ok(_) | Err(_) => (Watching::Lost, OK),
+                    }
+                }
             };
             self.transaction.watching = Some(watching);
             return reply;
         }
-        let place = self.transaction.slot.map_or_else(|| self.anybody(), Place::Slot);
-        match self.ask_alone(&place, &request.bytes).await {
-            Ok((alone, reply)) => {
+        let place = self
+            .transaction
+            .slot
+            .map_or_else(|| self.any_master(), Destination::Slot);
+        match self.request_dedicated(&place, &request.bytes).await {
+            Ok((connection, reply)) => {
                 if !is_error(&reply) {
-                    self.transaction.watching = Some(Watching::On(Box::new(alone)));
+                    self.transaction.watching = Some(Watching::On(Box::new(connection)));
                 }
                 reply
             }
-            Err(said) => {
+            Err(refusal) => {
                 // A transaction that is pipelined behind it must not run unguarded.
                 (self.transaction.watching, self.transaction.slot) = (Some(Watching::Lost), None);
-                said
+                refusal
             }
         }
     }
@@ -252,41 +261,43 @@ impl Session {
         let Some(queue) = transaction.open else {
             return error("ERR EXEC without MULTI");
         };
-        if queue.spoilt {
+        if queue.aborted {
             return error("EXECABORT Transaction discarded because of previous errors.");
         }
         let changed = no_list(self.protocol());
-        let Some(Watching::On(mut alone)) = transaction.watching else {
+        let Some(Watching::On(mut connection)) = transaction.watching else {
             return changed;
         };
-        let admitted = self.await_admission(&alone.node, queue.writes).await;
+        let admitted = self.await_admission(&connection.node, queue.writes).await;
         // Only the server that holds the watch can detect a change, and only while it is still the master.
-        self.hub.cluster.look_again().await;
-        if alone.has_ended() || !self.hub.cluster.map().has_master(&alone.node) {
+        self.pool.cluster.await_poll().await;
+        if connection.has_ended() || !self.pool.cluster.map().has_master(&connection.node) {
             return changed;
         }
         let barrier = match admitted {
             Ok(barrier) => barrier,
             Err(refusal) => {
-                self.hub.metrics.unreplicated.increment(1);
+                self.pool.metrics.unreplicated.increment(1);
                 return refusal;
             }
         };
-        if self.probe_ttls(&mut alone, queue.expiry.as_deref()).await.is_err() {
+        if self.probe_ttls(&mut connection, queue.expiry.as_deref()).await.is_err() {
             return changed;
         }
-        let executed = self.execute(&mut alone, &queue).await;
+        let executed = self.execute(&mut connection, &queue).await;
         self.set_ttls(queue.expiry.as_deref(), executed.as_ref().ok());
         match executed {
-            Ok(reply) if lacks_replicas(&reply) => self.wait_for_writes(&mut alone, &queue).await.unwrap_or(changed),
-            Ok(reply) if is_elsewhere(&reply) => changed,
+            Ok(reply) if lacks_replicas(&reply) => {
+                self.wait_for_writes(&mut connection, &queue).await.unwrap_or(changed)
+            }
+            Ok(reply) if is_retryable_rejection(&reply) => changed,
             Ok(reply) if is_error(&reply) => reply,
             Ok(reply) => {
-                self.replies.wrote(&alone.node);
+                self.replies.wrote(&connection.node);
                 self.replicated(barrier, reply).await
             }
             Err(why) => {
-                self.hub.metrics.uncertain.increment(1);
+                self.pool.metrics.uncertain.increment(1);
                 error(&format!(
                     "UNCERTAIN {why} before it answered; the transaction may or may not have been carried out"
                 ))
@@ -295,24 +306,33 @@ impl Session {
     }
 
     /// Sends the whole transaction. Returns the reply to `EXEC`, or the error that aborted the transaction.
-    async fn execute(&self, alone: &mut Alone, queue: &Queue) -> Result<Bytes, Lost> {
-        alone.skip = queue.commands + 1;
-        let reply = self.ask_master(alone, &whole(&queue.bytes), SILENCE_MAX).await?;
-        Ok(alone.trouble.take().filter(|_| is_error(&reply)).unwrap_or(reply))
+    async fn execute(&self, connection: &mut NodeConnection, queue: &Queue) -> Result<Bytes, Lost> {
+        connection.skip = queue.commands + 1;
+        let reply = self
+            .request_master(connection, &wrap_in_multi(&queue.bytes), SILENCE_MAX)
+            .await?;
+        Ok(connection
+            .first_error
+            .take()
+            .filter(|_| is_error(&reply))
+            .unwrap_or(reply))
     }
 
     /// Waits until the master accepts writes again, by queuing and discarding the commands. Returns its `NOREPLICAS`
     /// error at the deadline. The rejected `EXEC` has cleared the watch, so the client must retry, and an earlier retry
     /// would fail too.
-    async fn wait_for_writes(&self, alone: &mut Alone, queue: &Queue) -> Option<Bytes> {
-        let until = self.until(self.hub.clock.now());
+    async fn wait_for_writes(&self, connection: &mut NodeConnection, queue: &Queue) -> Option<Bytes> {
+        let until = self.deadline(self.pool.clock.now());
         let probe = [MULTI, &queue.bytes, DISCARD].concat();
         loop {
-            self.hub.cluster.look_again().await;
-            alone.skip = queue.commands + 1;
-            self.ask_master(alone, &probe, SILENCE_MAX).await.ok()?;
-            let refusal = alone.trouble.take().filter(|trouble| lacks_replicas(trouble))?;
-            if self.hub.clock.now() >= until {
+            self.pool.cluster.await_poll().await;
+            connection.skip = queue.commands + 1;
+            self.request_master(connection, &probe, SILENCE_MAX).await.ok()?;
+            let refusal = connection
+                .first_error
+                .take()
+                .filter(|first_error| lacks_replicas(first_error))?;
+            if self.pool.clock.now() >= until {
                 return Some(refusal);
             }
             sleep(RETRY).await;
@@ -324,6 +344,6 @@ impl Session {
     }
 }
 
-fn whole(commands: &[u8]) -> Bytes {
+fn wrap_in_multi(commands: &[u8]) -> Bytes {
     Bytes::from([MULTI, commands, EXEC].concat())
 }

@@ -14,11 +14,11 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use super::alone::TRUSTED;
-use super::{Manner, Session};
-use crate::dial::{Alone, Lost};
+use super::dedicated_connection::CONFIRM_AFTER;
+use super::{ListenerMode, Session};
+use crate::dial::{Lost, NodeConnection};
 use crate::map::Node;
-use crate::replies::Vouched;
+use crate::replies::WaitStatus;
 use crate::wire::compose::{command, integer_reply};
 use crate::wire::frame::{integer, is_error};
 use crate::wire::number;
@@ -34,13 +34,13 @@ const SHOWN_AFTER: Duration = Duration::from_secs(1);
 
 /// The arguments of `WAIT`.
 #[derive(Debug, Clone, Copy)]
-struct Wanted {
+struct WaitArgs {
     replicas: i64,
     /// `None` means no timeout.
     within: Option<Duration>,
 }
 
-impl Wanted {
+impl WaitArgs {
     fn of(request: &Request) -> Option<Self> {
         let ms = u64::try_from(number(request.get(2)?)?).ok()?;
         Some(Self {
@@ -54,29 +54,29 @@ impl Session {
     /// Returns the lowest replica count among the masters that executed this client's writes. A replaced master counts
     /// as 0 unless its writes were already confirmed, because its successor may lack them.
     pub(super) async fn wait_for_replicas(&self, request: &Request) -> Bytes {
-        let Some(wanted) = Wanted::of(request) else {
+        let Some(wanted) = WaitArgs::of(request) else {
             // Let a server produce the error. It may accept a longer number than the router, and that must not confirm
             // any write.
             let reply = self.wait_anywhere(request).await;
             return if is_error(&reply) { reply } else { integer_reply(0) };
         };
-        if matches!(self.manner, Manner::Cache { .. }) {
+        if matches!(self.mode, ListenerMode::Cache { .. }) {
             // The cache port acknowledges writes that it drops, so it can confirm none.
             return integer_reply(0);
         }
         let writers = self.replies.writers();
-        let asked = writers.iter().map(|(node, vouched)| async move {
-            match vouched {
-                Vouched::Never => Err(Lost::Replaced),
-                Vouched::Open | Vouched::Yes => self.count_replicas(node, wanted).await,
+        let counts = writers.iter().map(|(node, wait_status)| async move {
+            match wait_status {
+                WaitStatus::Never => Err(Lost::Replaced),
+                WaitStatus::Unconfirmed | WaitStatus::Confirmed => self.count_replicas(node, wanted).await,
             }
         });
         let mut fewest = None;
-        for (reply, (node, vouched)) in join_all(asked).await.into_iter().zip(&writers) {
+        for (reply, (node, wait_status)) in join_all(counts).await.into_iter().zip(&writers) {
             let leads =
-                self.hub.cluster.map().still_leads(node) && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
+                self.pool.cluster.map().still_leads(node) && !reply.as_ref().is_ok_and(|reply| is_demoted(reply));
             let replicas = match reply {
-                _ if !leads && *vouched == Vouched::Yes => continue,
+                _ if !leads && *wait_status == WaitStatus::Confirmed => continue,
                 Ok(reply) if leads => match integer(&reply) {
                     Some(replicas) => replicas,
                     None => return reply,
@@ -84,9 +84,9 @@ impl Session {
                 Ok(_) | Err(_) => 0,
             };
             if !leads {
-                self.replies.vouch(node, Vouched::Never);
+                self.replies.set_wait_status(node, WaitStatus::Never);
             } else if replicas >= wanted.replicas.max(1) {
-                self.replies.vouch(node, Vouched::Yes);
+                self.replies.set_wait_status(node, WaitStatus::Confirmed);
             }
             fewest = Some(fewest.map_or(replicas, |before: i64| before.min(replicas)));
         }
@@ -99,68 +99,70 @@ impl Session {
 
     /// Forwards `WAIT` to any master, for a client without writes to confirm.
     async fn wait_anywhere(&self, request: &Request) -> Bytes {
-        match self.ask_alone(&self.anybody(), &command(&[b"PING"])).await {
-            Ok((mut alone, _)) => {
-                let reply = self.ask_master(&mut alone, &request.bytes, Duration::MAX).await;
+        match self.request_dedicated(&self.any_master(), &command(&[b"PING"])).await {
+            Ok((mut connection, _)) => {
+                let reply = self
+                    .request_master(&mut connection, &request.bytes, Duration::MAX)
+                    .await;
                 reply
                     .ok()
                     .filter(|reply| !is_demoted(reply))
                     .unwrap_or_else(|| integer_reply(0))
             }
-            Err(said) => said,
+            Err(refusal) => refusal,
         }
     }
 
     /// The number of replicas that have all that this master has written so far, or its error, as a reply.
-    async fn count_replicas(&self, node: &Arc<Node>, wanted: Wanted) -> Result<Bytes, Lost> {
-        let cluster = &self.hub.cluster;
+    async fn count_replicas(&self, node: &Arc<Node>, wanted: WaitArgs) -> Result<Bytes, Lost> {
+        let cluster = &self.pool.cluster;
         if !cluster.map().still_leads(node) {
             return Err(Lost::Replaced);
         }
-        let mut alone = match self.hub.pool.take(node) {
-            Some(alone) => alone,
+        let mut connection = match self.pool.wait_connections.take(node) {
+            Some(connection) => connection,
             // Returns at once, and checks that this user may run `WAIT`.
-            None => match self.ask_node(node, &command(&[b"WAIT", b"0", b"1"])).await? {
+            None => match self.request_node(node, &command(&[b"WAIT", b"0", b"1"])).await? {
                 (_, reply) if is_error(&reply) => return Ok(reply),
-                (alone, _) => alone,
+                (connection, _) => connection,
             },
         };
         let mut is_blocked = false;
         let (mut target, mut replicas, mut readings) = (None, 0, 0_u32);
-        let began = self.hub.clock.now();
+        let began = self.pool.clock.now();
         while cluster.map().still_leads(node) {
-            let read = cluster.ask(&node.address, |mut peer| async move { peer.acknowledgements().await });
+            let read = cluster.query(&node.address, |mut peer| async move { peer.acknowledgements().await });
             if let Ok(offsets) = read.await {
                 // The node has become a replica or has restarted, and the map is stale.
                 let Some(offsets) = offsets.filter(|it| node.run.is_empty() || it.run_id == node.run) else {
-                    cluster.look_again().await;
+                    cluster.await_poll().await;
                     return Err(Lost::Replaced);
                 };
                 let is_first = target.is_none();
                 let target = *target.get_or_insert(offsets.written);
                 replicas = offsets.replicas.iter().map(|offset| i64::from(*offset >= target)).sum();
                 if is_first && replicas < wanted.replicas {
-                    request_acks(&mut alone).await?;
+                    request_acks(&mut connection).await?;
                 }
             }
             readings = readings.saturating_add(1);
-            let waited = self.hub.clock.now().since(began);
+            let waited = self.pool.clock.now().since(began);
             let left = wanted.within.map_or(PAUSE_MAX, |within| within.saturating_sub(waited));
             if replicas >= wanted.replicas || (left.is_zero() && (readings > AT_ONCE || waited > SHOWN_AFTER)) {
-                if replicas > 0 && waited > TRUSTED {
+                if replicas > 0 && waited > CONFIRM_AFTER {
                     self.confirm(node).await?;
                 }
                 if !is_blocked {
-                    self.hub.pool.give_back(alone);
+                    self.pool.wait_connections.give_back(connection);
                 }
                 return Ok(integer_reply(replicas));
             }
             if waited > SHOWN_AFTER && !std::mem::replace(&mut is_blocked, true) {
                 // This `WAIT` ends when its connection is closed.
-                alone.tell(&command(&[b"WAIT", b"1000000", b"0"])).await?;
+                connection.send(&command(&[b"WAIT", b"1000000", b"0"])).await?;
             }
             if readings > AT_ONCE
-                && let Ok(ended) = timeout(waited.clamp(PAUSE, PAUSE_MAX).min(left), alone.reply()).await
+                && let Ok(ended) = timeout(waited.clamp(PAUSE, PAUSE_MAX).min(left), connection.reply()).await
             {
                 // `CLIENT UNBLOCK` ends it with the server's own count, which does not cover this client's writes.
                 return ended.map(|reply| {
@@ -177,9 +179,9 @@ impl Session {
 }
 
 /// Replicas acknowledge once a second, and at once when a `WAIT` blocks. This one blocks for a millisecond, and its reply is skipped.
-async fn request_acks(alone: &mut Alone) -> std::io::Result<()> {
-    alone.skip += 1;
-    alone.tell(&command(&[b"WAIT", b"1000000", b"1"])).await
+async fn request_acks(connection: &mut NodeConnection) -> std::io::Result<()> {
+    connection.skip += 1;
+    connection.send(&command(&[b"WAIT", b"1000000", b"1"])).await
 }
 
 /// Whether a reply to `WAIT` shows that the master has become a replica. The map reflects that a moment later.

@@ -155,7 +155,7 @@ pub(crate) fn is_error(reply: &[u8]) -> bool {
 }
 
 /// Whether the reply rejects a request that another node, or a later attempt, could serve.
-pub(crate) fn is_elsewhere(reply: &[u8]) -> bool {
+pub(crate) fn is_retryable_rejection(reply: &[u8]) -> bool {
     /// Only this form means a demotion. A client also gets `UNBLOCKED` when its stream is deleted, or from an operator.
     const DEMOTED: &[u8] = b"-UNBLOCKED force unblock";
     const CODES: [&[u8]; 7] = [

@@ -30,14 +30,14 @@ const LINE_MAX: usize = 64 * 1024;
 /// The line that begins at `at`, without its CRLF, and where the next one begins. A server would not end the line at a bare LF, and
 /// would read the next client's request as a part of this one.
 fn line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
-    match typed_line(bytes, at)? {
+    match inline_line(bytes, at)? {
         Some((text, next)) if at + text.len() + 2 != next => Err(Malformed("expected CRLF")),
         found => Ok(found),
     }
 }
 
 /// The same for an inline command, which may end with a bare LF.
-fn typed_line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
+fn inline_line(bytes: &[u8], at: usize) -> Result<Option<(&[u8], usize)>, Malformed> {
     let rest = bytes.get(at..).unwrap_or_default();
     let end = rest.iter().take(LINE_MAX).position(|byte| *byte == b'\n');
     match end {

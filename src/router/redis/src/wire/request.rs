@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use quorate_model::redis::Words;
 
 use super::compose::command;
-use super::{Extent, Malformed, line, number, typed_line};
+use super::{Extent, Malformed, inline_line, line, number};
 
 /// Limits on the number of arguments and on the length of one, as in Redis.
 const WORDS_MAX: i64 = 1024 * 1024;
@@ -13,14 +13,14 @@ const WORD_MAX: i64 = 512 * 1024 * 1024;
 const REQUEST_MAX: usize = 1024 * 1024 * 1024;
 
 /// The start and end offsets of an argument.
-type Place = (u32, u32);
+type Span = (u32, u32);
 
 /// An encoded request with the offsets of its arguments.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Request {
     /// The bytes that are forwarded to a server.
     pub(crate) bytes: Bytes,
-    words: Vec<Place>,
+    words: Vec<Span>,
 }
 
 impl Request {
@@ -46,7 +46,7 @@ impl Request {
     }
 
     /// Whether the argument at `at` equals `word`, ignoring case.
-    pub(crate) fn says(&self, at: usize, word: &str) -> bool {
+    pub(crate) fn arg_is(&self, at: usize, word: &str) -> bool {
         self.get(at)
             .is_some_and(|found| found.eq_ignore_ascii_case(word.as_bytes()))
     }
@@ -92,7 +92,7 @@ pub(crate) struct Reader {
     at: usize,
     /// The number of arguments still expected; `None` until the array header has arrived.
     left: Option<i64>,
-    words: Vec<Place>,
+    words: Vec<Span>,
 }
 
 impl Reader {
@@ -101,7 +101,7 @@ impl Reader {
         loop {
             // Inline commands come from people and from some health checks.
             if self.left.is_none() && input.first().is_some_and(|byte| *byte != b'*') {
-                let Some((text, end)) = typed_line(input, 0)? else {
+                let Some((text, end)) = inline_line(input, 0)? else {
                     return Ok(Err(1));
                 };
                 let request = inline(text)?;

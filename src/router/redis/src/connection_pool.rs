@@ -12,7 +12,7 @@
 )]
 
 mod admission;
-mod judge;
+mod outcome;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -25,20 +25,20 @@ use tokio::sync::Notify;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use super::absent::Absent;
+use super::backend_connection::{BackendConnection, Purpose, Role};
 use super::budget::Budget;
+use super::circuit_breaker::CircuitBreaker;
 use super::cluster::Cluster;
 use super::dial::Login;
 use super::durability::Guard;
-use super::line::{Lane, Line, Role};
 use super::map::{Map, Node};
 use super::metrics::RedisMetrics;
 use super::miss::Miss;
-use super::pool::Pool;
 use super::replicas::Replicas;
 use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
-use super::ticket::{Cause, Place, Recipient, Ticket};
+use super::ticket::{Cause, Destination, Recipient, Ticket};
+use super::wait_connections::WaitConnections;
 
 /// Interval between retries of parked requests.
 const RETRY: Duration = Duration::from_millis(10);
@@ -49,7 +49,7 @@ const PARKED_MAX: usize = 65_536;
 
 /// The connections and parked requests that the clients of one thread and one login share.
 #[derive(Debug)]
-pub(crate) struct Hub {
+pub(crate) struct ConnectionPool {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) login: Login,
@@ -60,22 +60,22 @@ pub(crate) struct Hub {
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) metrics: Arc<RedisMetrics>,
     pub(crate) budget: Arc<Budget>,
-    pub(crate) pool: Pool,
-    lines: Mutex<Vec<Arc<Line>>>,
+    pub(crate) wait_connections: WaitConnections,
+    connections: Mutex<Vec<Arc<BackendConnection>>>,
     parked: Mutex<VecDeque<Ticket>>,
     /// Clients with a parked write that waits for a replica. Their later reads are parked behind it.
     unadmitted: Mutex<BTreeSet<usize>>,
     /// Masters to which a connection failed, and when.
     avoided: Mutex<BTreeMap<NodeId, Moment>>,
-    absent: Mutex<Absent>,
-    news: Arc<Notify>,
+    breaker: Mutex<CircuitBreaker>,
+    parked_notify: Arc<Notify>,
     /// Stops the retry task when the pool is dropped.
     _ended: DropGuard,
 }
 
 /// The router-wide state that every pool needs.
 #[derive(Debug, Clone)]
-pub(crate) struct Around {
+pub(crate) struct PoolContext {
     pub(crate) budget: Arc<Budget>,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) replicas: Arc<Replicas>,
@@ -86,83 +86,83 @@ pub(crate) struct Around {
     pub(crate) tasks: TaskTracker,
 }
 
-impl Hub {
+impl ConnectionPool {
     /// Must be called on the thread whose clients will use the pool.
-    pub(crate) fn start(around: Around, login: Login) -> Arc<Self> {
-        let ended = around.stop.child_token();
-        let news = Arc::new(Notify::new());
-        let hub = Arc::new(Self {
-            cluster: around.cluster,
-            replicas: around.replicas,
+    pub(crate) fn start(context: PoolContext, login: Login) -> Arc<Self> {
+        let ended = context.stop.child_token();
+        let parked_notify = Arc::new(Notify::new());
+        let pool = Arc::new(Self {
+            cluster: context.cluster,
+            replicas: context.replicas,
             login,
-            clock: around.clock,
-            stop: around.stop,
-            tasks: around.tasks,
-            scripts: around.scripts,
-            metrics: around.metrics,
-            budget: around.budget,
-            pool: Pool::default(),
-            lines: Mutex::default(),
+            clock: context.clock,
+            stop: context.stop,
+            tasks: context.tasks,
+            scripts: context.scripts,
+            metrics: context.metrics,
+            budget: context.budget,
+            wait_connections: WaitConnections::default(),
+            connections: Mutex::default(),
             parked: Mutex::default(),
             unadmitted: Mutex::default(),
             avoided: Mutex::default(),
-            absent: Mutex::default(),
-            news: news.clone(),
+            breaker: Mutex::default(),
+            parked_notify: parked_notify.clone(),
             _ended: ended.clone().drop_guard(),
         });
-        let weak = Arc::downgrade(&hub);
-        let tending = async move { ended.run_until_cancelled(tend(weak, news)).await };
-        hub.tasks.spawn(tending);
-        hub
+        let weak = Arc::downgrade(&pool);
+        let retrying = async move { ended.run_until_cancelled(run_retries(weak, parked_notify)).await };
+        pool.tasks.spawn(retrying);
+        pool
     }
 
     /// Sends a request to the node that `map` selects, or parks it. Requests for one slot keep their order if they use
     /// the same map.
     pub(crate) fn send(self: &Arc<Self>, map: &Map, ticket: Ticket) {
-        if matches!(ticket.place, Place::Slot(slot) | Place::Near(slot) if map.is_torn(slot)) {
-            self.park_for(ticket, Cause::HalfMoved);
+        if matches!(ticket.place, Destination::Slot(slot) | Destination::ReplicaOf(slot) if map.is_torn(slot)) {
+            self.park_for(ticket, Cause::PartiallyMigrated);
         } else if let Err(ticket) = self.try_send(map, ticket) {
             self.park(ticket);
         }
     }
 
     fn try_send(self: &Arc<Self>, map: &Map, mut ticket: Ticket) -> Result<(), Ticket> {
-        if let Place::Near(slot) = ticket.place {
+        if let Destination::ReplicaOf(slot) = ticket.place {
             if let Some(replica) = self.replica(map, slot) {
-                return self.line(&replica, Role::Replica, ticket.large).send(ticket);
+                return self.connection(&replica, Role::Replica, ticket.large).send(ticket);
             }
-            ticket.place = Place::Slot(slot);
+            ticket.place = Destination::Slot(slot);
         }
         let Some(node) = self.node_by(map, &ticket.place) else {
             return Err(ticket);
         };
         // A request for a specific node may target a replica. If that node is a master, it must remain one for the
         // reply to count.
-        let leads = !matches!(ticket.place, Place::Node(_)) || map.has_master(node);
+        let leads = !matches!(ticket.place, Destination::Node(_)) || map.has_master(node);
         let role = if leads { Role::Master } else { Role::Any };
-        let line = self.line(node, role, ticket.large);
+        let connection = self.connection(node, role, ticket.large);
         if ticket.guard == Guard::Off {
-            return line.send(ticket);
+            return connection.send(ticket);
         }
-        self.admit(map, &line.node.address, ticket)
-            .map_or(Ok(()), |ticket| line.send(ticket))
+        self.admit(map, &connection.node.address, ticket)
+            .map_or(Ok(()), |ticket| connection.send(ticket))
     }
 
     /// The node that the current map selects for `place`.
-    pub(crate) fn node(&self, place: &Place) -> Option<Arc<Node>> {
+    pub(crate) fn node(&self, place: &Destination) -> Option<Arc<Node>> {
         self.node_by(&self.cluster.map(), place).cloned()
     }
 
-    fn node_by<'a>(&self, map: &'a Map, place: &'a Place) -> Option<&'a Arc<Node>> {
+    fn node_by<'a>(&self, map: &'a Map, place: &'a Destination) -> Option<&'a Arc<Node>> {
         match place {
-            Place::Slot(slot) | Place::Near(slot) => map.owner(*slot).filter(|_| !map.is_torn(*slot)),
-            Place::Anybody(nth) => {
+            Destination::Slot(slot) | Destination::ReplicaOf(slot) => map.owner(*slot).filter(|_| !map.is_torn(*slot)),
+            Destination::AnyMaster(nth) => {
                 let masters = map.masters();
                 let (before, from) = masters.split_at(nth % masters.len().max(1));
                 let all = || from.iter().chain(before);
                 all().find(|node| !self.is_silent(node)).or_else(|| all().next())
             }
-            Place::Node(node) => Some(node),
+            Destination::Node(node) => Some(node),
         }
     }
 
@@ -185,85 +185,93 @@ impl Hub {
         if avoided.is_some_and(|at| self.clock.now().since(at) < AVOIDED) {
             return true;
         }
-        let lines = locked(&self.lines);
-        let mut own = lines.iter().filter(|line| line.node.address == node.address);
-        own.any(|line| line.is_silent())
+        let connections = locked(&self.connections);
+        let mut own = connections
+            .iter()
+            .filter(|connection| connection.node.address == node.address);
+        own.any(|connection| connection.is_silent())
     }
 
     /// Gives a cache request its fallback reply.
-    pub(crate) fn have_nothing(&self, replies: &Replies, number: u64, miss: Miss) {
+    pub(crate) fn reply_with_miss(&self, replies: &Replies, number: u64, miss: Miss) {
         let reply = miss.reply(self.login.protocol);
         self.metrics.missed.increment(1);
-        replies.give(number, Reply::Large(reply));
+        replies.deliver(number, Reply::Large(reply));
     }
 
     /// Opens the circuit breaker after a cache request timed out. A slow replica does not open it, because its master's
     /// writes would then be dropped.
-    pub(crate) fn miss(&self, place: &Place) {
+    pub(crate) fn miss(&self, place: &Destination) {
         if let Some(node) = self.node(place)
             && self.readers(place, &node).is_empty()
         {
-            locked(&self.absent).note(&node.id, self.clock.now());
+            locked(&self.breaker).record_timeout(&node.id, self.clock.now());
         }
     }
 
     /// Whether the cache port should skip the master of `slot` because it recently timed out.
-    pub(crate) fn is_absent(&self, slot: u16, now: Moment) -> bool {
-        let node = self.node(&Place::Slot(slot));
-        node.is_some_and(|node| locked(&self.absent).is(&node.id, || self.last(&node, Line::heard), now))
+    pub(crate) fn is_breaker_open(&self, slot: u16, now: Moment) -> bool {
+        let node = self.node(&Destination::Slot(slot));
+        node.is_some_and(|node| {
+            locked(&self.breaker).should_skip(&node.id, || self.last(&node, BackendConnection::last_received), now)
+        })
     }
 
     /// When bytes were last sent to or received from any node that may serve `place`.
-    pub(crate) fn moved(&self, place: &Place) -> Moment {
+    pub(crate) fn last_activity(&self, place: &Destination) -> Moment {
         let Some(master) = self.node(place) else {
             return Moment::ZERO;
         };
         let nodes = self.readers(place, &master).into_iter().chain([master]);
         nodes
-            .map(|node| self.last(&node, Line::moved))
+            .map(|node| self.last(&node, BackendConnection::last_activity))
             .max()
             .unwrap_or_default()
     }
 
     /// The replicas of `master` that may serve `place`.
-    fn readers(&self, place: &Place, master: &Node) -> Vec<Arc<Node>> {
+    fn readers(&self, place: &Destination, master: &Node) -> Vec<Arc<Node>> {
         match place {
-            Place::Near(_) => self.replicas.all_of(master),
-            Place::Slot(_) | Place::Anybody(_) | Place::Node(_) => Vec::new(),
+            Destination::ReplicaOf(_) => self.replicas.all_of(master),
+            Destination::Slot(_) | Destination::AnyMaster(_) | Destination::Node(_) => Vec::new(),
         }
     }
 
-    fn last(&self, node: &Node, at: impl Fn(&Line) -> Moment) -> Moment {
-        let lines = locked(&self.lines);
-        let own = lines.iter().filter(|line| line.node.address == node.address);
-        own.map(|line| at(line)).max().unwrap_or_default()
+    fn last(&self, node: &Node, at: impl Fn(&BackendConnection) -> Moment) -> Moment {
+        let connections = locked(&self.connections);
+        let own = connections
+            .iter()
+            .filter(|connection| connection.node.address == node.address);
+        own.map(|connection| at(connection)).max().unwrap_or_default()
     }
 
-    fn line(self: &Arc<Self>, node: &Arc<Node>, role: Role, large: bool) -> Arc<Line> {
-        let lane = Lane { large, role };
-        let mut lines = locked(&self.lines);
-        let of_lane = || lines.iter().filter(|line| line.lane == lane);
-        let found = of_lane().find(|line| Arc::ptr_eq(&line.node, node));
-        let found = found.or_else(|| of_lane().find(|line| line.node.address == node.address));
-        if let Some(line) = found {
-            return line.clone();
+    fn connection(self: &Arc<Self>, node: &Arc<Node>, role: Role, large: bool) -> Arc<BackendConnection> {
+        let purpose = Purpose { large, role };
+        let mut connections = locked(&self.connections);
+        let with_purpose = || connections.iter().filter(|connection| connection.purpose == purpose);
+        let found = with_purpose().find(|connection| Arc::ptr_eq(&connection.node, node));
+        let found = found.or_else(|| with_purpose().find(|connection| connection.node.address == node.address));
+        if let Some(connection) = found {
+            return connection.clone();
         }
-        let line = Line::new(node.clone(), lane);
-        lines.push(line.clone());
-        drop(lines);
-        self.tasks.spawn(line.clone().run(self.clone()));
-        line
+        let connection = BackendConnection::new(node.clone(), purpose);
+        connections.push(connection.clone());
+        drop(connections);
+        self.tasks.spawn(connection.clone().run(self.clone()));
+        connection
     }
 
     /// Prepares for another unauthenticated client, which must not inherit the rights that the connections had when
     /// they were opened.
     pub(super) fn admit_anonymous(&self) {
-        locked(&self.lines).iter().for_each(|line| line.reset());
+        locked(&self.connections)
+            .iter()
+            .for_each(|connection| connection.reset());
     }
 
     /// Removes a closed connection.
-    pub(crate) fn forget(&self, line: &Arc<Line>) {
-        locked(&self.lines).retain(|other| !Arc::ptr_eq(other, line));
+    pub(crate) fn forget(&self, connection: &Arc<BackendConnection>) {
+        locked(&self.connections).retain(|other| !Arc::ptr_eq(other, connection));
     }
 
     fn park(&self, ticket: Ticket) {
@@ -275,11 +283,11 @@ impl Hub {
         ticket.cause = cause;
         if let Some(miss) = ticket.miss {
             self.metrics.missed.increment(ticket.to.replies().is_some().into());
-            self.cluster.hint();
+            self.cluster.request_poll();
             return ticket.answer(Reply::Large(miss.reply(self.login.protocol)));
         }
-        if let Place::Near(slot) = ticket.place {
-            ticket.place = Place::Slot(slot);
+        if let Destination::ReplicaOf(slot) = ticket.place {
+            ticket.place = Destination::Slot(slot);
         }
         ticket.hold();
         let mut parked = locked(&self.parked);
@@ -290,11 +298,11 @@ impl Hub {
         parked.push_back(ticket);
         drop(parked);
         self.metrics.parked.increment(1);
-        self.news.notify_one();
+        self.parked_notify.notify_one();
     }
 
     /// Retries or expires all parked requests. Returns whether any are parked again.
-    fn try_again(self: &Arc<Self>) -> bool {
+    fn retry_parked(self: &Arc<Self>) -> bool {
         let now = self.clock.now();
         let all = std::mem::take(&mut *locked(&self.parked));
         locked(&self.unadmitted).clear();
@@ -304,7 +312,7 @@ impl Hub {
             // actual `NOREPLICAS` error.
             if now >= ticket.until && ticket.cause != Cause::NoReplica {
                 ticket.expire();
-            } else if let (Place::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
+            } else if let (Destination::Node(node), Recipient::Scan { shard, .. }) = (&ticket.place, &ticket.to)
                 && !map.has_process(node)
             {
                 let restart = shard.restart();
@@ -318,25 +326,25 @@ impl Hub {
 }
 
 /// Retries parked requests until the pool is dropped.
-async fn tend(hub: Weak<Hub>, news: Arc<Notify>) {
+async fn run_retries(pool: Weak<ConnectionPool>, parked_notify: Arc<Notify>) {
     loop {
-        news.notified().await;
-        while let Some(hub) = hub.upgrade() {
+        parked_notify.notified().await;
+        while let Some(pool) = pool.upgrade() {
             // A replica may be missing for hours. Its master's monitor requests a new map when that changes.
             let awaits_replica = |ticket: &Ticket| ticket.guard != Guard::Off && ticket.cause == Cause::NoReplica;
             let is_monitored = {
-                let parked = locked(&hub.parked);
+                let parked = locked(&pool.parked);
                 !parked.is_empty() && parked.iter().all(awaits_replica)
             };
             if is_monitored {
                 tokio::time::sleep(RETRY).await;
             } else {
-                hub.cluster.look_again().await;
+                pool.cluster.await_poll().await;
             }
-            if !hub.try_again() {
+            if !pool.retry_parked() {
                 break;
             }
-            drop(hub);
+            drop(pool);
             tokio::time::sleep(RETRY).await;
         }
     }

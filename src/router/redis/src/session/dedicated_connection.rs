@@ -1,6 +1,6 @@
 //! Requests that need a dedicated connection: blocking commands, and commands with per-connection server state.
 //!
-//! Rule: a reply within `TRUSTED` is accepted. A later one is accepted if a poll that began after it confirms the
+//! Rule: a reply within `CONFIRM_AFTER` is accepted. A later one is accepted if a poll that began after it confirms the
 //! master, or if it rejects the request. A blocking command also accepts the reply of a replaced master that never
 //! became unresponsive.
 
@@ -12,21 +12,21 @@ use futures_util::FutureExt as _;
 use tokio::io::Interest;
 use tokio::time::{sleep, timeout};
 
-use super::{Manner, Session};
-use crate::blocking::{Timeout, last_id, open_ends};
-use crate::dial::{Alone, Lost, SILENCE_MAX};
+use super::{ListenerMode, Session};
+use crate::blocking::{Timeout, dollar_id_positions, last_id};
+use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
 use crate::expiry::Expiry;
 use crate::map::Node;
-use crate::ticket::Place;
+use crate::ticket::Destination;
 use crate::wire::compose::{command, error, nil, no_list};
-use crate::wire::frame::{integer, is_elsewhere, is_error, lacks_replicas};
+use crate::wire::frame::{integer, is_error, is_retryable_rejection, lacks_replicas};
 use crate::wire::request::Request;
 use crate::wire::slot;
 
 /// Interval between attempts to find a master.
 pub(super) const RETRY: Duration = Duration::from_millis(20);
 /// A reply within this time comes from a master that cannot have been frozen and replaced.
-pub(super) const TRUSTED: Duration = Duration::from_millis(250);
+pub(super) const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 /// Interval at which a waiting request checks that its server is still the master.
 const CHECK: Duration = Duration::from_secs(1);
 /// The error that ends a blocking read when the server no longer has the stream.
@@ -43,71 +43,85 @@ enum Answer {
 impl Session {
     /// Sends a request to the current master of `place` on a new connection, retrying until the deadline. An error is
     /// an encoded reply.
-    pub(super) async fn ask_alone(&self, place: &Place, request: &[u8]) -> Result<(Alone, Bytes), Bytes> {
-        let (mut until, mut is_renewed) = (self.until(self.hub.clock.now()), false);
+    pub(super) async fn request_dedicated(
+        &self,
+        place: &Destination,
+        request: &[u8],
+    ) -> Result<(NodeConnection, Bytes), Bytes> {
+        let (mut until, mut is_renewed) = (self.deadline(self.pool.clock.now()), false);
         loop {
-            let mut said = None;
-            if let Some(node) = self.hub.node(place) {
-                match self.ask_node(&node, request).await {
-                    Ok((alone, reply)) if !is_elsewhere(&reply) => return Ok((alone, reply)),
+            let mut outcome = None;
+            if let Some(node) = self.pool.node(place) {
+                match self.request_node(&node, request).await {
+                    Ok((connection, reply)) if !is_retryable_rejection(&reply) => return Ok((connection, reply)),
                     Ok((_, reply)) if reply.starts_with(b"-ASK ") || reply.starts_with(b"-TRYAGAIN ") => {
-                        said = Some("this slot is partially migrated".to_owned());
+                        outcome = Some("this slot is partially migrated".to_owned());
                     }
                     Ok(_) => {}
                     Err(Lost::Refused(text)) => return Err(error(&text)),
                     // The wait for a master that hung does not count against its successor.
                     Err(Lost::Replaced) if !is_renewed => {
-                        (until, is_renewed) = (self.until(self.hub.clock.now()), true);
+                        (until, is_renewed) = (self.deadline(self.pool.clock.now()), true);
                     }
-                    Err(why) => said = Some(why.to_string()),
+                    Err(why) => outcome = Some(why.to_string()),
                 }
             }
-            if self.hub.clock.now() >= until {
-                let why = said.as_deref().unwrap_or("no master serves this");
+            if self.pool.clock.now() >= until {
+                let why = outcome.as_deref().unwrap_or("no master serves this");
                 return Err(error(&format!("CLUSTERDOWN {why}; see `quorate status`")));
             }
-            self.hub.cluster.look_again().await;
+            self.pool.cluster.await_poll().await;
             sleep(RETRY).await;
         }
     }
 
-    /// As [`Alone::ask`], but a reply from a master that was replaced meanwhile is accepted only if it is a rejection.
-    pub(super) async fn ask_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Bytes, Lost> {
-        match self.await_master(alone, request, max).await? {
+    /// As [`NodeConnection::round_trip`], but a reply from a master that was replaced meanwhile is accepted only if it is a rejection.
+    pub(super) async fn request_master(
+        &self,
+        connection: &mut NodeConnection,
+        request: &[u8],
+        max: Duration,
+    ) -> Result<Bytes, Lost> {
+        match self.await_master(connection, request, max).await? {
             Answer::Current(reply) => Ok(reply),
             Answer::Overtaken(_) => Err(Lost::Replaced),
         }
     }
 
-    async fn await_master(&self, alone: &mut Alone, request: &[u8], max: Duration) -> Result<Answer, Lost> {
-        let (node, cluster) = (alone.node.clone(), &self.hub.cluster);
-        let asking = alone.ask(request);
-        tokio::pin!(asking);
-        if let Ok(reply) = timeout(TRUSTED, &mut asking).await {
+    async fn await_master(
+        &self,
+        connection: &mut NodeConnection,
+        request: &[u8],
+        max: Duration,
+    ) -> Result<Answer, Lost> {
+        let (node, cluster) = (connection.node.clone(), &self.pool.cluster);
+        let exchange = connection.round_trip(request);
+        tokio::pin!(exchange);
+        if let Ok(reply) = timeout(CONFIRM_AFTER, &mut exchange).await {
             return reply.map(Answer::Current);
         }
-        let (mut led, mut has_slept) = (self.hub.clock.now(), false);
+        let (mut led, mut was_unresponsive) = (self.pool.clock.now(), false);
         let until = led.after(max);
         loop {
-            let reply = timeout(CHECK, &mut asking).await.ok();
-            cluster.wait_for(&node);
+            let reply = timeout(CHECK, &mut exchange).await.ok();
+            cluster.include_in_next_poll(&node);
             // The master may have been frozen, so confirm it with a poll that begins after the reply.
-            let (leads, now) = (self.confirm(&node).await, self.hub.clock.now());
+            let (leads, now) = (self.confirm(&node).await, self.pool.clock.now());
             let reply = match (leads, reply) {
                 (Err(Lost::Replaced), reply) => reply,
                 (Err(why), _) => return Err(why),
                 (Ok(()), Some(reply)) => return reply.map(Answer::Current),
                 (Ok(()), None) if now >= until => return Err(Lost::Silent),
                 (Ok(()), None) => {
-                    (led, has_slept) = (now, cluster.is_asleep(&node));
+                    (led, was_unresponsive) = (now, cluster.is_unresponsive(&node));
                     continue;
                 }
             };
-            match reply.or_else(|| asking.as_mut().now_or_never()) {
-                Some(Ok(reply)) if is_elsewhere(&reply) || reply.starts_with(b"-EXECABORT") => {
+            match reply.or_else(|| exchange.as_mut().now_or_never()) {
+                Some(Ok(reply)) if is_retryable_rejection(&reply) || reply.starts_with(b"-EXECABORT") => {
                     return Ok(Answer::Current(reply));
                 }
-                Some(Ok(reply)) if !has_slept => return Ok(Answer::Overtaken(reply)),
+                Some(Ok(reply)) if !was_unresponsive => return Ok(Answer::Overtaken(reply)),
                 None if cluster.may_yet_refuse(&node, now.since(led)) => {}
                 _ => return Err(Lost::Replaced),
             }
@@ -116,23 +130,23 @@ impl Session {
 
     /// Connects, and confirms the master if that was slow: it may have been frozen during the login, and would then
     /// answer the request promptly.
-    async fn open_master(&self, node: &Arc<Node>) -> Result<Alone, Lost> {
-        let began = self.hub.clock.now();
-        let tls = self.hub.cluster.tls();
-        let alone = tokio::select! {
-            opened = Alone::open(tls.as_ref(), node, &self.hub.login, SILENCE_MAX) => opened?,
-            () = self.hub.cluster.until_replaced(node) => return Err(Lost::Replaced),
+    async fn open_master(&self, node: &Arc<Node>) -> Result<NodeConnection, Lost> {
+        let began = self.pool.clock.now();
+        let tls = self.pool.cluster.tls();
+        let connection = tokio::select! {
+            opened = NodeConnection::open(tls.as_ref(), node, &self.pool.login, SILENCE_MAX) => opened?,
+            () = self.pool.cluster.until_replaced(node) => return Err(Lost::Replaced),
         };
-        if self.hub.clock.now().since(began) > TRUSTED {
+        if self.pool.clock.now().since(began) > CONFIRM_AFTER {
             self.confirm(node).await?;
         }
-        Ok(alone)
+        Ok(connection)
     }
 
     /// Succeeds if a corroborated poll that begins now still lists `node` as a master.
     pub(super) async fn confirm(&self, node: &Node) -> Result<(), Lost> {
-        self.hub.cluster.second_opinion().await?;
-        self.hub
+        self.pool.cluster.await_corroborated_poll().await?;
+        self.pool
             .cluster
             .map()
             .has_master(node)
@@ -140,57 +154,57 @@ impl Session {
             .ok_or(Lost::Replaced)
     }
 
-    pub(super) async fn ask_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(Alone, Bytes), Lost> {
-        let mut alone = self.open_master(node).await?;
-        let reply = self.ask_master(&mut alone, request, SILENCE_MAX).await?;
-        Ok((alone, reply))
+    pub(super) async fn request_node(&self, node: &Arc<Node>, request: &[u8]) -> Result<(NodeConnection, Bytes), Lost> {
+        let mut connection = self.open_master(node).await?;
+        let reply = self.request_master(&mut connection, request, SILENCE_MAX).await?;
+        Ok((connection, reply))
     }
 
     /// Runs a blocking command. If its master is replaced, it continues on the new one for the rest of its timeout.
     /// Fails if the client disconnects.
     pub(super) async fn block(&mut self, request: &Request) -> Result<Bytes, ()> {
         let slot = self.first_key(request).map(slot);
-        let place = slot.map_or_else(|| self.anybody(), Place::Slot);
-        let (began, limit) = (self.hub.clock.now(), Timeout::of(request));
+        let place = slot.map_or_else(|| self.any_master(), Destination::Slot);
+        let (began, limit) = (self.pool.clock.now(), Timeout::of(request));
         let (mut pinned, mut waited, mut refused_until, mut first_lost) = (request.clone(), None, None, None);
         let expiry = self.expiry(request);
         loop {
-            let node = self.hub.node(&place);
+            let node = self.pool.node(&place);
             let waiting = self.block_at(node.as_ref(), &mut pinned, limit.zip(waited), expiry.as_deref());
             let reply = tokio::select! {
                 reply = waiting => reply,
-                () = self.gone() => return Err(()),
+                () = self.disconnected() => return Err(()),
             };
             match reply {
-                Ok(reply) if lacks_replicas(&reply) && matches!(self.manner, Manner::Store { .. }) => {
-                    let now = self.hub.clock.now();
-                    if now >= *refused_until.get_or_insert_with(|| self.until(now)) {
+                Ok(reply) if lacks_replicas(&reply) && matches!(self.mode, ListenerMode::Store { .. }) => {
+                    let now = self.pool.clock.now();
+                    if now >= *refused_until.get_or_insert_with(|| self.deadline(now)) {
                         return Ok(reply);
                     }
                 }
                 // Redis 7.0 also returns this when the stream is migrated to another master.
                 Ok(reply) if reply.starts_with(STREAM_GONE) && self.has_key(&place, request).await => {}
-                Ok(reply) if !is_elsewhere(&reply) && !lacks_replicas(&reply) => {
+                Ok(reply) if !is_retryable_rejection(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
                         self.replies.wrote(&node);
                     }
                     return Ok(reply);
                 }
                 Err(Lost::Refused(text)) => return Ok(error(&text)),
-                Ok(_) | Err(_) if matches!(self.manner, Manner::Cache { .. }) => {
+                Ok(_) | Err(_) if matches!(self.mode, ListenerMode::Cache { .. }) => {
                     return Ok(error("CLUSTERDOWN the cache is unavailable"));
                 }
                 // The next master gets its own `wait_ms` to find a replica.
                 Ok(_) | Err(_) => refused_until = None,
             }
-            self.hub.cluster.look_again().await;
+            self.pool.cluster.await_poll().await;
             sleep(RETRY).await;
             if let Some(limit) = limit {
-                let now = self.hub.clock.now();
+                let now = self.pool.clock.now();
                 let due = began.after(limit.length).max(*first_lost.get_or_insert(now));
                 // Wait longer than for other commands: an idle worker loses nothing by waiting, and a Celery worker
                 // exits on an error.
-                if now >= self.until(due).max(due.after(SILENCE_MAX)) {
+                if now >= self.deadline(due).max(due.after(SILENCE_MAX)) {
                     return Ok(error(
                         "CLUSTERDOWN no master serves this key, or its slot is partially migrated; see `quorate status`",
                     ));
@@ -213,22 +227,29 @@ impl Session {
             Ok(barrier) => barrier,
             Err(refusal) => return Ok(refusal),
         };
-        let mut alone = self.open_master(node).await?;
-        self.pin_stream_ends(&mut alone, request).await?;
-        self.probe_ttls(&mut alone, expiry).await?;
-        let bytes = spent.map_or_else(|| request.bytes.clone(), |(limit, waited)| limit.rest(request, waited));
+        let mut connection = self.open_master(node).await?;
+        self.pin_stream_ends(&mut connection, request).await?;
+        self.probe_ttls(&mut connection, expiry).await?;
+        let bytes = spent.map_or_else(
+            || request.bytes.clone(),
+            |(limit, waited)| limit.with_remaining(request, waited),
+        );
         // Accept an overtaken reply: an element that the master popped is gone on its successor too
         // (docs/decisions/redis-replies.md).
-        let answer = self.await_master(&mut alone, &bytes, Duration::MAX).await;
+        let answer = self.await_master(&mut connection, &bytes, Duration::MAX).await;
         let reply = answer.map(|(Answer::Current(reply) | Answer::Overtaken(reply))| reply);
         self.set_ttls(expiry, reply.as_ref().ok());
         Ok(self.replicated(barrier, reply?).await)
     }
 
     /// Finds the persistent keys before a write on a dedicated connection.
-    pub(super) async fn probe_ttls(&self, alone: &mut Alone, expiry: Option<&Expiry>) -> Result<(), Lost> {
+    pub(super) async fn probe_ttls(
+        &self,
+        connection: &mut NodeConnection,
+        expiry: Option<&Expiry>,
+    ) -> Result<(), Lost> {
         for (request, probe) in expiry.map(Expiry::probes).unwrap_or_default() {
-            probe.record(&self.ask_master(alone, &request, SILENCE_MAX).await?);
+            probe.record(&self.request_master(connection, &request, SILENCE_MAX).await?);
         }
         Ok(())
     }
@@ -239,17 +260,17 @@ impl Session {
         if let Some(expiry) = expiry
             && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
         {
-            expiry.apply(&self.hub, self.large);
+            expiry.apply(&self.pool, self.large);
         }
     }
 
     /// Replaces each `$` of an `XREAD` with the stream's last ID. On a retry, `$` would skip the entries added
     /// meanwhile.
-    async fn pin_stream_ends(&self, alone: &mut Alone, request: &mut Request) -> Result<(), Lost> {
-        for (key, id) in open_ends(request) {
+    async fn pin_stream_ends(&self, connection: &mut NodeConnection, request: &mut Request) -> Result<(), Lost> {
+        for (key, id) in dollar_id_positions(request) {
             let key = request.get(key).unwrap_or_default();
             let last = command(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
-            if let Some(last) = last_id(&self.ask_master(alone, &last, SILENCE_MAX).await?) {
+            if let Some(last) = last_id(&self.request_master(connection, &last, SILENCE_MAX).await?) {
                 *request = request.with(id, last);
             }
         }
@@ -257,7 +278,7 @@ impl Session {
     }
 
     /// Returns when the client has disconnected, without consuming its input.
-    pub(super) async fn gone(&self) {
+    pub(super) async fn disconnected(&self) {
         // Without pending input, `peek` sees the disconnect at once. That matters, because no element should be popped
         // for a closed client.
         while matches!(self.stream.tcp().peek(&mut [0]).await, Ok(1..)) {
@@ -270,16 +291,16 @@ impl Session {
     }
 
     /// Whether the request's first key exists on the current owner of its slot.
-    async fn has_key(&self, place: &Place, request: &Request) -> bool {
+    async fn has_key(&self, place: &Destination, request: &Request) -> bool {
         let Some(key) = self.first_key(request) else {
             return false;
         };
-        let said = self.ask_alone(place, &command(&[b"EXISTS", key])).await;
-        said.is_ok_and(|(_, reply)| integer(&reply) == Some(1))
+        let outcome = self.request_dedicated(place, &command(&[b"EXISTS", key])).await;
+        outcome.is_ok_and(|(_, reply)| integer(&reply) == Some(1))
     }
 
     fn first_key<'a>(&self, request: &'a Request) -> Option<&'a [u8]> {
-        let commands = self.hub.cluster.commands();
+        let commands = self.pool.cluster.commands();
         let known = commands.as_ref()?.find(request.name())?;
         let mut keys = Vec::new();
         known.command(request).keys_of(request, &mut keys);

@@ -8,9 +8,9 @@ use zeroize::Zeroizing;
 
 use super::acl::changes_users;
 use super::local::wrong_number;
-use super::{Manner, Session};
-use crate::commands::{Special, lowered};
-use crate::dial::{Alone, Login, Lost};
+use super::{ListenerMode, Session};
+use crate::commands::{Special, with_lowercase};
+use crate::dial::{Login, Lost, NodeConnection};
 use crate::wire::compose::{OK, Protocol, error};
 use crate::wire::frame::elements_of;
 use crate::wire::request::Request;
@@ -22,18 +22,18 @@ const BUSY_MAX: Duration = Duration::from_secs(3);
 
 impl Session {
     /// Executes a request and queues its reply. Fails if the client has disconnected.
-    pub(super) async fn aside(&mut self, request: Request) -> Result<(), ()> {
-        let is_cache_login = matches!(self.manner, Manner::Cache { .. }) && request.says(0, "auth");
-        if self.hub.cluster.commands().is_none() && !is_cache_login {
+    pub(super) async fn run_slow_path(&mut self, request: Request) -> Result<(), ()> {
+        let is_cache_login = matches!(self.mode, ListenerMode::Cache { .. }) && request.arg_is(0, "auth");
+        if self.pool.cluster.commands().is_none() && !is_cache_login {
             if self.wait_for_cluster().await {
                 self.next = Some(request);
             } else {
                 self.replies
-                    .say(error("CLUSTERDOWN no node of the Redis Cluster answers"));
+                    .push_reply(error("CLUSTERDOWN no node of the Redis Cluster answers"));
             }
             return Ok(());
         }
-        let reply = match lowered(request.name(), Special::of) {
+        let reply = match with_lowercase(request.name(), Special::of) {
             Some(Special::Auth) => self.auth(&request).await,
             Some(Special::Hello) => self.hello(&request).await,
             Some(Special::Reset) => {
@@ -42,15 +42,15 @@ impl Session {
                 self.name = Bytes::new();
                 self.read_only = None;
                 self.wrong_database = false;
-                self.hub = self.hubs.of(&Login::default());
+                self.pool = self.pools.of(&Login::default());
                 Bytes::from_static(b"+RESET\r\n")
             }
-            Some(Special::Script) => self.ask_busy(&request).await,
+            Some(Special::Script) => self.request_busy_masters(&request).await,
             Some(Special::Watch) => self.watch(&request).await,
             Some(Special::Exec) => self.exec_watched().await,
             Some(Special::Wait) => tokio::select! {
                 reply = Box::pin(self.wait_for_replicas(&request)) => reply,
-                () = self.gone() => return Err(()),
+                () = self.disconnected() => return Err(()),
             },
             Some(Special::Subscribe | Special::Unsubscribe) => {
                 self.subscribe(&request).await;
@@ -59,15 +59,15 @@ impl Session {
             None if changes_users(&request) => Box::pin(self.change_users(&request)).await,
             _ => self.block(&request).await?,
         };
-        self.replies.say(reply);
+        self.replies.push_reply(reply);
         Ok(())
     }
 
     async fn wait_for_cluster(&self) -> bool {
-        let until = self.until(self.hub.clock.now());
-        while self.hub.clock.now() < until {
-            self.hub.cluster.look_again().await;
-            if self.hub.cluster.commands().is_some() {
+        let until = self.deadline(self.pool.clock.now());
+        while self.pool.clock.now() < until {
+            self.pool.cluster.await_poll().await;
+            if self.pool.cluster.commands().is_some() {
                 return true;
             }
         }
@@ -76,16 +76,16 @@ impl Session {
 
     /// `KILL` and `STATS` of `SCRIPT` and `FUNCTION`. They need a new connection, because a shared one may be blocked
     /// behind the running script.
-    async fn ask_busy(&self, request: &Request) -> Bytes {
-        let masters = self.hub.cluster.map().masters().to_vec();
+    async fn request_busy_masters(&self, request: &Request) -> Bytes {
+        let masters = self.pool.cluster.map().masters().to_vec();
         let mut last = error("NOTBUSY No scripts in execution right now.");
         for master in masters {
-            let asking = async {
-                let mut alone =
-                    Alone::open(self.hub.cluster.tls().as_ref(), &master, &self.hub.login, BUSY_MAX).await?;
-                alone.ask(&request.bytes).await
+            let exchange = async {
+                let mut connection =
+                    NodeConnection::open(self.pool.cluster.tls().as_ref(), &master, &self.pool.login, BUSY_MAX).await?;
+                connection.round_trip(&request.bytes).await
             };
-            match timeout(BUSY_MAX, asking).await {
+            match timeout(BUSY_MAX, exchange).await {
                 Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
                 Ok(Ok(reply)) if !reply.starts_with(b"-NOTBUSY") => last = reply,
                 _ => {}
@@ -106,7 +106,7 @@ impl Session {
 
     /// `HELLO [version [AUTH user password] [SETNAME name]]`
     async fn hello(&mut self, request: &Request) -> Bytes {
-        let mut login = self.hub.login.clone();
+        let mut login = self.pool.login.clone();
         match request.get(1) {
             None | Some(b"2") => {}
             Some(b"3") => login.protocol = Protocol::Resp3,
@@ -117,12 +117,12 @@ impl Session {
         }
         let mut at = 2;
         while at < request.len() {
-            if request.says(at, "auth")
+            if request.arg_is(at, "auth")
                 && let (Some(user), Some(password)) = (request.get(at + 1), request.get(at + 2))
             {
                 login = self::login(Some(user), password, login.protocol);
                 at += 3;
-            } else if request.says(at, "setname")
+            } else if request.arg_is(at, "setname")
                 && let Some(name) = request.get(at + 1)
             {
                 self.name = Bytes::copy_from_slice(name);
@@ -131,52 +131,53 @@ impl Session {
                 return error("ERR Syntax error in HELLO option");
             }
         }
-        if login == self.hub.login && request.len() <= 2 {
+        if login == self.pool.login && request.len() <= 2 {
             return self.greeting();
         }
         match self.log_in(login).await {
             Ok(()) => self.greeting(),
-            Err(said) => said,
+            Err(refusal) => refusal,
         }
     }
 
     /// Verifies the login on a server, then switches the client to that login's pool.
     async fn log_in(&mut self, login: Login) -> Result<(), Bytes> {
         // Only a login without a password is skipped. A password may have changed since it was verified.
-        if login == self.hub.login && login.password.is_none() {
+        if login == self.pool.login && login.password.is_none() {
             return Ok(());
         }
         // Triton exits if its cache refuses AUTH, so an outage must not fail a password that the router can check itself.
-        if let Manner::Cache { wait, .. } = self.manner
-            && self.hub.cluster.access().is_own(&login)
+        if let ListenerMode::Cache { wait, .. } = self.mode
+            && self.pool.cluster.access().is_own(&login)
         {
-            if let Some(node) = self.hub.node(&self.anybody()) {
-                let opened = Alone::open(self.hub.cluster.tls().as_ref(), &node, &login, wait.min(LOGIN_MAX)).await;
+            if let Some(node) = self.pool.node(&self.any_master()) {
+                let opened =
+                    NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &login, wait.min(LOGIN_MAX)).await;
                 if let Err(Lost::Refused(reason)) = opened {
                     return Err(error(&reason));
                 }
             }
-            self.hub = self.hubs.of(&login);
+            self.pool = self.pools.of(&login);
             return Ok(());
         }
-        let until = self.until(self.hub.clock.now());
+        let until = self.deadline(self.pool.clock.now());
         loop {
-            let node = self.hub.node(&self.anybody());
+            let node = self.pool.node(&self.any_master());
             let opened = match &node {
-                Some(node) => Alone::open(self.hub.cluster.tls().as_ref(), node, &login, LOGIN_MAX).await,
+                Some(node) => NodeConnection::open(self.pool.cluster.tls().as_ref(), node, &login, LOGIN_MAX).await,
                 None => Err(Lost::Gone("no master is known".to_owned())),
             };
             match opened {
                 Ok(_) => {
-                    self.hub = self.hubs.of(&login);
+                    self.pool = self.pools.of(&login);
                     return Ok(());
                 }
-                Err(Lost::Refused(said)) => return Err(error(&said)),
-                Err(why) if self.hub.clock.now() >= until => return Err(error(&format!("CLUSTERDOWN {why}"))),
+                Err(Lost::Refused(refusal)) => return Err(error(&refusal)),
+                Err(why) if self.pool.clock.now() >= until => return Err(error(&format!("CLUSTERDOWN {why}"))),
                 Err(_) => {
                     // Any master can check a password.
-                    node.iter().for_each(|node| self.hub.avoid(node));
-                    self.hub.cluster.look_again().await;
+                    node.iter().for_each(|node| self.pool.avoid(node));
+                    self.pool.cluster.await_poll().await;
                 }
             }
         }

@@ -9,30 +9,30 @@ use std::sync::Arc;
 
 use quorate_model::redis::NodeId;
 
-use super::Hub;
+use super::ConnectionPool;
+use crate::backend_connection::Role;
 use crate::dial::Lost;
 use crate::durability::Guard;
-use crate::line::Role;
 use crate::map::Node;
 use crate::replies::Reply;
-use crate::ticket::{Again, Cause, Place, Ticket};
+use crate::ticket::{Cause, Destination, Retry, Ticket};
 use crate::wire::frame::may_mean_absent;
 
-impl Hub {
+impl ConnectionPool {
     /// Forwards a reply, or retries the request if the reply redirects it. A `replaced` master is trusted only when it
     /// reports that it did *not* execute the request.
-    pub(crate) fn judge(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
+    pub(crate) fn handle_reply(self: &Arc<Self>, mut ticket: Ticket, reply: Reply<'_>, by: &Arc<Node>, replaced: bool) {
         // A replica does not know about slot migrations and reports migrated keys as missing, so the master must
         // confirm. For the cache port that is an ordinary miss.
-        if let (Place::Near(slot), None) = (&ticket.place, ticket.miss)
+        if let (Destination::ReplicaOf(slot), None) = (&ticket.place, ticket.miss)
             && may_mean_absent(reply.bytes())
         {
-            ticket.place = Place::Slot(*slot);
+            ticket.place = Destination::Slot(*slot);
             return self.send(&self.cluster.map(), ticket);
         }
         if reply.bytes().first() != Some(&b'-') {
             if replaced && !ticket.publishes() {
-                return self.lost(ticket, true, &Lost::Replaced);
+                return self.handle_lost(ticket, true, &Lost::Replaced);
             }
             self.note_writer(&ticket, by);
             self.set_ttls(&ticket);
@@ -41,23 +41,23 @@ impl Hub {
         let line = reply.bytes().get(1..).unwrap_or_default();
         let mut words = line.split(u8::is_ascii_whitespace);
         match words.next().unwrap_or_default() {
-            _ if ticket.is_turned_away(reply.bytes()) => self.retry(ticket, reply.bytes()),
+            _ if ticket.must_wait(reply.bytes()) => self.retry(ticket, reply.bytes()),
             b"ASK" if ticket.is_redirected(reply.bytes()) => {
                 self.metrics.redirected.increment(1);
                 let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
-                self.ask(ticket, address.unwrap_or_default());
+                self.follow_ask(ticket, address.unwrap_or_default());
             }
             // Writes on the store port are held in `refused.rs` instead.
             b"NOREPLICAS" if ticket.miss.is_some() || ticket.to.replies().is_none() => self.park(ticket),
-            b"NOSCRIPT" => match self.scripts.whole(&ticket.request) {
+            b"NOSCRIPT" => match self.scripts.as_eval(&ticket.request) {
                 Some(request) => {
                     ticket.request = request;
                     self.send(&self.cluster.map(), ticket);
                 }
                 None => ticket.answer(reply),
             },
-            _ if replaced => self.lost(ticket, true, &Lost::Replaced),
-            b"NOPERM" if ticket.before > 0 && words.any(|word| word == b"'multi'") => {
+            _ if replaced => self.handle_lost(ticket, true, &Lost::Replaced),
+            b"NOPERM" if ticket.replies_to_skip > 0 && words.any(|word| word == b"'multi'") => {
                 self.note_writer(&ticket, by);
                 self.set_ttls(&ticket);
                 ticket.refuse(
@@ -81,7 +81,7 @@ impl Hub {
         let cause = if is_redirected && reply.trim_ascii_end().ends_with(b":0") {
             Cause::AddressLost
         } else if reply.starts_with(b"-TRYAGAIN ") {
-            Cause::HalfMoved
+            Cause::PartiallyMigrated
         } else if ticket.guard != Guard::Off && reply.starts_with(b"-ASK ") {
             Cause::NoReplica
         } else {
@@ -108,18 +108,18 @@ impl Hub {
         let map = self.cluster.map();
         let master = match ticket.place {
             // Not always the slot's owner: the key may have been migrated already.
-            Place::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
+            Destination::Slot(_) => map.masters().iter().find(|master| master.id == by.id),
             _ => None,
         };
         replies.wrote(master.unwrap_or(by));
     }
 
     /// Follows an `ASK` redirection to the node that is importing the slot.
-    fn ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
+    fn follow_ask(self: &Arc<Self>, ticket: Ticket, address: &str) {
         let known = self
             .cluster
             .map()
-            .everybody()
+            .all_nodes()
             .find(|node| node.address == address)
             .cloned();
         let node = known.or_else(|| {
@@ -139,7 +139,7 @@ impl Hub {
             Some(node) => {
                 let leads = self.cluster.map().has_master(&node);
                 let role = if leads { Role::Master } else { Role::Importer };
-                let line = self.line(&node, role, ticket.large);
+                let line = self.connection(&node, role, ticket.large);
                 let admitted = match ticket.guard {
                     Guard::Off => Some(ticket),
                     Guard::Read | Guard::Write => self.admit(&self.cluster.map(), address, ticket),
@@ -154,18 +154,18 @@ impl Hub {
     }
 
     /// Handles a request whose connection ended without a usable reply. If it was `sent`, its outcome is unknown.
-    pub(crate) fn lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
-        if let Lost::Refused(said) = why {
-            return ticket.refuse(said);
+    pub(crate) fn handle_lost(self: &Arc<Self>, mut ticket: Ticket, sent: bool, why: &Lost) {
+        if let Lost::Refused(message) = why {
+            return ticket.refuse(message);
         }
         if sent {
             ticket.in_doubt = ticket.guard == Guard::Write;
             self.set_ttls(&ticket);
         }
-        if matches!(why, Lost::Silent) && ticket.again != Again::Never {
+        if matches!(why, Lost::Silent) && ticket.retry != Retry::Never {
             return ticket.refuse(&format!("CLUSTERDOWN {why}; see `quorate status`"));
         }
-        if sent && ticket.again == Again::Never {
+        if sent && ticket.retry == Retry::Never {
             self.metrics.uncertain.increment(1);
             return ticket.refuse(&format!(
                 "UNCERTAIN {why} before it answered; the command may or may not have been carried out"

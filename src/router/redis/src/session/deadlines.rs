@@ -10,8 +10,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::Session;
 use crate::miss::Miss;
-use crate::replies::Standing;
-use crate::ticket::Place;
+use crate::replies::Window;
+use crate::ticket::Destination;
 
 /// Bytes per microsecond that a slow server stores, including AOF and replication. Large requests get more time
 /// accordingly.
@@ -19,11 +19,11 @@ const STORED_PER_US: u64 = 50;
 
 /// The deadlines of a session's unanswered requests.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct Deadlines {
     pub(super) wait: Duration,
     /// The timeout for [`Miss::Strict`] requests.
     pub(super) strict_wait: Duration,
-    asked: VecDeque<Asked>,
+    tracked: VecDeque<TimedRequest>,
     timer: Pin<Box<Sleep>>,
     /// When the timer fires, if it runs.
     deadline: Option<Moment>,
@@ -31,27 +31,27 @@ pub(super) struct Patience {
 
 /// An unanswered request.
 #[derive(Debug)]
-struct Asked {
+struct TimedRequest {
     number: u64,
     until: Moment,
     miss: Miss,
     /// Its destination, if it has a single one.
-    place: Option<Place>,
+    place: Option<Destination>,
 }
 
-impl Patience {
+impl Deadlines {
     pub(super) fn new(wait: Duration) -> Self {
         Self {
             wait,
             strict_wait: wait,
-            asked: VecDeque::new(),
+            tracked: VecDeque::new(),
             timer: Box::pin(sleep_until(Instant::now())),
             deadline: None,
         }
     }
 
     /// Starts the deadline of a request that was sent.
-    pub(super) fn asked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Place>, bytes: usize) {
+    pub(super) fn tracked(&mut self, number: u64, now: Moment, miss: Miss, place: Option<Destination>, bytes: usize) {
         let storing = Duration::from_micros(u64::try_from(bytes).unwrap_or_default() / STORED_PER_US);
         let wait = if miss == Miss::Strict {
             self.strict_wait
@@ -59,7 +59,7 @@ impl Patience {
             self.wait
         };
         let until = now.after(wait + storing);
-        self.asked.push_back(Asked {
+        self.tracked.push_back(TimedRequest {
             number,
             until,
             miss,
@@ -70,45 +70,45 @@ impl Patience {
 
 impl Session {
     /// Gives the fallback reply to requests whose deadline has passed.
-    pub(super) fn lose_patience(&mut self, standing: Standing, cx: &mut Context<'_>) {
-        let Some(patience) = &mut self.patience else { return };
-        while let Some(first) = patience.asked.front()
-            && first.number < standing.next
+    pub(super) fn expire_requests(&mut self, window: Window, cx: &mut Context<'_>) {
+        let Some(deadlines) = &mut self.deadlines else { return };
+        while let Some(first) = deadlines.tracked.front()
+            && first.number < window.next
         {
-            patience.asked.pop_front();
+            deadlines.tracked.pop_front();
         }
         loop {
-            let Some(first) = patience.asked.front_mut() else {
-                patience.deadline = None;
+            let Some(first) = deadlines.tracked.front_mut() else {
+                deadlines.deadline = None;
                 return;
             };
-            let now = self.hub.clock.now();
+            let now = self.pool.clock.now();
             // Extend the deadline while the connection is active, for example with a large value.
-            let moved = first
+            let last_activity = first
                 .place
                 .as_ref()
-                .map(|place| self.hub.moved(place))
+                .map(|place| self.pool.last_activity(place))
                 .unwrap_or_default();
-            if now >= first.until && now.since(moved) < patience.wait {
-                first.until = moved.after(patience.wait);
+            if now >= first.until && now.since(last_activity) < deadlines.wait {
+                first.until = last_activity.after(deadlines.wait);
             }
             let (number, until, miss) = (first.number, first.until, first.miss);
             if now < until {
-                if patience.deadline.is_none_or(|deadline| until < deadline) {
-                    patience.deadline = Some(until);
-                    patience.timer.as_mut().reset(Instant::now() + now.until(until));
+                if deadlines.deadline.is_none_or(|deadline| until < deadline) {
+                    deadlines.deadline = Some(until);
+                    deadlines.timer.as_mut().reset(Instant::now() + now.until(until));
                 }
-                if patience.timer.as_mut().poll(cx).is_pending() {
+                if deadlines.timer.as_mut().poll(cx).is_pending() {
                     return;
                 }
                 // The timer was set for an earlier request, which has been answered.
-                patience.deadline = None;
+                deadlines.deadline = None;
                 continue;
             }
-            if let Some(place) = patience.asked.pop_front().and_then(|asked| asked.place) {
-                self.hub.miss(&place);
+            if let Some(place) = deadlines.tracked.pop_front().and_then(|tracked| tracked.place) {
+                self.pool.miss(&place);
             }
-            self.hub.have_nothing(&self.replies, number, miss.after_timeout());
+            self.pool.reply_with_miss(&self.replies, number, miss.after_timeout());
         }
     }
 }

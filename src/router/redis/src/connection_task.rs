@@ -9,7 +9,7 @@ use quorate_model::Moment;
 use tokio::io::AsyncReadExt as _;
 
 use super::budget::MIB;
-use super::dial::{Alone, Lost};
+use super::dial::{Lost, NodeConnection};
 use super::map::{Map, Node};
 use super::refused::Refused;
 use super::ticket::Ticket;
@@ -21,32 +21,32 @@ use super::wire::socket::READ;
 
 /// A request that has been queued or sent, and awaits its reply.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct PendingRequest {
     pub(super) ticket: Ticket,
     pub(super) bytes: usize,
-    /// The number of replies to skip before this request's own. `trouble` holds the first error among the client's
+    /// The number of replies to skip before this request's own. `first_error` holds the first error among the client's
     /// commands.
-    pub(super) before: u32,
-    pub(super) trouble: Option<Bytes>,
+    pub(super) replies_to_skip: u32,
+    pub(super) first_error: Option<Bytes>,
 }
 
 /// The state of the task that drives one shared connection.
-pub(super) struct Carrier {
-    pub(super) alone: Alone,
+pub(super) struct ConnectionTask {
+    pub(super) connection: NodeConnection,
     pub(super) out: Outgoing,
     /// Unanswered requests, each with the offset of its first byte in the output stream.
-    pub(super) asked: VecDeque<(u64, Asked)>,
+    pub(super) pending: VecDeque<(u64, PendingRequest)>,
     pub(super) refused: Refused,
     /// Bytes queued since the connection was opened.
     pub(super) pushed: u64,
     /// Bytes written to the socket. A request that starts at or after this offset has certainly not been executed.
     pub(super) written: u64,
     /// Since when a reply has been outstanding, to the precision of the heartbeat.
-    pub(super) silent: Option<Moment>,
+    pub(super) silent_since: Option<Moment>,
     /// Replies arrived after a long silence, and are withheld until the master is confirmed.
-    pub(super) doubted: bool,
+    pub(super) has_withheld_replies: bool,
     /// Bytes were received since the last heartbeat.
-    pub(super) heard: bool,
+    pub(super) has_received: bool,
     pub(super) used: Moment,
     pub(super) map: Arc<Map>,
     /// When the map first showed that the node is no longer a master.
@@ -55,18 +55,18 @@ pub(super) struct Carrier {
     oversized: Option<Skipper>,
 }
 
-impl Carrier {
-    pub(super) fn new(alone: Alone, now: Moment) -> Self {
+impl ConnectionTask {
+    pub(super) fn new(connection: NodeConnection, now: Moment) -> Self {
         Self {
-            alone,
+            connection,
             out: Outgoing::shared(),
-            asked: VecDeque::new(),
+            pending: VecDeque::new(),
             refused: Refused::default(),
             pushed: 0,
             written: 0,
-            silent: None,
-            doubted: false,
-            heard: false,
+            silent_since: None,
+            has_withheld_replies: false,
+            has_received: false,
             used: now,
             map: Arc::default(),
             replaced: None,
@@ -75,7 +75,7 @@ impl Carrier {
     }
 
     /// Records when `map` stops listing the node as a master.
-    pub(super) fn look_at_map(&mut self, node: &Node, map: &Arc<Map>, now: Moment) {
+    pub(super) fn check_still_master(&mut self, node: &Node, map: &Arc<Map>, now: Moment) {
         if Arc::ptr_eq(map, &self.map) {
             return;
         }
@@ -91,13 +91,13 @@ impl Carrier {
     #[inline]
     pub(super) fn next_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
         if self.oversized.is_none() {
-            match self.alone.framer.measure(&self.alone.input)? {
+            match self.connection.framer.measure(&self.connection.input)? {
                 Extent::Whole(length) if length <= limit => return Ok(Some(length)),
-                Extent::Missing(more) if self.alone.input.len() + more <= limit => {
-                    self.alone.input.reserve(more);
+                Extent::Missing(more) if self.connection.input.len() + more <= limit => {
+                    self.connection.input.reserve(more);
                     return Ok(None);
                 }
-                Extent::Whole(_) | Extent::Missing(_) => self.alone.framer = Framer::default(),
+                Extent::Whole(_) | Extent::Missing(_) => self.connection.framer = Framer::default(),
             }
         }
         self.skip_reply(limit)
@@ -105,7 +105,11 @@ impl Carrier {
 
     #[cold]
     fn skip_reply(&mut self, limit: usize) -> Result<Option<usize>, Lost> {
-        if !self.oversized.get_or_insert_default().skip(&mut self.alone.input)? {
+        if !self
+            .oversized
+            .get_or_insert_default()
+            .skip(&mut self.connection.input)?
+        {
             return Ok(None);
         }
         let reply = error(&format!(
@@ -114,13 +118,13 @@ impl Carrier {
             limit / MIB
         ));
         let mut input = BytesMut::from(&reply[..]);
-        input.extend_from_slice(&self.alone.input);
-        (self.alone.input, self.oversized) = (input, None);
+        input.extend_from_slice(&self.connection.input);
+        (self.connection.input, self.oversized) = (input, None);
         Ok(Some(reply.len()))
     }
 
     pub(super) fn write(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {
-        let written = self.alone.stream.send(&mut self.out, cx)?;
+        let written = self.connection.stream.send(&mut self.out, cx)?;
         self.written += written as u64;
         Ok(written > 0)
     }
@@ -128,8 +132,8 @@ impl Carrier {
     /// Returns whether any bytes were read. After a short read the socket is known to be empty, which saves a system
     /// call.
     pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Result<bool, Lost> {
-        self.alone.input.reserve(READ);
-        let reading = std::pin::pin!(self.alone.stream.read_buf(&mut self.alone.input));
+        self.connection.input.reserve(READ);
+        let reading = std::pin::pin!(self.connection.stream.read_buf(&mut self.connection.input));
         match reading.poll(cx) {
             Poll::Pending => Ok(false),
             Poll::Ready(Ok(0)) => Err(Lost::Gone("it closed the connection".to_owned())),

@@ -11,27 +11,27 @@ const TRY_EVERY: Duration = Duration::from_millis(250);
 
 /// The masters that timed out, each with the time of the timeout and of the last test request.
 #[derive(Debug, Default)]
-pub(crate) struct Absent(BTreeMap<NodeId, Silence>);
+pub(crate) struct CircuitBreaker(BTreeMap<NodeId, Outage>);
 
 #[derive(Debug, Clone, Copy)]
-struct Silence {
+struct Outage {
     since: Moment,
     tried: Moment,
 }
 
-impl Absent {
+impl CircuitBreaker {
     /// Records that `master` timed out.
-    pub(crate) fn note(&mut self, master: &NodeId, now: Moment) {
-        let silence = Silence { since: now, tried: now };
+    pub(crate) fn record_timeout(&mut self, master: &NodeId, now: Moment) {
+        let silence = Outage { since: now, tried: now };
         self.0.entry(master.clone()).or_insert(silence);
     }
 
-    /// Whether a request should skip `master`. `heard` returns when bytes were last received from it.
-    pub(crate) fn is(&mut self, master: &NodeId, heard: impl FnOnce() -> Moment, now: Moment) -> bool {
+    /// Whether a request should skip `master`. `last_received` returns when bytes were last received from it.
+    pub(crate) fn should_skip(&mut self, master: &NodeId, last_received: impl FnOnce() -> Moment, now: Moment) -> bool {
         let Some(silence) = self.0.get_mut(master) else {
             return false;
         };
-        if heard() > silence.since {
+        if last_received() > silence.since {
             self.0.remove(master);
             return false;
         }
@@ -49,15 +49,15 @@ mod tests {
 
     #[test]
     fn a_silent_master_is_tried_now_and_then_until_it_speaks() {
-        let mut absent = Absent::default();
+        let mut absent = CircuitBreaker::default();
         let at = |ms: u64| Moment::from_micros(ms * 1000);
         let master = NodeId::new("a");
-        assert!(!absent.is(&master, || at(0), at(10)));
-        absent.note(&master, at(100));
-        assert!(absent.is(&master, || at(50), at(101)));
-        assert!(!absent.is(&master, || at(50), at(360)), "one tries it");
-        assert!(absent.is(&master, || at(50), at(361)));
-        assert!(!absent.is(&master, || at(370), at(371)), "it speaks again");
-        assert!(!absent.is(&master, || at(370), at(372)));
+        assert!(!absent.should_skip(&master, || at(0), at(10)));
+        absent.record_timeout(&master, at(100));
+        assert!(absent.should_skip(&master, || at(50), at(101)));
+        assert!(!absent.should_skip(&master, || at(50), at(360)), "one tries it");
+        assert!(absent.should_skip(&master, || at(50), at(361)));
+        assert!(!absent.should_skip(&master, || at(370), at(371)), "it speaks again");
+        assert!(!absent.should_skip(&master, || at(370), at(372)));
     }
 }

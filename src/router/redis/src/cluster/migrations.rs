@@ -13,19 +13,19 @@ use std::time::Duration;
 use quorate_model::redis::{NodeId, NodeLine};
 use tokio::time::Instant;
 
-use crate::map::{Map, Said};
+use crate::map::{Map, NodeReport};
 
 /// How long the report of a node without slots stays valid. Such a node has no successor if it is lost, and must not
 /// block slots forever.
-const BELIEVED: Duration = Duration::from_secs(5);
+const REPORT_TTL: Duration = Duration::from_secs(5);
 
 /// The last self-report of each master that has open slots, and when it was received.
 #[derive(Debug, Default)]
-pub(super) struct Moves(BTreeMap<NodeId, (Instant, NodeLine)>);
+pub(super) struct Migrations(BTreeMap<NodeId, (Instant, NodeLine)>);
 
-impl Moves {
-    pub(super) fn note(&mut self, said: &Said, now: Instant) {
-        let Some(own) = said.nodes.values().find(|line| line.myself) else {
+impl Migrations {
+    pub(super) fn note(&mut self, report: &NodeReport, now: Instant) {
+        let Some(own) = report.nodes.values().find(|line| line.myself) else {
             return;
         };
         if own.master().is_some() || (own.importing.is_empty() && own.migrating.is_empty()) {
@@ -35,15 +35,15 @@ impl Moves {
         }
     }
 
-    /// Drops the reports of nodes that own no slots in `map` and have been silent for `BELIEVED`.
+    /// Drops the reports of nodes that own no slots in `map` and have been silent for `REPORT_TTL`.
     pub(super) fn expire(&mut self, map: &Map, now: Instant) {
         let has_slots = |id: &NodeId| map.masters().iter().any(|master| master.id == *id);
         self.0
-            .retain(|id, (heard, _)| has_slots(id) || now.duration_since(*heard) < BELIEVED);
+            .retain(|id, (received_at, _)| has_slots(id) || now.duration_since(*received_at) < REPORT_TTL);
     }
 
     /// Whether a node had open slots in its last report.
-    pub(super) fn involve(&self, node: &NodeId) -> bool {
+    pub(super) fn has_open_slots(&self, node: &NodeId) -> bool {
         self.0.contains_key(node)
     }
 
@@ -53,7 +53,7 @@ impl Moves {
         let members = self
             .0
             .iter()
-            .filter(|(id, _)| map.everybody().any(|node| node.id == **id));
+            .filter(|(id, _)| map.all_nodes().any(|node| node.id == **id));
         let imports =
             members.flat_map(|(to, (_, own))| own.importing.iter().map(move |(slot, from)| (*slot, from, to)));
         let torn = imports.filter(|(slot, from, to)| {

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Hub, locked};
+use super::{ConnectionPool, locked};
 use crate::durability::{Guard, Waiter};
 use crate::map::Map;
 use crate::replies::Reply;
 use crate::ticket::{Cause, Ticket};
 use crate::wire::frame::{lacks_replicas, text};
 
-impl Hub {
+impl ConnectionPool {
     /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
     pub(super) fn admit(&self, map: &Map, address: &str, mut ticket: Ticket) -> Option<Ticket> {
         let writes = ticket.guard == Guard::Write;

@@ -22,7 +22,7 @@ use std::task::Waker;
 use bytes::Bytes;
 use quorate_model::Moment;
 
-use super::carrier::Asked;
+use super::connection_task::PendingRequest;
 use super::map::Node;
 use super::replies::is_large;
 use super::ticket::Ticket;
@@ -34,7 +34,7 @@ static ASKING: Bytes = Bytes::from_static(b"*1\r\n$6\r\nASKING\r\n");
 
 /// The purpose of a connection. A pool has one connection for each node and purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Lane {
+pub(crate) struct Purpose {
     /// It carries large values, so that small ones do not queue behind them.
     pub(crate) large: bool,
     pub(crate) role: Role,
@@ -55,41 +55,41 @@ pub(crate) enum Role {
 
 /// The handle through which sessions queue requests.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct BackendConnection {
     pub(crate) node: Arc<Node>,
-    pub(crate) lane: Lane,
-    flow: Mutex<Flow>,
+    pub(crate) purpose: Purpose,
+    queue: Mutex<SendQueue>,
     /// When bytes were last sent or received, in microseconds.
-    moved: AtomicU64,
-    heard: AtomicU64,
+    last_activity: AtomicU64,
+    last_received: AtomicU64,
     /// A reply is overdue.
     silent: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Flow {
+struct SendQueue {
     out: Outgoing,
-    tickets: VecDeque<Asked>,
+    tickets: VecDeque<PendingRequest>,
     waker: Option<Waker>,
     open: bool,
     /// Send `RESET` before the next request.
     resets: bool,
 }
 
-impl Line {
-    pub(crate) fn new(node: Arc<Node>, lane: Lane) -> Arc<Self> {
+impl BackendConnection {
+    pub(crate) fn new(node: Arc<Node>, purpose: Purpose) -> Arc<Self> {
         Arc::new(Self {
             node,
-            lane,
-            flow: Mutex::new(Flow {
+            purpose,
+            queue: Mutex::new(SendQueue {
                 out: Outgoing::shared(),
                 tickets: VecDeque::new(),
                 waker: None,
                 open: true,
                 resets: false,
             }),
-            moved: AtomicU64::new(0),
-            heard: AtomicU64::new(0),
+            last_activity: AtomicU64::new(0),
+            last_received: AtomicU64::new(0),
             silent: AtomicBool::new(false),
         })
     }
@@ -111,33 +111,33 @@ impl Line {
     }
 
     fn push(&self, mut ticket: Ticket, first: Option<&Bytes>) -> Result<(), Ticket> {
-        let mut flow = self.lock();
-        if !flow.open {
+        let mut queue = self.lock();
+        if !queue.open {
             return Err(ticket);
         }
-        let reset = std::mem::take(&mut flow.resets).then_some(&RESET);
-        let readonly = (reset.is_some() && self.lane.role == Role::Replica).then_some(&READONLY);
-        let (mut bytes, mut before) = (ticket.request.len(), ticket.before);
+        let reset = std::mem::take(&mut queue.resets).then_some(&RESET);
+        let readonly = (reset.is_some() && self.purpose.role == Role::Replica).then_some(&READONLY);
+        let (mut bytes, mut replies_to_skip) = (ticket.request.len(), ticket.replies_to_skip);
         for command in [reset, readonly, first].into_iter().flatten() {
-            flow.out.copy(command);
+            queue.out.copy(command);
             bytes += command.len();
-            before += 1;
+            replies_to_skip += 1;
         }
         if is_large(ticket.request.len()) {
-            flow.out.push(ticket.request.clone());
+            queue.out.push(ticket.request.clone());
         } else {
-            flow.out.copy(&ticket.request);
+            queue.out.copy(&ticket.request);
         }
         // The request is queued, so its client's later requests can no longer overtake it.
         ticket.release();
-        flow.tickets.push_back(Asked {
+        queue.tickets.push_back(PendingRequest {
             bytes,
-            before,
-            trouble: None,
+            replies_to_skip,
+            first_error: None,
             ticket,
         });
-        let waker = flow.waker.take();
-        drop(flow);
+        let waker = queue.waker.take();
+        drop(queue);
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -145,13 +145,13 @@ impl Line {
     }
 
     /// When bytes were last sent or received.
-    pub(crate) fn moved(&self) -> Moment {
-        Moment::from_micros(self.moved.load(Ordering::Relaxed))
+    pub(crate) fn last_activity(&self) -> Moment {
+        Moment::from_micros(self.last_activity.load(Ordering::Relaxed))
     }
 
     /// When bytes were last received.
-    pub(crate) fn heard(&self) -> Moment {
-        Moment::from_micros(self.heard.load(Ordering::Relaxed))
+    pub(crate) fn last_received(&self) -> Moment {
+        Moment::from_micros(self.last_received.load(Ordering::Relaxed))
     }
 
     /// Whether a reply from the node is overdue.
@@ -159,7 +159,7 @@ impl Line {
         self.silent.load(Ordering::Relaxed)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Flow> {
-        self.flow.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, SendQueue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,0 +1,308 @@
+//! The task of a [`BackendConnection`]: writes requests, delivers replies and detects a frozen or replaced master.
+//!
+//! Inputs: the socket, a heartbeat and the slot map. Rule: after connecting, and when replies follow more than
+//! `CONFIRM_AFTER` of silence, all IO pauses until a corroborated poll completes. Invariant: such late replies are evaluated
+//! only against a map that was polled after they arrived.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes};
+use tokio::time::{MissedTickBehavior, interval, timeout};
+
+use super::{BackendConnection, READONLY, Role};
+use crate::connection_pool::ConnectionPool;
+use crate::connection_task::ConnectionTask;
+use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
+use crate::replies::{Reply, is_large};
+use crate::ticket::{Destination, Recipient, Retry, Ticket};
+use crate::wire::frame::is_error;
+
+/// The heartbeat interval. An idle connection sends `PING`.
+const HEARTBEAT: Duration = Duration::from_millis(100);
+/// Replies after this much silence need a confirmation of the master. No supervisor replaces a master that was silent
+/// for less.
+const CONFIRM_AFTER: Duration = Duration::from_millis(250);
+/// How long a replaced master is given to reject its pending requests, which makes them safe to retry.
+const REPLACED_GRACE: Duration = Duration::from_millis(250);
+/// A replica that is silent for this long is abandoned, and its master serves the reads.
+const REPLICA_SILENCE: Duration = Duration::from_millis(200);
+/// A line that no client has used for so long is closed.
+const IDLE_MAX: Duration = Duration::from_secs(30);
+/// After this many bytes of replies the task yields, so that sessions can send them before they reach a buffer limit.
+const BURST_MAX: usize = 1024 * 1024;
+
+static PING: Bytes = Bytes::from_static(b"*1\r\n$4\r\nPING\r\n");
+
+/// Why the IO loop was interrupted.
+enum Pause {
+    /// The node's role must be confirmed: the connection is new, or replies followed a long silence.
+    ConfirmRole,
+    Ended(Lost),
+}
+
+impl BackendConnection {
+    /// Drives the connection until it ends, then returns its unanswered requests to the pool.
+    pub(crate) async fn run(self: Arc<Self>, pool: Arc<ConnectionPool>) {
+        let opened = tokio::select! {
+            opened = self.open(&pool) => opened,
+            () = pool.cluster.until_replaced(&self.node), if self.purpose.role == Role::Master => Err(Lost::Replaced),
+        };
+        let (why, task) = match opened {
+            Ok(connection) => {
+                let mut task = ConnectionTask::new(connection, pool.clock.now());
+                let stop = pool.stop.clone();
+                let why = tokio::select! {
+                    why = self.drive(&mut task, &pool) => why,
+                    () = stop.cancelled() => Lost::Idle,
+                };
+                (why, Some(task))
+            }
+            Err(why) => {
+                pool.avoid(&self.node);
+                (why, None)
+            }
+        };
+        if self.purpose.role == Role::Replica {
+            pool.replicas.avoid(&self.node);
+        }
+        let waiting = {
+            let mut queue = self.lock();
+            queue.open = false;
+            std::mem::take(&mut queue.tickets)
+        };
+        pool.forget(&self);
+        if let Some(mut task) = task {
+            task.refused.park(&pool, &VecDeque::new());
+            for (start, pending) in task.pending {
+                pool.handle_lost(pending.ticket, start < task.written, &why);
+            }
+        }
+        for pending in waiting {
+            pool.handle_lost(pending.ticket, false, &why);
+        }
+        if !matches!(why, Lost::Idle) {
+            tracing::debug!(node = %self.node.id, address = self.node.address, %why, "a connection to a Redis master ended");
+            pool.cluster.request_poll();
+        }
+    }
+
+    async fn open(&self, pool: &ConnectionPool) -> Result<NodeConnection, Lost> {
+        let login_timeout = if self.purpose.role == Role::Replica {
+            REPLICA_SILENCE
+        } else {
+            SILENCE_MAX
+        };
+        let mut connection =
+            NodeConnection::open(pool.cluster.tls().as_ref(), &self.node, &pool.login, login_timeout).await?;
+        if self.purpose.role == Role::Replica {
+            let allowed = timeout(login_timeout, connection.round_trip(&READONLY)).await;
+            allowed.unwrap_or(Err(Lost::Silent))?;
+        }
+        Ok(connection)
+    }
+
+    async fn drive(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Lost {
+        // The node may have been frozen and replaced since the last poll.
+        let mut pause = Pause::ConfirmRole;
+        let mut heartbeat = interval(HEARTBEAT);
+        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            match pause {
+                Pause::Ended(why) => return why,
+                Pause::ConfirmRole if self.purpose.role == Role::Importer => {
+                    if !pool.cluster.may_import(&self.node).await {
+                        return Lost::Replaced;
+                    }
+                }
+                Pause::ConfirmRole => {
+                    if let Err(why) = pool.cluster.await_corroborated_poll().await {
+                        return why;
+                    }
+                }
+            }
+            pause = loop {
+                let paused = tokio::select! {
+                    biased;
+                    paused = std::future::poll_fn(|cx| self.pump(task, pool, cx)) => Some(paused),
+                    _ = heartbeat.tick() => self.heartbeat(task, pool).map(Pause::Ended),
+                };
+                if let Some(paused) = paused {
+                    break paused;
+                }
+            };
+        }
+    }
+
+    /// Reads and writes until the socket would block.
+    fn pump(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>, cx: &mut Context<'_>) -> Poll<Pause> {
+        let mut delivered = 0;
+        loop {
+            self.fetch(task, cx.waker());
+            // Deliver the replies that were withheld until the master was confirmed.
+            if std::mem::take(&mut task.has_withheld_replies)
+                && let Err(why) = self.deliver(task, pool)
+            {
+                return Poll::Ready(Pause::Ended(why));
+            }
+            // Read before writing, to notice a closed connection. A request that was never sent is always safe to
+            // retry.
+            match task.read(cx) {
+                Ok(true) => {}
+                Ok(false) => match task.write(cx) {
+                    Ok(true) => {
+                        self.last_activity
+                            .store(pool.clock.now().as_micros(), Ordering::Relaxed);
+                        continue;
+                    }
+                    Ok(false) => return Poll::Pending,
+                    Err(why) => return Poll::Ready(Pause::Ended(why)),
+                },
+                Err(why) => return Poll::Ready(Pause::Ended(why)),
+            }
+            task.has_received = true;
+            self.silent.store(false, Ordering::Relaxed);
+            let now = pool.clock.now();
+            self.last_activity.store(now.as_micros(), Ordering::Relaxed);
+            self.last_received.store(now.as_micros(), Ordering::Relaxed);
+            if let Some(since) = task.silent_since.take()
+                && now.since(since) > CONFIRM_AFTER
+            {
+                task.has_withheld_replies = true;
+                // Extend the deadlines: a request that is rejected now has had no time to wait for another master.
+                task.pending
+                    .iter_mut()
+                    .for_each(|(_, pending)| pending.ticket.renew(now));
+                return Poll::Ready(Pause::ConfirmRole);
+            }
+            let received = task.connection.input.len();
+            if let Err(why) = self.deliver(task, pool) {
+                return Poll::Ready(Pause::Ended(why));
+            }
+            delivered += received.saturating_sub(task.connection.input.len());
+            if delivered >= BURST_MAX {
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Takes the requests that sessions have queued.
+    fn fetch(&self, task: &mut ConnectionTask, waker: &Waker) {
+        let mut queue = self.lock();
+        for pending in queue.tickets.drain(..) {
+            let start = task.pushed;
+            task.pushed += pending.bytes as u64;
+            task.pending.push_back((start, pending));
+        }
+        task.out.take(&mut queue.out);
+        if queue.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
+            queue.waker = Some(waker.clone());
+        }
+    }
+
+    /// Processes all complete replies in the input buffer.
+    fn deliver(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Result<(), Lost> {
+        if self.purpose.role == Role::Master {
+            task.check_still_master(&self.node, &pool.cluster.map(), pool.clock.now());
+        }
+        let limit = pool.budget.client_limit();
+        loop {
+            let Some(length) = task.next_reply(limit)? else {
+                task.refused.park(pool, &task.pending);
+                return Ok(());
+            };
+            // A RESP3 push, which belongs to no request.
+            if task.connection.input.first() == Some(&b'>') {
+                task.connection.input.advance(length);
+                continue;
+            }
+            let Some((_, pending)) = task.pending.front_mut() else {
+                return Err(Lost::Gone("it sent an unsolicited reply".to_owned()));
+            };
+            if pending.replies_to_skip > 0 {
+                pending.replies_to_skip -= 1;
+                let reply = task.connection.input.get(..length).unwrap_or_default();
+                // Ignore errors of the router's own prefix commands. If the user may not run `ASKING`, the request is
+                // redirected again and waits until the slot has moved.
+                let is_clients = pending.replies_to_skip < pending.ticket.replies_to_skip;
+                if is_clients && is_error(reply) && pending.first_error.is_none() {
+                    pending.first_error = Some(Bytes::copy_from_slice(reply));
+                }
+                task.connection.input.advance(length);
+                continue;
+            }
+            let Some((_, pending)) = task.pending.pop_front() else {
+                return Ok(());
+            };
+            let replaced = task.replaced.is_some();
+            if is_large(length) {
+                let reply = task.connection.input.split_to(length).freeze();
+                task.refused
+                    .handle_reply(pool, pending.ticket, Reply::Large(reply), &self.node, replaced);
+                continue;
+            }
+            let reply = task.connection.input.get(..length).unwrap_or_default();
+            let reply = match pending.first_error {
+                // Use the error that aborted the transaction, which may be a redirection.
+                Some(first_error) if is_error(reply) => Reply::Large(first_error),
+                _ => Reply::Small(reply),
+            };
+            task.refused
+                .handle_reply(pool, pending.ticket, reply, &self.node, replaced);
+            task.connection.input.advance(length);
+        }
+    }
+
+    /// Runs on each heartbeat: tracks silence and sends `PING` when idle. Returns the reason if the connection must
+    /// end.
+    fn heartbeat(&self, task: &mut ConnectionTask, pool: &Arc<ConnectionPool>) -> Option<Lost> {
+        let now = pool.clock.now();
+        if self.purpose.role == Role::Master {
+            task.check_still_master(&self.node, &pool.cluster.map(), pool.clock.now());
+        }
+        if self.is_silent() {
+            pool.cluster.include_in_next_poll(&self.node);
+        }
+        if let Some(since) = task.replaced
+            && let ago = now.since(since)
+            && (task.pending.is_empty() || (ago > REPLACED_GRACE && !pool.cluster.may_yet_refuse(&self.node, ago)))
+        {
+            return Some(Lost::Replaced);
+        }
+        if task
+            .pending
+            .iter()
+            .any(|(_, pending)| !matches!(pending.ticket.to, Recipient::Discard))
+        {
+            task.used = now;
+        }
+        if now.since(task.used) > IDLE_MAX {
+            return Some(Lost::Idle);
+        }
+        if std::mem::take(&mut task.has_received) {
+            return None;
+        }
+        if task.pending.is_empty() {
+            let place = Destination::Node(self.node.clone());
+            let ping = Ticket::new(PING.clone(), place, Retry::ReadOnly, now, Recipient::Discard);
+            // Cannot fail: only this task closes the connection.
+            let _ = self.send(ping);
+        } else if let Some(since) = task.silent_since {
+            self.silent.store(now.since(since) > CONFIRM_AFTER, Ordering::Relaxed);
+            if self.purpose.role == Role::Replica && now.since(since) > REPLICA_SILENCE {
+                return Some(Lost::Gone("the replica does not respond".to_owned()));
+            }
+            if now.since(since) > SILENCE_MAX {
+                return Some(Lost::Silent);
+            }
+            pool.cluster.request_poll();
+        } else {
+            task.silent_since = Some(now.before(HEARTBEAT));
+        }
+        None
+    }
+}
