@@ -18,8 +18,8 @@ use tokio::time::{sleep, timeout};
 
 use super::gateways::Gateway;
 use super::payload::{Payload, full};
-use super::race::{End, Race};
-use super::reading::passed_on;
+use super::race::{Outcome, Race};
+use super::reading::into_client_parts;
 use super::request::Kind;
 
 /// Pause between health checks of the filers' store.
@@ -32,24 +32,27 @@ const READS_MAX: usize = 3;
 impl Race<'_> {
     /// Like [`Race::run`], but confirms a 404. A request that got a 404 has changed nothing, so any request may be
     /// repeated.
-    pub(super) async fn run_confirming(self) -> End {
+    pub(super) async fn run_confirming(self) -> Outcome {
         let end = Clock.now().after(self.wait);
         let first = match self.run(None).await {
-            End::Answer(answer) if self.ask.is_absent(answer.status()) => answer,
+            Outcome::Response(response) if self.request_info.is_absent(response.status()) => response,
             ended => return ended,
         };
         if let Some(upload) = self.upload
-            && !upload.again().await
+            && !upload.is_replayable().await
         {
-            return End::Answer(first);
+            return Outcome::Response(first);
         }
         let (head, body) = first.into_parts();
         // Reading the body to its end frees the connection for reuse.
         let _ = timeout(STORE_PAUSE, body.collect()).await;
         let ended = self.repeat(&head, end).await;
-        let is_missing = matches!(&ended, End::Answer(answer) if answer.status() == StatusCode::NOT_FOUND);
-        if is_missing && self.ask.reads_latest() && Box::pin(self.gateways.filers.hide_versions(self.ask)).await {
-            return End::Hidden;
+        let is_missing = matches!(&ended, Outcome::Response(response) if response.status() == StatusCode::NOT_FOUND);
+        if is_missing
+            && self.request_info.reads_latest()
+            && Box::pin(self.gateways.filers.hide_versions(self.request_info)).await
+        {
+            return Outcome::Hidden;
         }
         ended
     }
@@ -59,7 +62,7 @@ impl Race<'_> {
     ///
     /// # Errors
     /// The request's outcome, if that is not a listing that can be compared.
-    pub(super) async fn list(self) -> Result<Response<Payload>, End> {
+    pub(super) async fn list(self) -> Result<Response<Payload>, Outcome> {
         let end = Clock.now().after(self.wait);
         let mut lists: Vec<(Parts, Bytes)> = Vec::new();
         while lists.len() < READS_MAX {
@@ -74,32 +77,38 @@ impl Race<'_> {
             lists.push((head, list));
         }
         let longest = lists.into_iter().max_by_key(|(_, list)| list.len());
-        let (head, list) = longest.ok_or(End::Nobody(None))?;
+        let (head, list) = longest.ok_or(Outcome::Unavailable(None))?;
         Ok(Response::from_parts(head, full(list)))
     }
 
-    async fn read_list(self, ended: End) -> Result<(Parts, Bytes), End> {
-        let End::Answer(answer) = ended else { return Err(ended) };
-        let is_short = answer.body().size_hint().upper().is_some_and(|bytes| bytes <= LIST_MAX);
-        if answer.status() != StatusCode::OK || !is_short {
-            return Err(End::Answer(answer));
+    async fn read_list(self, ended: Outcome) -> Result<(Parts, Bytes), Outcome> {
+        let Outcome::Response(response) = ended else {
+            return Err(ended);
+        };
+        let is_short = response
+            .body()
+            .size_hint()
+            .upper()
+            .is_some_and(|bytes| bytes <= LIST_MAX);
+        if response.status() != StatusCode::OK || !is_short {
+            return Err(Outcome::Response(response));
         }
-        let (head, body) = passed_on(answer);
+        let (head, body) = into_client_parts(response);
         match timeout(self.wait, body.collect()).await {
             Ok(Ok(list)) => Ok((head, list.to_bytes())),
-            Ok(Err(_)) | Err(_) => Err(End::Nobody(None)),
+            Ok(Err(_)) | Err(_) => Err(Outcome::Unavailable(None)),
         }
     }
 
     /// Waits until the store works, then repeats the request, preferring another gateway than the one that sent
     /// `before`.
-    async fn repeat(self, before: &Parts, end: Moment) -> End {
+    async fn repeat(self, before: &Parts, end: Moment) -> Outcome {
         // Filers that were never reached may be misconfigured, and waiting for them would make every 404 fail.
         let filers = &self.gateways.filers;
-        let is_waited_for = filers.was_reached() || self.ask.kind == Kind::HeadBucket;
+        let is_waited_for = filers.was_reached() || self.request_info.kind == Kind::HeadBucket;
         while is_waited_for && !filers.serve_gateways().await {
             if Clock.now() > end {
-                return End::Nobody(None);
+                return Outcome::Unavailable(None);
             }
             sleep(STORE_PAUSE).await;
         }

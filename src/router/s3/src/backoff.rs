@@ -10,37 +10,37 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The number of initial attempts, which follow each other closely and are never abandoned.
-const FIRST: usize = 3;
+const INITIAL_ATTEMPTS: usize = 3;
 /// A read gets time for about this many further attempts, however slow the store is.
 const TRIES_MIN: u32 = 32;
 /// Maximum number of concurrent attempts of one request.
-pub(super) const AT_ONCE_MAX: usize = 8;
+pub(super) const CONCURRENT_ATTEMPTS_MAX: usize = 8;
 
 /// The pause after `failures` failed attempts, when none is in flight.
 pub(super) fn after_failures(failures: u32) -> Duration {
     PAUSE.saturating_mul(1 << failures.min(16)).min(PAUSE_MAX)
 }
 
-/// The delay before hedging a read that has `running` unanswered attempts: 1, 2, 4, 4, … times `silence`. Later delays
+/// The delay before hedging a read that has `running` unanswered attempts: 1, 2, 4, 4, … times `hedge_delay`. Later delays
 /// are capped so that enough attempts fit into `wait`, since by then a hung server is the likely cause.
-pub(super) fn before_read(running: usize, silence: Duration, wait: Duration) -> Duration {
-    let pause = silence * (1 << (running.clamp(1, FIRST) - 1));
-    if running < FIRST {
-        pause.min((wait / 4).max(silence))
+pub(super) fn before_read(running: usize, hedge_delay: Duration, wait: Duration) -> Duration {
+    let pause = hedge_delay * (1 << (running.clamp(1, INITIAL_ATTEMPTS) - 1));
+    if running < INITIAL_ATTEMPTS {
+        pause.min((wait / 4).max(hedge_delay))
     } else {
         pause.min((wait / TRIES_MIN).max(PAUSE_MAX))
     }
 }
 
 /// The time after which a hedged read is abandoned to make room for further ones; `None` if it never is.
-pub(super) fn read_limit(running: usize, silence: Duration, wait: Duration) -> Option<Duration> {
-    (running >= FIRST).then(|| before_read(running, silence, wait) * 4)
+pub(super) fn read_limit(running: usize, hedge_delay: Duration, wait: Duration) -> Option<Duration> {
+    (running >= INITIAL_ATTEMPTS).then(|| before_read(running, hedge_delay, wait) * 4)
 }
 
-/// The delay before hedging an upload: 1, 1, 2, 4, … times `silence`. Uploads cost more, and a fence soon keeps them
+/// The delay before hedging an upload: 1, 1, 2, 4, … times `hedge_delay`. Uploads cost more, and a fence soon keeps them
 /// off a hung server.
-pub(super) fn before_upload(running: usize, silence: Duration) -> Duration {
-    silence * (1 << (running.clamp(2, AT_ONCE_MAX) - 2))
+pub(super) fn before_upload(running: usize, hedge_delay: Duration) -> Duration {
+    hedge_delay * (1 << (running.clamp(2, CONCURRENT_ATTEMPTS_MAX) - 2))
 }
 
 #[cfg(test)]
@@ -52,18 +52,18 @@ mod tests {
     /// Where reads took a second, one that met a server that hangs had six tries: one of 64 failed.
     #[test]
     fn a_slow_store_leaves_a_read_enough_tries() {
-        for silence in [400, 4000, 15_000].map(Duration::from_millis) {
-            let pauses = (1..=16).map(|running| before_read(running, silence, WAIT));
-            assert!(pauses.sum::<Duration>() < WAIT, "{silence:?}");
-            assert_eq!(before_read(1, silence, WAIT), silence);
+        for hedge_delay in [400, 4000, 15_000].map(Duration::from_millis) {
+            let pauses = (1..=16).map(|running| before_read(running, hedge_delay, WAIT));
+            assert!(pauses.sum::<Duration>() < WAIT, "{hedge_delay:?}");
+            assert_eq!(before_read(1, hedge_delay, WAIT), hedge_delay);
         }
     }
 
     #[test]
     fn reads_are_given_up_before_they_take_all_places() {
-        let silence = Duration::from_millis(400);
-        let further =
-            read_limit(FIRST, silence, WAIT).unwrap().as_millis() / before_read(FIRST, silence, WAIT).as_millis();
-        assert!(FIRST + usize::try_from(further).unwrap() < AT_ONCE_MAX);
+        let hedge_delay = Duration::from_millis(400);
+        let extra_headers = read_limit(INITIAL_ATTEMPTS, hedge_delay, WAIT).unwrap().as_millis()
+            / before_read(INITIAL_ATTEMPTS, hedge_delay, WAIT).as_millis();
+        assert!(INITIAL_ATTEMPTS + usize::try_from(extra_headers).unwrap() < CONCURRENT_ATTEMPTS_MAX);
     }
 }

@@ -14,9 +14,9 @@ use hyper::body::Body as _;
 use super::S3;
 use super::cache::{Hit, Ticket};
 use super::payload::Payload;
-use super::race::End;
-use super::reading::{Reading, passed_on};
-use super::request::Ask;
+use super::race::Outcome;
+use super::reading::{ResumableDownload, into_client_parts};
+use super::request::RequestInfo;
 use super::sink::Sink;
 
 /// The store's timeout when the cache could answer.
@@ -26,15 +26,19 @@ const OUTAGE_TIMEOUT: Duration = Duration::from_millis(100);
 
 impl S3 {
     /// The store gets every request, because only it can check the signature and knows the current version.
-    pub(super) async fn read_cached(self: &Arc<Self>, ticket: Ticket, ask: &Arc<Ask>) -> Response<Payload> {
-        let mut hit = Hit::find(&ticket, ask);
-        let condition = hit.as_ref().and_then(|hit| hit.revalidation(ask));
+    pub(super) async fn read_cached(
+        self: &Arc<Self>,
+        ticket: Ticket,
+        request_info: &Arc<RequestInfo>,
+    ) -> Response<Payload> {
+        let mut hit = Hit::find(&ticket, request_info);
+        let condition = hit.as_ref().and_then(|hit| hit.revalidation(request_info));
         let wait = match hit {
             Some(_) if self.gateways.fail_to_read() => OUTAGE_TIMEOUT,
             Some(_) => HIT_TIMEOUT,
             None => self.wait,
         };
-        let mut fetched = self.fetch(ask, condition.as_slice(), wait).await;
+        let mut fetched = self.fetch(request_info, condition.as_slice(), wait).await;
         if let Ok((head, _)) = &fetched
             && head.status == StatusCode::NOT_MODIFIED
             && condition.is_some()
@@ -42,42 +46,44 @@ impl S3 {
             // When the newest version is deleted, an older one takes its place, which is "not modified" too.
             if let Some(hit) = hit.take().filter(|hit| hit.has_etag_of(head)) {
                 self.metrics.cached.increment(1);
-                return hit.into_response(ask);
+                return hit.into_response(request_info);
             }
-            fetched = self.fetch(ask, &[], self.wait).await;
+            fetched = self.fetch(request_info, &[], self.wait).await;
         }
         let (head, body) = match fetched {
             Ok(response) => response,
-            Err(End::Nobody(last)) => {
-                self.gateways.doubt_reads();
-                let Some(hit) = hit else { return self.failed(ask, last) };
+            Err(Outcome::Unavailable(last)) => {
+                self.gateways.penalise_reads();
+                let Some(hit) = hit else {
+                    return self.failed(request_info, last);
+                };
                 self.metrics.cached.increment(1);
-                return hit.into_response(ask);
+                return hit.into_response(request_info);
             }
-            Err(ended) => return self.respond(ask, ended),
+            Err(ended) => return self.respond(request_info, ended),
         };
-        let mut hit = hit.filter(|hit| hit.has_body_of(ask, &head));
+        let mut hit = hit.filter(|hit| hit.has_body_of(request_info, &head));
         if let Some(hit) = hit.take_if(|hit| hit.is_trusted()) {
             self.metrics.cached.increment(1);
             hit.refresh(&head);
             return Response::from_parts(head, hit.into_body());
         }
-        let mut sink = Sink::new(self, ask, &head, Some(ticket));
+        let mut sink = Sink::new(self, request_info, &head, Some(ticket));
         if let Some(sink) = sink.take_if(|_| body.is_end_stream()) {
             let _empty_bodies_are_not_verified = sink.finish().await;
         }
-        let body = Reading::of(self, ask, &head, body, sink, hit.map(Hit::into_body));
+        let body = ResumableDownload::of(self, request_info, &head, body, sink, hit.map(Hit::into_body));
         Response::from_parts(head, body)
     }
 
     async fn fetch(
         &self,
-        ask: &Ask,
+        request_info: &RequestInfo,
         headers: &[(HeaderName, HeaderValue)],
         wait: Duration,
-    ) -> Result<(Parts, Payload), End> {
-        let race = self.race(ask, None, headers, wait);
-        let ended = if ask.is_lossy_list() {
+    ) -> Result<(Parts, Payload), Outcome> {
+        let race = self.race(request_info, None, headers, wait);
+        let ended = if request_info.is_lossy_list() {
             match Box::pin(race.list()).await {
                 Ok(list) => return Ok(list.into_parts()),
                 Err(ended) => ended,
@@ -85,8 +91,10 @@ impl S3 {
         } else {
             race.run_confirming().await
         };
-        let End::Answer(answer) = ended else { return Err(ended) };
-        let (head, body) = passed_on(answer);
+        let Outcome::Response(response) = ended else {
+            return Err(ended);
+        };
+        let (head, body) = into_client_parts(response);
         Ok((head, body.boxed_unsync()))
     }
 }

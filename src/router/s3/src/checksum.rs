@@ -7,7 +7,7 @@ use http::HeaderValue;
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256};
 
-use crate::request::{Ask, Kind};
+use crate::request::{Kind, RequestInfo};
 
 /// The checksum of a body so far, and the value that the client has announced.
 pub(super) struct Checksum {
@@ -24,9 +24,10 @@ enum State {
 
 impl Checksum {
     /// None unless the request has a checksum of its plain body.
-    pub(super) fn of(ask: &Ask) -> Option<Self> {
-        let headers = &ask.head.headers;
-        if !matches!(ask.kind, Kind::Put | Kind::Part) || headers.contains_key("x-amz-decoded-content-length") {
+    pub(super) fn of(request_info: &RequestInfo) -> Option<Self> {
+        let headers = &request_info.head.headers;
+        if !matches!(request_info.kind, Kind::Put | Kind::Part) || headers.contains_key("x-amz-decoded-content-length")
+        {
             return None;
         }
         let crc = |algorithm, bytes| State::Crc(Box::new(crc_fast::Digest::new(algorithm)), bytes);

@@ -26,18 +26,18 @@ pub(super) struct Offset {
 
 impl Offset {
     /// Estimates the offset from a response's headers, the time its request was sent, and the time it arrived.
-    pub(super) fn of(headers: &HeaderMap, sent: UnixMillis, came: UnixMillis) -> Option<Self> {
+    pub(super) fn of(headers: &HeaderMap, sent: UnixMillis, received: UnixMillis) -> Option<Self> {
         let date = headers.get(DATE)?.to_str().ok()?;
         let date = httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok()?;
         let date = u64::try_from(date.as_millis()).ok()?;
-        let (told, step) = match precise(headers).filter(|it| it.abs_diff(date) <= ID_OFF_MAX) {
+        let (reported, step) = match precise(headers).filter(|it| it.abs_diff(date) <= ID_OFF_MAX) {
             Some(precise) => (precise, 1),
             None => (date, DATE_STEP),
         };
-        let told = i64::try_from(told).ok()?;
+        let reported = i64::try_from(reported).ok()?;
         Some(Self {
-            least: told - i64::try_from(came.0).ok()?,
-            most: told + step - i64::try_from(sent.0).ok()?,
+            least: reported - i64::try_from(received.0).ok()?,
+            most: reported + step - i64::try_from(sent.0).ok()?,
         })
     }
 
@@ -86,7 +86,7 @@ pub(super) fn http_date(second: u64) -> String {
 mod tests {
     use super::*;
 
-    fn answer(date: &'static str, id: Option<&'static str>) -> HeaderMap {
+    fn response(date: &'static str, id: Option<&'static str>) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert(DATE, date.parse().unwrap());
         if let Some(id) = id {
@@ -96,18 +96,18 @@ mod tests {
     }
 
     /// The `Date` of a 4.18 response whose request id has 23:13:48.998.
-    const DATE_SAID: &str = "Tue, 22 Dec 2026 23:13:48 GMT";
+    const RESPONSE_DATE: &str = "Tue, 22 Dec 2026 23:13:48 GMT";
     const ID: &str = "18F3B666A65A94BFC5DBEBB6";
 
     #[test]
     fn a_request_id_tells_the_time_better_than_a_date() {
-        let told = u64::from_str_radix(&ID[..16], 16).unwrap() / 1_000_000;
-        let at = |ms: u64| UnixMillis(told + ms);
-        let offset = Offset::of(&answer(DATE_SAID, Some(ID)), at(0), at(3)).unwrap();
+        let reported = u64::from_str_radix(&ID[..16], 16).unwrap() / 1_000_000;
+        let at = |ms: u64| UnixMillis(reported + ms);
+        let offset = Offset::of(&response(RESPONSE_DATE, Some(ID)), at(0), at(3)).unwrap();
         assert_eq!((offset.least, offset.most), (-3, 1));
-        let dated = Offset::of(&answer(DATE_SAID, None), at(0), at(3)).unwrap();
+        let dated = Offset::of(&response(RESPONSE_DATE, None), at(0), at(3)).unwrap();
         assert!(dated.least <= offset.least && dated.most >= offset.most, "{dated:?}");
-        let foreign = Offset::of(&answer(DATE_SAID, Some("0000000000000000AAAA")), at(0), at(3));
+        let foreign = Offset::of(&response(RESPONSE_DATE, Some("0000000000000000AAAA")), at(0), at(3));
         assert_eq!(foreign, Some(dated));
     }
 

@@ -14,10 +14,10 @@ use tokio::time::timeout;
 
 use super::connections::Connections;
 use super::filers::{Filers, LATEST_VERSION, attribute, entry};
-use super::request::Ask;
+use super::request::RequestInfo;
 
 /// Timeout for all requests to one filer.
-const FILER_MAX: Duration = Duration::from_secs(3);
+const FILER_TIMEOUT: Duration = Duration::from_secs(3);
 /// The object attribute that names the upload from which it was made.
 const UPLOAD_ID: &str = "X-Seaweedfs-Upload-Id";
 
@@ -31,9 +31,9 @@ pub(super) struct Completion {
 
 /// One lock for each multipart upload that is being completed or aborted.
 #[derive(Debug, Default)]
-pub(super) struct Turns(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>);
+pub(super) struct CompletionLocks(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>);
 
-impl Turns {
+impl CompletionLocks {
     pub(super) fn of(&self, completion: Completion) -> Arc<tokio::sync::Mutex<()>> {
         let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
@@ -42,14 +42,14 @@ impl Turns {
 }
 
 impl Completion {
-    pub(super) fn of(ask: &Ask) -> Option<Self> {
-        let ends = matches!(ask.head.method, Method::POST | Method::DELETE);
-        let query = ask.head.uri.query().filter(|_| ends)?;
+    pub(super) fn of(request_info: &RequestInfo) -> Option<Self> {
+        let ends = matches!(request_info.head.method, Method::POST | Method::DELETE);
+        let query = request_info.head.uri.query().filter(|_| ends)?;
         let id = query.split('&').find_map(|pair| pair.strip_prefix("uploadId="))?;
-        let (bucket, _) = ask.names();
+        let (bucket, _) = request_info.names();
         Some(Self {
             bucket: format!("/buckets/{bucket}"),
-            object: ask.filer_path(),
+            object: request_info.filer_path(),
             id: id.to_owned(),
         })
     }
@@ -58,7 +58,7 @@ impl Completion {
     /// filer can establish that.
     pub(super) async fn make_safe(&self, filers: &Filers) -> bool {
         for filer in &filers.all {
-            if timeout(FILER_MAX, self.make_safe_at(filer)).await == Ok(Some(())) {
+            if timeout(FILER_TIMEOUT, self.make_safe_at(filer)).await == Ok(Some(())) {
                 return true;
             }
         }
@@ -87,7 +87,7 @@ impl Completion {
             "{}/.uploads/{}?recursive=true&skipChunkDeletion=true",
             self.bucket, self.id
         );
-        let answer = filer.ask(Method::DELETE, path.parse().ok()?).await.ok()?;
-        answer.status().is_success().then_some(())
+        let response = filer.send_empty(Method::DELETE, path.parse().ok()?).await.ok()?;
+        response.status().is_success().then_some(())
     }
 }

@@ -36,7 +36,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 /// An object may have two kilobytes of user metadata, split into any number of short headers.
 pub(super) const HEADERS_MAX: usize = 1024;
 /// Maximum number of idle connections.
-const KEPT_MAX: usize = 256;
+const IDLE_CONNECTIONS_MAX: usize = 256;
 /// Timeout for a new connection. It allows for one lost packet, which costs a second.
 const DIAL_MAX: Duration = Duration::from_millis(1500);
 
@@ -48,10 +48,10 @@ pub(super) enum Failure {
     NotSent(#[source] io::Error),
     /// The gateway may have executed the request.
     #[error("the gateway did not answer")]
-    NoAnswer(#[source] hyper::Error),
+    NoResponse(#[source] hyper::Error),
     /// A read was abandoned to make room for another attempt.
     #[error("the gateway was not waited for")]
-    GivenUp,
+    Abandoned,
 }
 
 impl Failure {
@@ -115,7 +115,11 @@ impl Connections {
     }
 
     /// Sends a request of the router's own, without a body.
-    pub(super) async fn ask(self: &Arc<Self>, method: Method, path: Uri) -> Result<Response<Answered>, Failure> {
+    pub(super) async fn send_empty(
+        self: &Arc<Self>,
+        method: Method,
+        path: Uri,
+    ) -> Result<Response<PooledBody>, Failure> {
         let mut request = Request::new(empty());
         (*request.method_mut(), *request.uri_mut()) = (method, path);
         if let Ok(host) = HeaderValue::from_str(&self.address) {
@@ -125,7 +129,7 @@ impl Connections {
     }
 
     /// Sends a request. If a pooled connection turns out to be closed before it is sent, another one is used.
-    pub(super) async fn send(self: &Arc<Self>, mut request: Request<Payload>) -> Result<Response<Answered>, Failure> {
+    pub(super) async fn send(self: &Arc<Self>, mut request: Request<Payload>) -> Result<Response<PooledBody>, Failure> {
         loop {
             let (mut connection, kept) = match self.take() {
                 Some(mut connection) => {
@@ -137,11 +141,11 @@ impl Connections {
                 None => (self.dial().await.map_err(Failure::NotSent)?, false),
             };
             match connection.sender.try_send_request(request).await {
-                Ok(answer) => return Ok(answer.map(|body| Answered::new(body, self.clone(), connection))),
+                Ok(response) => return Ok(response.map(|body| PooledBody::new(body, self.clone(), connection))),
                 Err(mut failed) => match failed.take_message() {
                     Some(unsent) if kept => request = unsent,
                     Some(_) => return Err(Failure::NotSent(io::Error::other(failed.into_error()))),
-                    None => return Err(Failure::NoAnswer(failed.into_error())),
+                    None => return Err(Failure::NoResponse(failed.into_error())),
                 },
             }
         }
@@ -151,14 +155,17 @@ impl Connections {
         let stream = timeout(DIAL_MAX, quorate_dns::connect(&self.address, Freshness::CURRENT)).await??;
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else {
-            return self.speak_http(stream).await;
+            return self.http_handshake(stream).await;
         };
         let encrypted = TlsConnector::from(tls.clone()).connect(server_name(Role::Seaweedfs, None)?, stream);
         let encrypted = timeout(DIAL_MAX, Box::pin(encrypted)).await??;
-        self.speak_http(Box::new(encrypted)).await
+        self.http_handshake(Box::new(encrypted)).await
     }
 
-    async fn speak_http(&self, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> io::Result<Connection> {
+    async fn http_handshake(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    ) -> io::Result<Connection> {
         let (sender, driver) = Builder::new()
             .max_headers(HEADERS_MAX)
             .handshake(TokioIo::new(stream))
@@ -195,7 +202,7 @@ impl Connections {
         if self.is_draining() {
             return;
         }
-        if idle.len() == KEPT_MAX {
+        if idle.len() == IDLE_CONNECTIONS_MAX {
             idle.remove(0);
         }
         idle.push((Clock.now(), connection));
@@ -204,31 +211,31 @@ impl Connections {
 
 /// A response body that returns its connection to the pool once it is read to the end.
 #[derive(Debug)]
-pub(super) struct Answered {
+pub(super) struct PooledBody {
     body: Incoming,
     connection: Option<(Arc<Connections>, Connection)>,
 }
 
-impl Answered {
-    fn new(body: Incoming, home: Arc<Connections>, connection: Connection) -> Self {
-        let mut answered = Self {
+impl PooledBody {
+    fn new(body: Incoming, pool: Arc<Connections>, connection: Connection) -> Self {
+        let mut pooled = Self {
             body,
-            connection: Some((home, connection)),
+            connection: Some((pool, connection)),
         };
-        answered.give_back_at_end();
-        answered
+        pooled.give_back_at_end();
+        pooled
     }
 
     fn give_back_at_end(&mut self) {
         if self.body.is_end_stream()
-            && let Some((home, connection)) = self.connection.take()
+            && let Some((pool, connection)) = self.connection.take()
         {
-            home.give_back(connection);
+            pool.give_back(connection);
         }
     }
 }
 
-impl Body for Answered {
+impl Body for PooledBody {
     type Data = Bytes;
     type Error = io::Error;
 

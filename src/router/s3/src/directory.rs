@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use super::filers::{Filers, attribute};
 use super::hazard::{OBJECT_LOCK, VERSIONING};
-use super::request::Ask;
+use super::request::RequestInfo;
 
 /// From this version on, the key of an object can also be the prefix of other keys.
 pub(super) const PREFIX_OBJECTS: (u32, u32) = (4, 53);
@@ -45,14 +45,16 @@ pub(super) struct Parents(Mutex<BTreeMap<String, Moment>>);
 
 impl Parents {
     /// Whether the request stores something below an object that has content. False if no filer answers.
-    pub(super) async fn is_below_object(&self, filers: &Filers, ask: &Ask) -> bool {
-        let is_multipart =
-            ask.head.method == Method::POST && ["uploads", "uploadId"].iter().any(|name| ask.parameter(name).is_some());
-        if filers.all.is_empty() || !(ask.overwrites() || is_multipart) {
+    pub(super) async fn is_below_object(&self, filers: &Filers, request_info: &RequestInfo) -> bool {
+        let is_multipart = request_info.head.method == Method::POST
+            && ["uploads", "uploadId"]
+                .iter()
+                .any(|name| request_info.parameter(name).is_some());
+        if filers.all.is_empty() || !(request_info.overwrites() || is_multipart) {
             return false;
         }
-        let mut path = ask.filer_path();
-        if ask.names().1.ends_with('/') {
+        let mut path = request_info.filer_path();
+        if request_info.names().1.ends_with('/') {
             path.push('/');
         } else {
             // The key is about to become an object.
@@ -106,30 +108,30 @@ fn is_directory(entry: &Value) -> bool {
 }
 
 /// Whether a successful response with these headers presents a directory as an empty object. False if no filer answers.
-pub(super) async fn is_read_as_object(filers: &Filers, ask: &Ask, headers: &HeaderMap) -> bool {
-    let is_suspect = ask.head.method == Method::GET
+pub(super) async fn is_read_as_object(filers: &Filers, request_info: &RequestInfo, headers: &HeaderMap) -> bool {
+    let is_suspect = request_info.head.method == Method::GET
         && headers.get(CONTENT_LENGTH).is_some_and(|length| length == "0")
         && headers.get(ETAG).is_none_or(|etag| etag != EMPTY_ETAG)
         && headers.get("x-amz-version-id").is_none_or(|id| id == "null")
-        && ask.is_for_content()
-        && !ask.names().1.ends_with('/');
+        && request_info.is_for_content()
+        && !request_info.names().1.ends_with('/');
     if !is_suspect {
         return false;
     }
-    let path = ask.filer_path();
+    let path = request_info.filer_path();
     let entry = timeout(CHECK_TIMEOUT, Box::pin(filers.lookup_fastest(&path))).await;
     entry.ok().flatten().as_ref().is_some_and(is_directory)
 }
 
 /// Whether the request stores an object in the place of a directory. False if no filer answers.
-pub(super) async fn conflicts(filers: &Filers, ask: &Ask) -> bool {
-    let (bucket, key) = ask.names();
-    let completes = ask.head.method == Method::POST && ask.parameter("uploadId").is_some();
-    if !(ask.overwrites() || completes) || key.is_empty() || key.ends_with('/') {
+pub(super) async fn conflicts(filers: &Filers, request_info: &RequestInfo) -> bool {
+    let (bucket, key) = request_info.names();
+    let completes = request_info.head.method == Method::POST && request_info.parameter("uploadId").is_some();
+    if !(request_info.overwrites() || completes) || key.is_empty() || key.ends_with('/') {
         return false;
     }
     if !filers
-        .lookup(&ask.filer_path())
+        .lookup(&request_info.filer_path())
         .await
         .as_ref()
         .is_some_and(is_directory)

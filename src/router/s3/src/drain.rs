@@ -163,8 +163,8 @@ async fn returned(server: &Arc<Connections>) {
 
 /// A service mesh answers 503 for a server that is down. The caller sets the timeout.
 async fn is_up(server: &Arc<Connections>) -> bool {
-    let answer = server.ask(Method::GET, Uri::from_static(HEALTH_PATH)).await;
-    answer.is_ok_and(|answer| !answer.status().is_server_error())
+    let response = server.send_empty(Method::GET, Uri::from_static(HEALTH_PATH)).await;
+    response.is_ok_and(|response| !response.status().is_server_error())
 }
 
 fn addresses(listing: &Value) -> BTreeSet<SocketAddr> {

@@ -19,23 +19,23 @@ use tokio::time::{sleep, timeout};
 
 use super::connections::Connections;
 use super::payload::empty;
-use super::request::Ask;
+use super::request::RequestInfo;
 
 /// The timeout and path of a filer's health check.
-const HEALTH_MAX: Duration = Duration::from_millis(500);
+const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) const HEALTH_PATH: &str = "/healthz";
 /// The interval between health checks until a filer has been reached.
 const REACH_EVERY: Duration = Duration::from_secs(1);
 /// The number of failed checks before a warning is logged. A router may start before the filers.
 const UNREACHED_AFTER: u32 = 30;
 /// A gateway does not change to a filer that has failed within this time (`resetTimeout` in SeaweedFS's `filer_client.go`).
-const SHUNNED_FOR: Duration = Duration::from_secs(30);
+const FAILED_FILER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of an object's JSON entry, in bytes. It lists up to ten thousand parts.
 const ENTRY_MAX: usize = 16 << 20;
 /// Timeout for checking an object's versions. The upload's other attempts wait meanwhile.
-const VERSIONS_MAX: Duration = Duration::from_secs(1);
+const VERSIONS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the same check before an object is reported missing.
-const HIDDEN_MAX: Duration = Duration::from_secs(5);
+const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time a lookup moves on to the next filer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Attribute of the folder with an object's versions: the name of the newest.
@@ -47,7 +47,7 @@ pub(super) struct Filers {
     pub(super) all: Vec<Arc<Connections>>,
     was_reached: AtomicBool,
     /// The time, in microseconds, until which gateways may still avoid a filer that works again.
-    shunned: AtomicU64,
+    avoided_until: AtomicU64,
 }
 
 impl Filers {
@@ -55,16 +55,16 @@ impl Filers {
         Self {
             all,
             was_reached: AtomicBool::new(false),
-            shunned: AtomicU64::new(0),
+            avoided_until: AtomicU64::new(0),
         }
     }
 
     /// Polls the filers until their store has worked once.
     pub(super) async fn reach(self: Arc<Self>) {
-        let mut looks = 0_u32;
+        let mut checks = 0_u32;
         while !self.store_works().await {
-            looks = looks.saturating_add(1);
-            if looks == UNREACHED_AFTER {
+            checks = checks.saturating_add(1);
+            if checks == UNREACHED_AFTER {
                 tracing::warn!(
                     "no filer has confirmed that its store works, so a 404 of a gateway is passed on unchecked: check `s3.filers`, and that \
                      `s3.filers_tls` is set if and only if they have a security.toml"
@@ -81,15 +81,15 @@ impl Filers {
 
     /// Whether a filer's store works now; true if no filer is known.
     pub(super) async fn store_works(&self) -> bool {
-        let mut looks: FuturesUnordered<_> = self.all.iter().map(is_healthy).collect();
-        while let Some(is_healthy) = looks.next().await {
+        let mut checks: FuturesUnordered<_> = self.all.iter().map(is_healthy).collect();
+        while let Some(is_healthy) = checks.next().await {
             if is_healthy {
                 self.was_reached.store(true, Ordering::Relaxed);
                 return true;
             }
         }
-        let until = Clock.now().after(SHUNNED_FOR).as_micros();
-        self.shunned.fetch_max(until, Ordering::Relaxed);
+        let until = Clock.now().after(FAILED_FILER_TIMEOUT).as_micros();
+        self.avoided_until.fetch_max(until, Ordering::Relaxed);
         self.all.is_empty()
     }
 
@@ -99,30 +99,33 @@ impl Filers {
         if !self.store_works().await {
             return false;
         }
-        let is_over = Clock.now().as_micros() > self.shunned.load(Ordering::Relaxed);
+        let is_over = Clock.now().as_micros() > self.avoided_until.load(Ordering::Relaxed);
         is_over || !join_all(self.all.iter().map(is_healthy)).await.contains(&false)
     }
 
     /// Whether one filer fails while another reports that this object does not exist.
-    pub(super) async fn one_fails_and_lack(&self, ask: &Ask) -> bool {
-        let path = ask.filer_path();
-        let looks = self.all.iter().map(|filer| timeout(VERSIONS_MAX, entry(filer, &path)));
-        let said: Vec<_> = join_all(looks).await.into_iter().map(|it| it.ok().flatten()).collect();
-        said.contains(&None) && said.contains(&Some(Value::Null))
+    pub(super) async fn is_missing_while_one_fails(&self, request_info: &RequestInfo) -> bool {
+        let path = request_info.filer_path();
+        let checks = self
+            .all
+            .iter()
+            .map(|filer| timeout(VERSIONS_TIMEOUT, entry(filer, &path)));
+        let entries: Vec<_> = join_all(checks).await.into_iter().map(|it| it.ok().flatten()).collect();
+        entries.contains(&None) && entries.contains(&Some(Value::Null))
     }
 
     /// Whether the object's versions directory names no latest version, or one that does not exist.
     ///
     /// An upload that failed halfway leaves this state. Gateways then refuse every conditional upload, and an
     /// unconditional one repairs it (docs/decisions/s3-retries.md).
-    pub(super) async fn lack_latest_version(&self, ask: &Ask) -> bool {
-        self.versions(ask, VERSIONS_MAX).await != Versions::Sound
+    pub(super) async fn lack_latest_version(&self, request_info: &RequestInfo) -> bool {
+        self.versions(request_info, VERSIONS_TIMEOUT).await != Versions::Sound
     }
 
     /// Whether the object's latest version is missing while older ones exist. Gateways then report the object as
     /// missing.
-    pub(super) async fn hide_versions(&self, ask: &Ask) -> bool {
-        self.versions(ask, HIDDEN_MAX).await == Versions::Hidden
+    pub(super) async fn hide_versions(&self, request_info: &RequestInfo) -> bool {
+        self.versions(request_info, HIDDEN_TIMEOUT).await == Versions::Hidden
     }
 
     /// The [`entry`] at a path, from the first filer that answers.
@@ -150,14 +153,14 @@ impl Filers {
     }
 
     /// The state according to the first filer that responds; `Versions::Sound` if none does.
-    async fn versions(&self, ask: &Ask, limit: Duration) -> Versions {
-        let folder = format!("{}.versions", ask.filer_path());
-        let mut looks = FuturesUnordered::new();
+    async fn versions(&self, request_info: &RequestInfo, limit: Duration) -> Versions {
+        let folder = format!("{}.versions", request_info.filer_path());
+        let mut checks = FuturesUnordered::new();
         for filer in &self.all {
-            looks.push(timeout(limit, versions_at(filer, &folder)));
+            checks.push(timeout(limit, versions_at(filer, &folder)));
         }
-        while let Some(looked) = looks.next().await {
-            if let Ok(Some(versions)) = looked {
+        while let Some(checked) = checks.next().await {
+            if let Ok(Some(versions)) = checked {
                 return versions;
             }
         }
@@ -189,8 +192,8 @@ async fn is_healthy(filer: &Arc<Connections>) -> bool {
 }
 
 async fn status(filer: &Arc<Connections>, path: &'static str) -> Option<StatusCode> {
-    let asked = timeout(HEALTH_MAX, filer.ask(Method::GET, Uri::from_static(path)));
-    Some(asked.await.ok()?.ok()?.status())
+    let request = timeout(HEALTH_TIMEOUT, filer.send_empty(Method::GET, Uri::from_static(path)));
+    Some(request.await.ok()?.ok()?.status())
 }
 
 async fn versions_at(filer: &Arc<Connections>, folder: &str) -> Option<Versions> {
@@ -229,9 +232,9 @@ pub(super) async fn entry(filer: &Arc<Connections>, path: &str) -> Option<Value>
 pub(super) async fn json(filer: &Arc<Connections>, path: &str) -> Option<Value> {
     let request = Request::get(path).header(HOST, filer.address());
     let request = request.header(ACCEPT, "application/json").body(empty()).ok()?;
-    let answer = filer.send(request).await.ok()?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), ENTRY_MAX).collect().await.ok()?;
+    let response = filer.send(request).await.ok()?;
+    let status = response.status();
+    let body = Limited::new(response.into_body(), ENTRY_MAX).collect().await.ok()?;
     match status {
         StatusCode::OK => serde_json::from_slice(&body.to_bytes()).ok(),
         StatusCode::NOT_FOUND => Some(Value::Null),

@@ -18,28 +18,28 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::clock::Offset;
-use super::connections::Answered;
+use super::connections::PooledBody;
 use super::connections::{Connections, Failure};
 use super::drain::Drain;
 use super::filers::{Filers, HEALTH_PATH};
-use super::late::Late;
+use super::late::LateUploads;
 use super::payload::Payload;
 use super::stragglers::Stragglers;
 
 /// How long a failed gateway is used only if the others fail too. It doubles with each further failure. Reads and
 /// writes are tracked separately, because a gateway that has lost its filer still reads but cannot write.
-const DOUBT: Duration = Duration::from_secs(1);
-const WRITE_DOUBT_MAX: Duration = Duration::from_secs(30);
+const FAILURE_PENALTY: Duration = Duration::from_secs(1);
+const WRITE_PENALTY_MAX: Duration = Duration::from_secs(30);
 /// Short, because reads are served from the cache meanwhile where possible.
-const READ_DOUBT_MAX: Duration = Duration::from_secs(2);
+const READ_PENALTY_MAX: Duration = Duration::from_secs(2);
 /// Slower responses are too imprecise for estimating a gateway's clock.
-const PROMPT_MAX: Duration = Duration::from_millis(250);
+const CLOCK_SAMPLE_LATENCY_MAX: Duration = Duration::from_millis(250);
 /// The interval between polls of a gateway.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a poll.
-const LOOK_MAX: Duration = Duration::from_secs(2);
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Every version answers at this path, whatever the state of the store.
-const LOOK_PATH: &str = "/status";
+const POLL_PATH: &str = "/status";
 /// This path also returns the version, but costs more if authentication is off.
 const VERSION_PATH: &str = "/";
 /// From this version on, a gateway checks a request's conditions again when it writes the object, not only on arrival.
@@ -52,10 +52,10 @@ const LOCKS_FAIL_OVER: (u32, u32) = (4, 44);
 /// The maximum usable clock spread. Beyond it, responses would wait too long for the slowest clock.
 const SPREAD_MAX: Duration = Duration::from_secs(3);
 /// The approximate number of requests in the moving average of the latency.
-const USUAL_OF: u64 = 16;
+const LATENCY_WINDOW: u64 = 16;
 /// The hedging delay as a multiple of the average latency, and its upper limit.
-const SLOW: u32 = 4;
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+const HEDGE_FACTOR: u32 = 4;
+const HEDGE_DELAY_MAX: Duration = Duration::from_secs(15);
 /// A draining gateway ranks as if a request had tried it this often, so it is used only when the others keep failing.
 const DRAINING_TRIES: usize = 4;
 
@@ -64,32 +64,32 @@ const DRAINING_TRIES: usize = 4;
 pub(super) struct Gateway {
     connections: Arc<Connections>,
     first_filer: Option<Arc<Connections>>,
-    under_way: AtomicUsize,
-    reads: Trust,
-    writes: Trust,
-    known: Mutex<Option<Known>>,
+    in_flight: AtomicUsize,
+    reads: Health,
+    writes: Health,
+    known: Mutex<Option<GatewayInfo>>,
 }
 
 /// A gateway's recent failures, for reads or for writes.
 #[derive(Debug, Default)]
-struct Trust {
+struct Health {
     /// The end of its failure penalty, in microseconds.
-    doubted: AtomicU64,
+    penalised: AtomicU64,
     /// Failures in a row.
     failures: AtomicU32,
 }
 
-impl Trust {
+impl Health {
     fn fail(&self, max: Duration) {
         let before = self.failures.fetch_add(1, Ordering::Relaxed);
-        let doubt = DOUBT.saturating_mul(1 << before.min(8)).min(max);
-        let until = Clock.now().after(doubt).as_micros();
-        self.doubted.fetch_max(until, Ordering::Relaxed);
+        let penalise = FAILURE_PENALTY.saturating_mul(1 << before.min(8)).min(max);
+        let until = Clock.now().after(penalise).as_micros();
+        self.penalised.fetch_max(until, Ordering::Relaxed);
     }
 
     fn succeed(&self) {
         self.failures.store(0, Ordering::Relaxed);
-        self.doubted.store(0, Ordering::Relaxed);
+        self.penalised.store(0, Ordering::Relaxed);
     }
 }
 
@@ -99,16 +99,16 @@ struct Successes {
     /// The time of the last success, in microseconds.
     last: AtomicU64,
     /// The moving average of the latency, in microseconds.
-    usual: AtomicU64,
+    mean_latency: AtomicU64,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct GatewayInfo {
     offset: Offset,
     version: Option<(u32, u32)>,
 }
 
-impl Known {
+impl GatewayInfo {
     fn is_at_least(self, version: (u32, u32)) -> bool {
         self.version >= Some(version)
     }
@@ -119,7 +119,7 @@ impl Known {
 pub(super) struct Gateways {
     all: Vec<Arc<Gateway>>,
     turn: AtomicUsize,
-    pub(super) late: Late,
+    pub(super) late: LateUploads,
     pub(super) stragglers: Stragglers,
     pub(super) drain: Arc<Drain>,
     /// The filers behind the gateways.
@@ -135,16 +135,16 @@ impl Gateways {
             Arc::new(Gateway {
                 connections,
                 first_filer: filers.all.get(nth).filter(|_| are_paired).cloned(),
-                under_way: AtomicUsize::new(0),
-                reads: Trust::default(),
-                writes: Trust::default(),
+                in_flight: AtomicUsize::new(0),
+                reads: Health::default(),
+                writes: Health::default(),
                 known: Mutex::default(),
             })
         });
         Arc::new(Self {
             all: all.collect(),
             turn: AtomicUsize::new(0),
-            late: Late::default(),
+            late: LateUploads::default(),
             stragglers: Stragglers::default(),
             drain: Arc::default(),
             filers: Arc::new(filers),
@@ -174,20 +174,22 @@ impl Gateways {
         let (now, of_kind) = (Clock.now(), self.successes(writes));
         of_kind.last.store(now.as_micros(), Ordering::Relaxed);
         let took = u64::try_from(now.since(begun).as_micros()).unwrap_or(u64::MAX);
-        let usual = of_kind.usual.load(Ordering::Relaxed);
-        let usual = (usual - usual / USUAL_OF).saturating_add(took / USUAL_OF);
-        of_kind.usual.store(usual, Ordering::Relaxed);
+        let mean_latency = of_kind.mean_latency.load(Ordering::Relaxed);
+        let mean_latency = (mean_latency - mean_latency / LATENCY_WINDOW).saturating_add(took / LATENCY_WINDOW);
+        of_kind.mean_latency.store(mean_latency, Ordering::Relaxed);
     }
 
     /// The recent average latency of reads or writes.
-    pub(super) fn usual(&self, writes: bool) -> Duration {
-        Duration::from_micros(self.successes(writes).usual.load(Ordering::Relaxed))
+    pub(super) fn mean_latency(&self, writes: bool) -> Duration {
+        Duration::from_micros(self.successes(writes).mean_latency.load(Ordering::Relaxed))
     }
 
     /// The delay before hedging to another gateway. It grows with the average latency, so that a slow store does not
     /// get every request twice.
-    pub(super) fn silence(&self, writes: bool, least: Duration) -> Duration {
-        self.usual(writes).saturating_mul(SLOW).clamp(least, SILENCE_MAX)
+    pub(super) fn hedge_delay(&self, writes: bool, least: Duration) -> Duration {
+        self.mean_latency(writes)
+            .saturating_mul(HEDGE_FACTOR)
+            .clamp(least, HEDGE_DELAY_MAX)
     }
 
     /// Whether any read or write has succeeded since `then`.
@@ -199,12 +201,12 @@ impl Gateways {
         if writes { &self.writes } else { &self.reads }
     }
 
-    /// The gateway with the fewest requests in flight. One that is draining, already in `asked`, recently failed or
+    /// The gateway with the fewest requests in flight. One that is draining, already in `tried`, recently failed or
     /// `avoided` ranks behind the others.
     pub(super) fn choose(
         &self,
         writes: bool,
-        asked: &[Arc<Gateway>],
+        tried: &[Arc<Gateway>],
         avoided: Option<&Arc<Gateway>>,
     ) -> Option<&Arc<Gateway>> {
         let now = Clock.now().as_micros();
@@ -212,24 +214,24 @@ impl Gateways {
         let count = self.all.len().max(1);
         let all = (0..count).filter_map(|nth| self.all.get((turn.wrapping_add(nth)) % count));
         all.min_by_key(|gateway| {
-            let times = asked.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
-            let doubted = gateway.trust(writes).doubted.load(Ordering::Relaxed) > now;
+            let times = tried.iter().filter(|other| Arc::ptr_eq(other, gateway)).count();
+            let penalised = gateway.health(writes).penalised.load(Ordering::Relaxed) > now;
             let is_avoided = avoided.is_some_and(|other| Arc::ptr_eq(other, gateway));
             // A gateway that has never responded may not enforce an upload's condition.
             let is_unknown = writes && gateway.known().is_none();
             (
                 is_unknown,
                 times + if gateway.is_draining() { DRAINING_TRIES } else { 0 },
-                doubted,
+                penalised,
                 is_avoided,
-                gateway.under_way.load(Ordering::Relaxed),
+                gateway.in_flight.load(Ordering::Relaxed),
             )
         })
     }
 
     /// Penalises all gateways for reads, after none responded in time.
-    pub(super) fn doubt_reads(&self) {
-        self.all.iter().for_each(|gateway| gateway.doubt(false));
+    pub(super) fn penalise_reads(&self) {
+        self.all.iter().for_each(|gateway| gateway.penalise(false));
     }
 
     /// Whether reads have recently failed at all gateways.
@@ -239,7 +241,7 @@ impl Gateways {
 
     /// Whether any paired gateway is old enough that lookups of new names can keep it from switching to a working
     /// filer.
-    pub(super) fn shun_filers(&self) -> bool {
+    pub(super) fn may_avoid_filers(&self) -> bool {
         let is_old = |gateway: &Gateway| gateway.known().is_some_and(|it| !it.is_at_least(ABSENCE_IS_NO_FAILURE));
         self.filers.was_reached() && self.all.iter().any(|it| it.first_filer.is_some() && is_old(it))
     }
@@ -274,24 +276,24 @@ impl Gateway {
         self.connections.is_draining() || self.first_filer.as_ref().is_some_and(|filer| filer.is_draining())
     }
 
-    const fn trust(&self, writes: bool) -> &Trust {
+    const fn health(&self, writes: bool) -> &Health {
         if writes { &self.writes } else { &self.reads }
     }
 
     /// Sends a request and returns any response, updating the gateway's health and clock offset.
-    pub(super) async fn send(&self, writes: bool, request: Request<Payload>) -> Result<Response<Answered>, Failure> {
-        let _counted = Counted::new(&self.under_way);
+    pub(super) async fn send(&self, writes: bool, request: Request<Payload>) -> Result<Response<PooledBody>, Failure> {
+        let _counted = Counted::new(&self.in_flight);
         let sent = Clock.unix();
-        let answer = self.connections.send(request).await;
-        match &answer {
-            Ok(answer) if answer.status().is_server_error() => self.doubt(writes),
-            Ok(answer) => {
-                self.trust(writes).succeed();
-                self.learn(answer.headers(), sent);
+        let response = self.connections.send(request).await;
+        match &response {
+            Ok(response) if response.status().is_server_error() => self.penalise(writes),
+            Ok(response) => {
+                self.health(writes).succeed();
+                self.learn(response.headers(), sent);
             }
-            Err(_) => self.doubt(writes),
+            Err(_) => self.penalise(writes),
         }
-        answer
+        response
     }
 
     /// Checks the gateway before a write that cannot be hedged. At a hung gateway it would wait and be executed late.
@@ -301,7 +303,7 @@ impl Gateway {
             (false, _) => "it does not answer a health check",
             (true, false) => "its first filer does not answer a health check",
         };
-        self.doubt(true);
+        self.penalise(true);
         Err(Failure::not_sent(why))
     }
 
@@ -309,41 +311,41 @@ impl Gateway {
     async fn can_lock(&self, filers: &Filers) -> bool {
         let fails_over = self.known().is_some_and(|known| known.is_at_least(LOCKS_FAIL_OVER));
         match &self.first_filer {
-            Some(filer) if !fails_over && filers.was_reached() => answers(filer, HEALTH_PATH).await,
+            Some(filer) if !fails_over && filers.was_reached() => responds(filer, HEALTH_PATH).await,
             _ => true,
         }
     }
 
     /// Penalises the gateway after a failure or a missing response.
-    pub(super) fn doubt(&self, writes: bool) {
-        let max = if writes { WRITE_DOUBT_MAX } else { READ_DOUBT_MAX };
-        self.trust(writes).fail(max);
+    pub(super) fn penalise(&self, writes: bool) {
+        let max = if writes { WRITE_PENALTY_MAX } else { READ_PENALTY_MAX };
+        self.health(writes).fail(max);
     }
 
     /// Whether a read or poll has recently failed at this gateway.
     fn fails_to_read(&self) -> bool {
-        self.reads.doubted.load(Ordering::Relaxed) > Clock.now().as_micros()
+        self.reads.penalised.load(Ordering::Relaxed) > Clock.now().as_micros()
     }
 
     /// Whether the gateway responds to a poll now.
     pub(super) async fn is_alive(&self) -> bool {
-        answers(&self.connections, LOOK_PATH).await
+        responds(&self.connections, POLL_PATH).await
     }
 
-    fn known(&self) -> Option<Known> {
+    fn known(&self) -> Option<GatewayInfo> {
         *self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn learn(&self, headers: &HeaderMap, sent: UnixMillis) {
-        let came = Clock.unix();
+        let received = Clock.unix();
         // Accept a rough first estimate, because a gateway without one ranks last for writes.
-        let took_max = self.known().map_or(LOOK_MAX, |_| PROMPT_MAX);
-        if Duration::from_millis(came.0.saturating_sub(sent.0)) <= took_max
-            && let Some(offset) = Offset::of(headers, sent, came)
+        let took_max = self.known().map_or(POLL_TIMEOUT, |_| CLOCK_SAMPLE_LATENCY_MAX);
+        if Duration::from_millis(received.0.saturating_sub(sent.0)) <= took_max
+            && let Some(offset) = Offset::of(headers, sent, received)
         {
             let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
             let before = known.and_then(|known| known.version);
-            *known = Some(Known {
+            *known = Some(GatewayInfo {
                 offset,
                 version: version(headers).or(before),
             });
@@ -354,27 +356,27 @@ impl Gateway {
         loop {
             let sent = Clock.unix();
             let path = match self.known() {
-                Some(known) if known.is_at_least(CONDITIONS_HOLD) => LOOK_PATH,
+                Some(known) if known.is_at_least(CONDITIONS_HOLD) => POLL_PATH,
                 _ => VERSION_PATH,
             };
-            match timeout(LOOK_MAX, look(&self.connections, path)).await {
-                Ok(Ok(answer)) => self.learn(answer.headers(), sent),
+            match timeout(POLL_TIMEOUT, poll(&self.connections, path)).await {
+                Ok(Ok(response)) => self.learn(response.headers(), sent),
                 _ => {
-                    self.doubt(false);
-                    self.doubt(true);
+                    self.penalise(false);
+                    self.penalise(true);
                 }
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-async fn answers(connections: &Arc<Connections>, path: &'static str) -> bool {
-    matches!(timeout(LOOK_MAX, look(connections, path)).await, Ok(Ok(_)))
+async fn responds(connections: &Arc<Connections>, path: &'static str) -> bool {
+    matches!(timeout(POLL_TIMEOUT, poll(connections, path)).await, Ok(Ok(_)))
 }
 
-async fn look(connections: &Arc<Connections>, path: &'static str) -> Result<Response<Answered>, Failure> {
-    connections.ask(Method::GET, Uri::from_static(path)).await
+async fn poll(connections: &Arc<Connections>, path: &'static str) -> Result<Response<PooledBody>, Failure> {
+    connections.send_empty(Method::GET, Uri::from_static(path)).await
 }
 
 /// From `Server: SeaweedFS 30GB 4.18`.

@@ -11,7 +11,7 @@ fn at(addresses: &[&str]) -> Arc<Gateways> {
 fn whoever_failed_is_asked_last() {
     let gateways = at(&["a:1", "b:1", "c:1"]);
     let first = gateways.choose(true, &[], None).unwrap().clone();
-    first.doubt(true);
+    first.penalise(true);
     for _ in 0..9 {
         assert_ne!(
             gateways.choose(true, &[], None).unwrap().connections.address(),
@@ -30,7 +30,7 @@ fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
     let gateways = at(&["a:1", "b:1"]);
     let second = || gateways.choose(false, &[], gateways.all.first()).unwrap().address();
     assert_eq!([second(), second()], ["b:1"; 2]);
-    gateways.all[1].doubt(false);
+    gateways.all[1].penalise(false);
     assert_eq!([second(), second()], ["a:1"; 2]);
 }
 
@@ -38,7 +38,7 @@ fn a_second_opinion_comes_from_another_gateway_unless_that_fails() {
 fn a_draining_gateway_is_the_last_resort() {
     let gateways = at(&["a:1", "b:1"]);
     gateways.all[0].connections.set_draining(true);
-    gateways.all[1].doubt(true);
+    gateways.all[1].penalise(true);
     let mut asked = Vec::new();
     for _ in 0..=DRAINING_TRIES {
         asked.push(gateways.choose(true, &asked, None).unwrap().clone());

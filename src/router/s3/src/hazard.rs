@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::filers::{Filers, LATEST_VERSION, attribute};
 use super::payload::Payload;
-use super::request::{Ask, COPY_SOURCE, Kind, stored_name};
+use super::request::{COPY_SOURCE, Kind, RequestInfo, stored_name};
 use super::{S3, directory, error};
 
 /// Attributes of a bucket. Object Lock implies versioning.
@@ -38,20 +38,22 @@ enum Target {
 }
 
 impl Hazard {
-    fn of(ask: &Ask) -> Option<Self> {
-        if ask.kind == Kind::Copy {
-            return is_self_copy(ask).then_some(Self::SelfCopy);
+    fn of(request_info: &RequestInfo) -> Option<Self> {
+        if request_info.kind == Kind::Copy {
+            return is_self_copy(request_info).then_some(Self::SelfCopy);
         }
         // Tagging a specific version is harmless in every versioning state.
-        let names_version = ask
+        let names_version = request_info
             .parameter("versionId")
             .is_some_and(|id| !matches!(&*percent_decode_str(id).decode_utf8_lossy(), "" | "null"));
-        let hazard = match ask.head.method {
-            Method::PUT if ask.parameter("acl").is_some() => Self::NestedAcl,
-            Method::PUT | Method::DELETE if ask.parameter("tagging").is_some() && !names_version => Self::NestedTagging,
+        let hazard = match request_info.head.method {
+            Method::PUT if request_info.parameter("acl").is_some() => Self::NestedAcl,
+            Method::PUT | Method::DELETE if request_info.parameter("tagging").is_some() && !names_version => {
+                Self::NestedTagging
+            }
             _ => return None,
         };
-        stored_name(ask.names().1).contains('/').then_some(hazard)
+        stored_name(request_info.names().1).contains('/').then_some(hazard)
     }
 
     const fn fixed_in(self) -> (u32, u32) {
@@ -99,9 +101,9 @@ impl Hazard {
 
 impl S3 {
     /// The error to return instead of forwarding the request, if it could destroy data.
-    pub(super) async fn refusal(&self, ask: &Ask, body: Option<&[u8]>) -> Option<Response<Payload>> {
+    pub(super) async fn refusal(&self, request_info: &RequestInfo, body: Option<&[u8]>) -> Option<Response<Payload>> {
         if !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
-            && self.parents.is_below_object(&self.gateways.filers, ask).await
+            && self.parents.is_below_object(&self.gateways.filers, request_info).await
         {
             return Some(error(
                 StatusCode::CONFLICT,
@@ -109,13 +111,13 @@ impl S3 {
                 directory::BELOW_OBJECT,
             ));
         }
-        if let Some(objection) = crate::keys::objection(ask, body) {
+        if let Some(objection) = crate::keys::objection(request_info, body) {
             return Some(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented", objection));
         }
-        let hazard = Hazard::of(ask).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
+        let hazard = Hazard::of(request_info).filter(|it| !self.gateways.are_at_least(it.fixed_in()))?;
         let lookup = async {
             loop {
-                if let Some(target) = target(&self.gateways.filers, ask).await {
+                if let Some(target) = target(&self.gateways.filers, request_info).await {
                     return target;
                 }
                 sleep(RETRY_INTERVAL).await;
@@ -133,8 +135,9 @@ impl S3 {
 }
 
 /// Gateways reject a copy onto itself that replaces neither metadata nor tags.
-fn is_self_copy(ask: &Ask) -> bool {
-    let header = |name: &str| String::from_utf8_lossy(ask.head.headers.get(name).map_or(&[], |it| it.as_bytes()));
+fn is_self_copy(request_info: &RequestInfo) -> bool {
+    let header =
+        |name: &str| String::from_utf8_lossy(request_info.head.headers.get(name).map_or(&[], |it| it.as_bytes()));
     let directives = ["x-amz-metadata-directive", "x-amz-tagging-directive"];
     if !directives.iter().any(|name| header(name) == "REPLACE") {
         return false;
@@ -144,18 +147,18 @@ fn is_self_copy(ask: &Ask) -> bool {
         Some((path, query)) if query.contains("versionId") => path,
         _ => &source,
     };
-    let path = ask.head.uri.path();
+    let path = request_info.head.uri.path();
     // A source with an invalid escape sequence is taken literally.
     let literal = percent_decode_str(path).decode_utf8_lossy();
     stored_name(source) == stored_name(path) || source.trim_start_matches('/') == literal.trim_start_matches('/')
 }
 
 /// Returns `None` if no filer answers.
-async fn target(filers: &Filers, ask: &Ask) -> Option<Target> {
+async fn target(filers: &Filers, request_info: &RequestInfo) -> Option<Target> {
     if filers.all.is_empty() {
         return Some(Target::Unknown);
     }
-    let bucket = filers.lookup(&format!("/buckets/{}", ask.names().0)).await?;
+    let bucket = filers.lookup(&format!("/buckets/{}", request_info.names().0)).await?;
     if bucket.is_null() && filers.lookup("/buckets").await?.is_null() {
         return Some(Target::Unknown);
     }
@@ -164,12 +167,12 @@ async fn target(filers: &Filers, ask: &Ask) -> Option<Target> {
     if versioning.is_empty() {
         return Some(Target::UnversionedBucket);
     }
-    let is_null = match ask.parameter("versionId").filter(|id| !id.is_empty()) {
+    let is_null = match request_info.parameter("versionId").filter(|id| !id.is_empty()) {
         Some(id) => id == "null",
         // A concurrent upload can create a null version.
         None if versioning == "Suspended" => true,
         None => {
-            let path = ask.filer_path();
+            let path = request_info.filer_path();
             let versions = filers.lookup(&format!("{path}.versions")).await?;
             attribute(&versions, LATEST_VERSION).is_none() && !filers.lookup(&path).await?.is_null()
         }
@@ -196,7 +199,11 @@ mod tests {
             ("PUT", "/b/m/acl", None),
         ] {
             let request = Request::builder().method(method).uri(path).body(()).unwrap();
-            assert_eq!(Hazard::of(&Ask::new(request.into_parts().0)), expected, "{path}");
+            assert_eq!(
+                Hazard::of(&RequestInfo::new(request.into_parts().0)),
+                expected,
+                "{path}"
+            );
         }
     }
 
@@ -205,7 +212,11 @@ mod tests {
         for (source, expected) in [("b/ü k", true), ("/b%2F%C3%BC%20k?versionId=7", true), ("c/ü k", false)] {
             let request = Request::put("/b/%C3%BC%20k").header(COPY_SOURCE, source);
             let request = request.header("x-amz-tagging-directive", "REPLACE").body(()).unwrap();
-            assert_eq!(is_self_copy(&Ask::new(request.into_parts().0)), expected, "{source}");
+            assert_eq!(
+                is_self_copy(&RequestInfo::new(request.into_parts().0)),
+                expected,
+                "{source}"
+            );
         }
     }
 }

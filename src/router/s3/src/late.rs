@@ -12,11 +12,11 @@ use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 /// The number of tracked uploads at which expired ones are purged.
 const MAX: usize = 100_000;
 /// The age in seconds at which a condition's second has passed on every gateway's clock.
-const PASSED: u64 = 10;
+const EXPIRY_SECONDS: u64 = 10;
 
 /// One router's conditional uploads: the second in which each was sent, by object path and upload number.
 #[derive(Debug, Default)]
-pub(super) struct Late(Mutex<Uploads>);
+pub(super) struct LateUploads(Mutex<Uploads>);
 
 #[derive(Debug, Default)]
 struct Uploads {
@@ -47,14 +47,14 @@ impl Condition {
 
 /// The open attempts of one request. Those that have not ended when this is dropped stay tracked.
 #[derive(Debug)]
-pub(super) struct Open<'a> {
-    late: &'a Late,
+pub(super) struct OpenAttempts<'a> {
+    late: &'a LateUploads,
     path: &'a str,
     /// By attempt: the upload's number and its condition.
     attempts: BTreeMap<usize, Option<(u64, Condition)>>,
 }
 
-impl Late {
+impl LateUploads {
     fn uploads(&self) -> MutexGuard<'_, Uploads> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -68,12 +68,12 @@ impl Late {
 
     /// Queues behind earlier waiting writes of this object. Returns `None` if there is nothing to wait for.
     pub(super) async fn queue_up(&self, path: &str) -> Option<OwnedMutexGuard<()>> {
-        let is_under_way = self.of(path).is_some();
+        let is_in_flight = self.of(path).is_some();
         let queue = {
             let queues = &mut self.uploads().queues;
             let known = queues.get(path).and_then(Weak::upgrade);
             known.or_else(|| {
-                let new = is_under_way.then(Arc::default)?;
+                let new = is_in_flight.then(Arc::default)?;
                 queues.retain(|_, queue| queue.strong_count() > 0);
                 queues.insert(path.to_owned(), Arc::downgrade(&new));
                 Some(new)
@@ -99,7 +99,7 @@ impl Late {
     fn add(&self, path: &str, second: u64) -> u64 {
         let mut uploads = self.uploads();
         if uploads.all.len() >= MAX {
-            uploads.all.retain(|_, late| *late + PASSED > second);
+            uploads.all.retain(|_, late| *late + EXPIRY_SECONDS > second);
         }
         uploads.next += 1;
         let number = uploads.next;
@@ -112,8 +112,8 @@ impl Late {
     }
 }
 
-impl<'a> Open<'a> {
-    pub(super) const fn new(late: &'a Late, path: &'a str) -> Self {
+impl<'a> OpenAttempts<'a> {
+    pub(super) const fn new(late: &'a LateUploads, path: &'a str) -> Self {
         Self {
             late,
             path,
@@ -157,8 +157,8 @@ mod tests {
     /// The client that had just been answered was first again, and another one waited for seconds.
     #[tokio::test]
     async fn a_write_does_not_overtake_one_that_waits() {
-        let late = Late::default();
-        let mut open = Open::new(&late, "/b/k");
+        let late = LateUploads::default();
+        let mut open = OpenAttempts::new(&late, "/b/k");
         assert!(late.queue_up("/b/k").await.is_none());
         open.add(0, Some(sent(5)));
         let waiting = late.queue_up("/b/k").await;
@@ -170,15 +170,15 @@ mod tests {
 
     #[test]
     fn an_object_is_recent_until_the_next_second() {
-        let late = Late::default();
+        let late = LateUploads::default();
         let firsts = [("/b/k", 5), ("/b/l", 5), ("/b/k", 5), ("/b/k", 6)].map(|(path, at)| late.is_first(path, at));
         assert_eq!(firsts, [true, true, false, true]);
     }
 
     #[test]
     fn only_what_has_not_ended_is_remembered() {
-        let late = Late::default();
-        let mut open = Open::new(&late, "/b/k");
+        let late = LateUploads::default();
+        let mut open = OpenAttempts::new(&late, "/b/k");
         open.add(0, Some(sent(5)));
         open.add(1, Some(sent(7)));
         assert_eq!(
@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(open.latest(), Some(5));
         drop(open);
         assert_eq!(late.of("/b/k"), Some(5));
-        let mut answered = Open::new(&late, "/b/other");
+        let mut answered = OpenAttempts::new(&late, "/b/other");
         answered.add(0, Some(sent(9)));
         answered.add(1, None);
         assert!(!answered.all_have_conditions());

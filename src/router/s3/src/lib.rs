@@ -65,32 +65,32 @@ use tokio_util::task::TaskTracker;
 use self::connections::Connections;
 use self::filers::Filers;
 pub use cache::Cache;
-use connections::Answered;
 use connections::HEADERS_MAX;
+use connections::PooledBody;
 use gateways::Gateways;
 use metrics::S3Metrics;
 use payload::{Payload, empty, full};
-use race::{End, Race};
-use reading::{Reading, once, passed_on};
-use request::{Ask, Kind};
+use race::{Outcome, Race};
+use reading::{ResumableDownload, into_client_parts, once};
+use request::{Kind, RequestInfo};
 use sink::Sink;
 use upload::{BadBody, Spool, Upload};
 
 /// Timeout for reading a client's request headers.
-const HEAD_MAX: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum interval between log messages about failed requests.
-const TOLD_EVERY: Duration = Duration::from_secs(10);
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Serves S3 clients.
 #[derive(Debug)]
 pub struct S3 {
     gateways: Arc<Gateways>,
     parents: directory::Parents,
-    completions: completion::Turns,
+    completions: completion::CompletionLocks,
     spool: Arc<Spool>,
     cache: Option<Arc<Cache>>,
     metrics: Arc<S3Metrics>,
-    failures_told: LogLimit<()>,
+    failure_log: LogLimit<()>,
     wait: Duration,
     verify: S3Verify,
     allow_unsafe_requests: bool,
@@ -129,7 +129,7 @@ impl S3 {
         Arc::new(Self {
             gateways,
             parents: directory::Parents::default(),
-            completions: completion::Turns::default(),
+            completions: completion::CompletionLocks::default(),
             spool: Arc::new(Spool {
                 dir: side.spool_dir.clone().unwrap_or_else(env::temp_dir),
                 max: side.spool_max(),
@@ -141,7 +141,7 @@ impl S3 {
             }),
             cache,
             metrics,
-            failures_told: LogLimit::new(TOLD_EVERY),
+            failure_log: LogLimit::new(FAILURE_LOG_INTERVAL),
             wait: side.wait(),
             verify: side.verify,
             allow_unsafe_requests: side.allow_unsafe_requests,
@@ -158,24 +158,24 @@ impl S3 {
             return;
         }
         self.metrics.clients.increment(1.0);
-        let full_up = slot.is_none();
+        let is_over_limit = slot.is_none();
         let service = service_fn(|request| {
             let s3 = self.clone();
             async move {
-                Ok::<_, Infallible>(if full_up {
+                Ok::<_, Infallible>(if is_over_limit {
                     error(
                         StatusCode::SERVICE_UNAVAILABLE,
                         "SlowDown",
                         "too many clients (limits.max_connections)",
                     )
                 } else {
-                    s3.answer(request).await
+                    s3.respond_to(request).await
                 })
             }
         });
         let serving = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_MAX)
+            .header_read_timeout(HEADER_TIMEOUT)
             .max_headers(HEADERS_MAX)
             .serve_connection(TokioIo::new(client), service);
         let mut serving = std::pin::pin!(serving);
@@ -193,18 +193,19 @@ impl S3 {
         self.metrics.clients.decrement(1.0);
     }
 
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Payload> {
+    async fn respond_to(self: Arc<Self>, request: Request<Incoming>) -> Response<Payload> {
         self.metrics.requests.increment(1);
         let (head, body) = request.into_parts();
-        let ask = Arc::new(Ask::new(head));
-        let closes = ask.expects_in_vain();
-        let mut answer = match completion::Completion::of(&ask) {
-            Some(completion) => Box::pin(self.complete_in_turn(completion, &ask, body)).await,
-            None => self.clone().carry_out(ask.clone(), body).await,
+        let request_info = Arc::new(RequestInfo::new(head));
+        let closes = request_info.expects_continue_without_body();
+        let mut respond_to = match completion::Completion::of(&request_info) {
+            Some(completion) => Box::pin(self.complete_in_turn(completion, &request_info, body)).await,
+            None => self.clone().execute(request_info.clone(), body).await,
         };
-        let (status, headers) = (answer.status(), answer.headers());
-        if status == StatusCode::OK && directory::is_read_as_object(&self.gateways.filers, &ask, headers).await {
-            answer = error(
+        let (status, headers) = (respond_to.status(), respond_to.headers());
+        if status == StatusCode::OK && directory::is_read_as_object(&self.gateways.filers, &request_info, headers).await
+        {
+            respond_to = error(
                 StatusCode::NOT_FOUND,
                 "NoSuchKey",
                 "the key is a prefix of other keys, not an object",
@@ -213,11 +214,11 @@ impl S3 {
         if closes {
             // botocore would take this response's status line for that of the next response on the connection, and hang
             // (botocore issue 3755).
-            answer
+            respond_to
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        answer
+        respond_to
     }
 
     /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is followed to
@@ -225,40 +226,50 @@ impl S3 {
     async fn complete_in_turn(
         self: &Arc<Self>,
         completion: completion::Completion,
-        ask: &Arc<Ask>,
+        request_info: &Arc<RequestInfo>,
         body: Incoming,
     ) -> Response<Payload> {
         let Ok(turn) = tokio::time::timeout(self.wait, self.completions.of(completion).lock_owned()).await else {
-            return self.unavailable(ask);
+            return self.unavailable(request_info);
         };
         let request = self
             .stopped
             .clone()
-            .run_until_cancelled_owned(self.clone().carry_out(ask.clone(), body));
+            .run_until_cancelled_owned(self.clone().execute(request_info.clone(), body));
         let task = self.tasks.spawn(async move {
             let _turn = turn;
             Box::pin(request).await
         });
-        task.await.ok().flatten().unwrap_or_else(|| self.unavailable(ask))
+        task.await
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| self.unavailable(request_info))
     }
 
-    async fn carry_out(self: Arc<Self>, ask: Arc<Ask>, body: Incoming) -> Response<Payload> {
-        if let Some(ticket) = self.cache.as_ref().and_then(|cache| cache.ticket(&ask)) {
-            return Box::pin(self.read_cached(ticket, &ask)).await;
+    async fn execute(self: Arc<Self>, request_info: Arc<RequestInfo>, body: Incoming) -> Response<Payload> {
+        if let Some(ticket) = self.cache.as_ref().and_then(|cache| cache.ticket(&request_info)) {
+            return Box::pin(self.read_cached(ticket, &request_info)).await;
         }
-        if ask.is_lossy_list() {
-            let listed = Box::pin(self.race(&ask, None, &[], self.wait).list()).await;
-            return listed.unwrap_or_else(|ended| self.respond(&ask, ended));
+        if request_info.is_lossy_list() {
+            let listed = Box::pin(self.race(&request_info, None, &[], self.wait).list()).await;
+            return listed.unwrap_or_else(|ended| self.respond(&request_info, ended));
         }
-        let is_form = self.refuse_sse && sse::is_form(&ask);
+        let is_form = self.refuse_sse && sse::is_form(&request_info);
         let Ok(body) = peek::Peeked::read(body, if is_form { sse::FORM_FIELDS_BYTES } else { 0 }).await else {
             return truncated();
         };
-        let is_refused = self.refuse_sse && (sse::is_requested(&ask) || sse::is_in_form(&body.start));
-        let upload = match ask.kind {
+        let is_refused = self.refuse_sse && (sse::is_requested(&request_info) || sse::is_in_form(&body.start));
+        let upload = match request_info.kind {
             Kind::Read | Kind::HeadBucket => None,
             Kind::Put | Kind::Copy | Kind::Part | Kind::Change => {
-                match Upload::receive(body, ask.length(), checksum::Checksum::of(&ask), &self.spool).await {
+                match Upload::receive(
+                    body,
+                    request_info.length(),
+                    checksum::Checksum::of(&request_info),
+                    &self.spool,
+                )
+                .await
+                {
                     Ok(upload) => Some(upload),
                     Err(BadBody::Corrupt) => return bad_digest(),
                     Err(BadBody::Truncated) => return truncated(),
@@ -270,96 +281,107 @@ impl S3 {
         }
         if !self.allow_unsafe_requests
             && let Some(refusal) = self
-                .refusal(&ask, upload.as_ref().and_then(Upload::small).map(AsRef::as_ref))
+                .refusal(
+                    &request_info,
+                    upload.as_ref().and_then(Upload::small).map(AsRef::as_ref),
+                )
                 .await
         {
             return refusal;
         }
-        let ended = self.race(&ask, upload.as_ref(), &[], self.wait).run_confirming().await;
+        let ended = self
+            .race(&request_info, upload.as_ref(), &[], self.wait)
+            .run_confirming()
+            .await;
         if upload.as_ref().is_some_and(Upload::is_corrupt) {
             return bad_digest();
         }
-        if let End::Answer(answer) = &ended {
-            if ask.kind == Kind::Change && answer.status().is_success() {
-                Box::pin(settings::spread(&self.gateways, &ask, upload.as_ref())).await;
+        if let Outcome::Response(respond_to) = &ended {
+            if request_info.kind == Kind::Change && respond_to.status().is_success() {
+                Box::pin(settings::propagate(&self.gateways, &request_info, upload.as_ref())).await;
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                cache.forget(&ask, upload.small(), answer.status());
+                cache.invalidate(&request_info, upload.small(), respond_to.status());
             }
         }
-        self.respond(&ask, ended)
+        self.respond(&request_info, ended)
     }
 
-    fn respond(self: &Arc<Self>, ask: &Arc<Ask>, ended: End) -> Response<Payload> {
-        let answer = match ended {
-            End::Answer(answer) => answer,
-            End::Nobody(last) => return self.failed(ask, last),
-            End::NotAgain => {
+    fn respond(self: &Arc<Self>, request_info: &Arc<RequestInfo>, ended: Outcome) -> Response<Payload> {
+        let respond_to = match ended {
+            Outcome::Response(respond_to) => respond_to,
+            Outcome::Unavailable(last) => return self.failed(request_info, last),
+            Outcome::NotRetryable => {
                 self.metrics.failed.increment(1);
                 let text = "the gateway failed, and the upload cannot be sent again from here: it did not fit into s3.spool_mb, or onto the disk of s3.spool_dir";
                 return error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", text);
             }
-            End::Unknown => {
+            Outcome::Unknown => {
                 let text = "a gateway or filer was lost before it answered: whether the condition held, and the object was written, is unknown";
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
-            End::Directory => return error(StatusCode::CONFLICT, "ExistingObjectIsDirectory", directory::MESSAGE),
-            End::Hidden => {
+            Outcome::Directory => return error(StatusCode::CONFLICT, "ExistingObjectIsDirectory", directory::MESSAGE),
+            Outcome::Hidden => {
                 self.metrics.failed.increment(1);
                 let text = "a failed upload hides this object's versions: read the newest of `?versions` by its id, and write it again";
-                tracing::warn!(path = ask.head.uri.path(), "{text}");
+                tracing::warn!(path = request_info.head.uri.path(), "{text}");
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
         };
-        let (head, body) = passed_on(answer);
-        let sink = Sink::new(self, ask, &head, None);
-        let body = Reading::of(self, ask, &head, body.boxed_unsync(), sink, None);
+        let (head, body) = into_client_parts(respond_to);
+        let sink = Sink::new(self, request_info, &head, None);
+        let body = ResumableDownload::of(self, request_info, &head, body.boxed_unsync(), sink, None);
         Response::from_parts(head, body)
     }
 
     fn race<'a>(
         &'a self,
-        ask: &'a Ask,
+        request_info: &'a RequestInfo,
         upload: Option<&'a Upload>,
-        further: &'a [(HeaderName, HeaderValue)],
+        extra_headers: &'a [(HeaderName, HeaderValue)],
         wait: Duration,
     ) -> Race<'a> {
         Race {
             gateways: &self.gateways,
             metrics: &self.metrics,
-            ask,
+            request_info,
             upload,
-            further,
+            extra_headers,
             wait,
         }
     }
 
-    fn failed(&self, ask: &Ask, last: Option<Response<Answered>>) -> Response<Payload> {
+    fn failed(&self, request_info: &RequestInfo, last: Option<Response<PooledBody>>) -> Response<Payload> {
         self.metrics.failed.increment(1);
-        if let Some(left_out) = self.failures_told.due((), Clock.now()) {
-            let (path, status) = (ask.head.uri.path(), last.as_ref().map(|last| last.status().as_u16()));
-            tracing::warn!(method = %ask.head.method, path, status, left_out, "an S3 request failed on all gateways");
+        if let Some(left_out) = self.failure_log.due((), Clock.now()) {
+            let (path, status) = (
+                request_info.head.uri.path(),
+                last.as_ref().map(|last| last.status().as_u16()),
+            );
+            tracing::warn!(method = %request_info.head.method, path, status, left_out, "an S3 request failed on all gateways");
         }
         match last {
-            Some(answer) => {
-                let (head, body) = passed_on(answer);
+            Some(respond_to) => {
+                let (head, body) = into_client_parts(respond_to);
                 Response::from_parts(head, once(body.boxed_unsync(), None, self.wait))
             }
-            None => self.unavailable(ask),
+            None => self.unavailable(request_info),
         }
     }
 
-    fn unavailable(&self, ask: &Ask) -> Response<Payload> {
+    fn unavailable(&self, request_info: &RequestInfo) -> Response<Payload> {
         let text = format!(
             "no S3 gateway with a working filer has answered within {:?} (s3.wait_ms)",
             self.wait
         );
-        let mut answer = error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", &text);
-        answer.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
-        if ask.head.method == Method::HEAD {
-            *answer.body_mut() = empty();
+        let mut respond_to = error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", &text);
+        respond_to
+            .headers_mut()
+            .insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        if request_info.head.method == Method::HEAD {
+            *respond_to.body_mut() = empty();
         }
-        answer
+        respond_to
     }
 }
 
@@ -376,11 +398,11 @@ fn error(status: StatusCode, code: &str, text: &str) -> Response<Payload> {
     let xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error><Code>{code}</Code><Message>quorate router: {text}</Message></Error>"
     );
-    let mut answer = Response::new(full(xml.into()));
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+    let mut respond_to = Response::new(full(xml.into()));
+    *respond_to.status_mut() = status;
+    let headers = respond_to.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
-    answer
+    respond_to
 }
 
 fn truncated() -> Response<Payload> {

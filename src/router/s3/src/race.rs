@@ -24,24 +24,24 @@ use tokio::time::{sleep, timeout};
 use super::backoff;
 use super::clock::http_date;
 use super::completion::Completion;
-use super::connections::{Answered, Failure};
+use super::connections::{Failure, PooledBody};
 use super::directory;
 use super::gateways::{Gateway, Gateways};
-use super::late::{Condition, Open};
+use super::late::{Condition, OpenAttempts};
 use super::metrics::S3Metrics;
 use super::payload::empty;
-use super::request::{Ask, Kind};
+use super::request::{Kind, RequestInfo};
 use super::upload::Upload;
 
 /// The minimum delay before an unanswered read is hedged.
-const READ_SILENCE: Duration = Duration::from_millis(400);
+const READ_HEDGE_DELAY: Duration = Duration::from_millis(400);
 /// The minimum delay before an upload is hedged, counted from the end of its body.
-const WRITE_SILENCE: Duration = Duration::from_secs(1);
+const WRITE_HEDGE_DELAY: Duration = Duration::from_secs(1);
 /// The minimum hedging delay for the first attempt of an upload with a backdated condition. A gateway tries a dead
 /// volume server for 1.2 s.
-const BACKDATED_SILENCE: Duration = Duration::from_millis(500);
+const BACKDATED_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// A read that fails this often while other reads succeed is given up, because the fault is specific to it.
-const ALONE_MAX: u32 = 4;
+const ISOLATED_FAILURES_MAX: u32 = 4;
 /// How many 400 responses to an upload are retried. SeaweedFS also returns 400 when one of its own calls is cancelled,
 /// as when the masters change their leader.
 const REJECTED_MAX: u32 = 2;
@@ -52,14 +52,14 @@ const COPY_MAX: Duration = Duration::from_mins(15);
 
 /// The outcome of a request.
 #[derive(Debug)]
-pub(super) enum End {
+pub(super) enum Outcome {
     /// A gateway responded. If the response must be [confirmed](super::absence), it carries that gateway as an
     /// extension.
-    Answer(Response<Answered>),
+    Response(Response<PooledBody>),
     /// No gateway could execute the request. Holds the last error response, if any.
-    Nobody(Option<Response<Answered>>),
+    Unavailable(Option<Response<PooledBody>>),
     /// The only gateway that received the body failed, and the body was not spooled.
-    NotAgain,
+    NotRetryable,
     /// The write may have been executed, and the client's condition prevents finding out.
     Unknown,
     /// Gateways report the object as missing although it has versions: an upload that failed halfway hides them.
@@ -73,10 +73,10 @@ pub(super) enum End {
 pub(super) struct Race<'a> {
     pub(super) gateways: &'a Gateways,
     pub(super) metrics: &'a S3Metrics,
-    pub(super) ask: &'a Ask,
+    pub(super) request_info: &'a RequestInfo,
     pub(super) upload: Option<&'a Upload>,
     /// Headers added to the client's. No signature covers them.
-    pub(super) further: &'a [(HeaderName, HeaderValue)],
+    pub(super) extra_headers: &'a [(HeaderName, HeaderValue)],
     /// The timeout, counted from the end of the request body.
     pub(super) wait: Duration,
 }
@@ -85,21 +85,21 @@ pub(super) struct Race<'a> {
 struct Attempt {
     nth: usize,
     begun: Moment,
-    result: Result<Response<Answered>, Failure>,
+    result: Result<Response<PooledBody>, Failure>,
 }
 
 /// The history of a request's attempts.
-struct Past<'a> {
+struct History<'a> {
     begun: Moment,
-    asked: Vec<Arc<Gateway>>,
+    tried: Vec<Arc<Gateway>>,
     avoided: Option<Arc<Gateway>>,
-    open: Open<'a>,
+    open: OpenAttempts<'a>,
     failures: u32,
     /// The failures that were error responses. An unreachable gateway is no evidence about the request itself.
     errors: u32,
-    /// When other reads were first seen to succeed. `alone` counts the failed attempts that began after that.
+    /// When other reads were first seen to succeed. `isolated_failures` counts the failed attempts that began after that.
     others_since: Option<Moment>,
-    alone: u32,
+    isolated_failures: u32,
     /// Attempts that failed the router's own condition because the object had changed.
     changed: u32,
     /// The next condition is [backdated](Condition::backdated).
@@ -107,22 +107,22 @@ struct Past<'a> {
     rejected: u32,
     /// An attempt was sent but got no response, so it may have been executed.
     unclear: bool,
-    last: Option<Response<Answered>>,
+    last: Option<Response<PooledBody>>,
 }
 
 impl Race<'_> {
     /// Runs the request to its outcome. `avoided` is tried first only if the other gateways have recently failed.
-    pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> End {
-        self.give_way().await;
-        let mut past = Past {
+    pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> Outcome {
+        self.wait_for_earlier_writes().await;
+        let mut history = History {
             begun: Clock.now(),
-            asked: Vec::new(),
+            tried: Vec::new(),
             avoided: avoided.cloned(),
-            open: Open::new(&self.gateways.late, self.ask.head.uri.path()),
+            open: OpenAttempts::new(&self.gateways.late, self.request_info.head.uri.path()),
             failures: 0,
             errors: 0,
             others_since: None,
-            alone: 0,
+            isolated_failures: 0,
             changed: 0,
             backdates: self.may_backdate(),
             rejected: 0,
@@ -131,105 +131,113 @@ impl Race<'_> {
         };
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
-        running.extend(self.attempt(&mut past, 0));
+        running.extend(self.attempt(&mut history, 0));
         let mut over = std::pin::pin!(self.time_limit());
         loop {
-            let pause = self.pause(&past, running.len()).filter(|_| repeatable);
+            let pause = self.pause(&history, running.len()).filter(|_| repeatable);
             tokio::select! {
                 Some(attempt) = running.next() => {
-                    if let Some(end) = self.judge(attempt, &mut past) {
-                        self.outlast(&past, running).await;
+                    if let Some(end) = self.judge(attempt, &mut history) {
+                        self.wait_for_abandoned(&history, running).await;
                         return end;
                     }
                     // Some requests fail at every gateway of a healthy cluster, such as reading a directory's ACL.
-                    if past.errors >= ALONE_MAX
-                        && self.ask.needs_no_volume()
+                    if history.errors >= ISOLATED_FAILURES_MAX
+                        && self.request_info.needs_no_volume()
                         && self.gateways.filers.store_works().await
                     {
-                        return End::Nobody(past.last);
+                        return Outcome::Unavailable(history.last);
                     }
                     // During an outage every write fails, and the lookup must not delay its retry.
-                    if past.errors >= ALONE_MAX
+                    if history.errors >= ISOLATED_FAILURES_MAX
                         && running.is_empty()
                         && !self.gateways.are_at_least(directory::PREFIX_OBJECTS)
                     {
-                        let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.ask));
+                        let conflicts = Box::pin(directory::conflicts(&self.gateways.filers, self.request_info));
                         if timeout(DIRECTORY_TIMEOUT, conflicts).await == Ok(true) {
-                            self.outlast_conditions(&past).await;
-                            return End::Directory;
+                            self.wait_for_conditions(&history).await;
+                            return Outcome::Directory;
                         }
                     }
-                    Box::pin(self.review_condition(&mut past)).await;
+                    Box::pin(self.review_condition(&mut history)).await;
                 }
-                again = self.again(pause) => {
-                    repeatable = again;
-                    if again {
-                        self.leave_behind(&past, running.is_empty());
-                        running.extend(self.attempt(&mut past, running.len()));
+                retry_due = self.retry_due(pause) => {
+                    repeatable = retry_due;
+                    if retry_due {
+                        self.note_retry(&history, running.is_empty());
+                        running.extend(self.attempt(&mut history, running.len()));
                     }
                 }
                 () = &mut over => {
-                    if !running.is_empty() && Box::pin(self.is_copying(&past)).await {
+                    if !running.is_empty() && Box::pin(self.is_copying(&history)).await {
                         over.set(self.time_limit());
                         continue;
                     }
                     // Nothing is acknowledged, so this response need not wait for the running attempts. The object's
                     // next write does.
-                    self.follow(&past, running);
-                    self.outlast_conditions(&past).await;
-                    return End::Nobody(past.last);
+                    self.track_stragglers(&history, running);
+                    self.wait_for_conditions(&history).await;
+                    return Outcome::Unavailable(history.last);
                 }
             }
             if running.is_empty() && !repeatable {
-                return past.last.map_or(End::NotAgain, |last| End::Nobody(Some(last)));
+                return history
+                    .last
+                    .map_or(Outcome::NotRetryable, |last| Outcome::Unavailable(Some(last)));
             }
         }
     }
 
     async fn time_limit(&self) {
         if let Some(upload) = self.upload {
-            upload.again().await;
+            upload.is_replayable().await;
         }
         sleep(self.wait).await;
     }
 
     /// Whether the running attempt is a copy at a live gateway, which sends nothing until the copy is complete.
-    async fn is_copying(&self, past: &Past<'_>) -> bool {
-        match past.asked.last() {
-            Some(gateway) if self.ask.copies() && Clock.now().since(past.begun) < COPY_MAX => gateway.is_alive().await,
+    async fn is_copying(&self, history: &History<'_>) -> bool {
+        match history.tried.last() {
+            Some(gateway) if self.request_info.copies() && Clock.now().since(history.begun) < COPY_MAX => {
+                gateway.is_alive().await
+            }
             _ => false,
         }
     }
 
     /// The delay before the next attempt; `None` if none may start now.
-    fn pause(&self, past: &Past<'_>, running: usize) -> Option<Duration> {
+    fn pause(&self, history: &History<'_>, running: usize) -> Option<Duration> {
         if running == 0 {
             // Retry at once if only the router's own condition failed.
-            return Some(backoff::after_failures(past.failures) * u32::from(past.failures > 0));
+            return Some(backoff::after_failures(history.failures) * u32::from(history.failures > 0));
         }
-        if running >= backoff::AT_ONCE_MAX {
+        if running >= backoff::CONCURRENT_ATTEMPTS_MAX {
             return None;
         }
-        let upload = || backoff::before_upload(running, self.silence(WRITE_SILENCE));
-        match self.ask.kind {
-            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(running, self.silence(READ_SILENCE), self.wait)),
+        let upload = || backoff::before_upload(running, self.hedge_delay(WRITE_HEDGE_DELAY));
+        match self.request_info.kind {
+            Kind::Read | Kind::HeadBucket => Some(backoff::before_read(
+                running,
+                self.hedge_delay(READ_HEDGE_DELAY),
+                self.wait,
+            )),
             // Hedge only if the abandoned attempts cannot overwrite a later write.
-            Kind::Put if !past.open.all_have_conditions() => None,
-            Kind::Put if past.backdates && running == 1 => Some(self.silence(BACKDATED_SILENCE)),
+            Kind::Put if !history.open.all_have_conditions() => None,
+            Kind::Put if history.backdates && running == 1 => Some(self.hedge_delay(BACKDATED_HEDGE_DELAY)),
             Kind::Put | Kind::Part => Some(upload()),
             Kind::Copy | Kind::Change => None,
         }
     }
 
-    fn silence(&self, least: Duration) -> Duration {
-        self.gateways.silence(self.upload.is_some(), least)
+    fn hedge_delay(&self, least: Duration) -> Duration {
+        self.gateways.hedge_delay(self.upload.is_some(), least)
     }
 
     /// Returns true when the next attempt is due, or false if the body cannot be sent again.
-    async fn again(&self, pause: Option<Duration>) -> bool {
+    async fn retry_due(&self, pause: Option<Duration>) -> bool {
         let Some(pause) = pause else { return pending().await };
         if let Some(upload) = self.upload
-            && !upload.again().await
+            && !upload.is_replayable().await
         {
             return false;
         }
@@ -237,40 +245,43 @@ impl Race<'_> {
         true
     }
 
-    fn leave_behind(&self, past: &Past<'_>, failed: bool) {
+    fn note_retry(&self, history: &History<'_>, failed: bool) {
         self.metrics.repeated.increment(1);
-        if !failed && let Some(silent) = past.asked.last() {
-            silent.doubt(self.upload.is_some());
+        if !failed && let Some(unanswered) = history.tried.last() {
+            unanswered.penalise(self.upload.is_some());
         }
     }
 
     /// Starts an attempt at the next gateway, in addition to `running` others.
-    fn attempt(&self, past: &mut Past<'_>, running: usize) -> Option<impl Future<Output = Attempt> + use<>> {
+    fn attempt(&self, history: &mut History<'_>, running: usize) -> Option<impl Future<Output = Attempt> + use<>> {
         let gateway = self
             .gateways
-            .choose(self.upload.is_some(), &past.asked, past.avoided.as_ref())?
+            .choose(self.upload.is_some(), &history.tried, history.avoided.as_ref())?
             .clone();
-        let condition = self.condition(past);
+        let condition = self.condition(history);
         let body = self.upload.map_or_else(empty, Upload::body);
-        let request = self.ask.request(body, |headers| self.further(headers, condition));
-        let nth = past.asked.len();
-        past.asked.push(gateway.clone());
-        past.open.add(nth, condition);
+        let request = self
+            .request_info
+            .request(body, |headers| self.extra_headers(headers, condition));
+        let nth = history.tried.len();
+        history.tried.push(gateway.clone());
+        history.open.add(nth, condition);
         let (writes, begun) = (self.upload.is_some(), Clock.now());
-        let (completion, filers) = (Completion::of(self.ask), self.gateways.filers.clone());
-        let is_sole = matches!(self.ask.kind, Kind::Copy | Kind::Change) || past.changed >= order::CHANGED_MAX;
-        let was_sent = past.unclear || past.last.is_some();
-        let reads = matches!(self.ask.kind, Kind::Read | Kind::HeadBucket);
-        let limit = backoff::read_limit(running, self.silence(READ_SILENCE), self.wait).filter(|_| reads);
+        let (completion, filers) = (Completion::of(self.request_info), self.gateways.filers.clone());
+        let cannot_hedge =
+            matches!(self.request_info.kind, Kind::Copy | Kind::Change) || history.changed >= order::CHANGED_MAX;
+        let was_sent = history.unclear || history.last.is_some();
+        let reads = matches!(self.request_info.kind, Kind::Read | Kind::HeadBucket);
+        let limit = backoff::read_limit(running, self.hedge_delay(READ_HEDGE_DELAY), self.wait).filter(|_| reads);
         tracing::debug!(
-            path = self.ask.head.uri.path(),
+            path = self.request_info.head.uri.path(),
             nth,
             condition = condition.map(Condition::second),
             gateway = gateway.address(),
             "S3 request"
         );
         let sending = async move {
-            if is_sole {
+            if cannot_hedge {
                 Box::pin(gateway.ensure_alive(&filers)).await?;
             }
             // Even the first attempt may be a client's retry. If no filer can confirm that it is safe, the first is
@@ -281,86 +292,87 @@ impl Race<'_> {
             {
                 return Err(Failure::not_sent("no filer confirms whether the upload is complete"));
             }
-            let answer = gateway.send(writes, request);
+            let response = gateway.send(writes, request);
             match limit {
-                Some(limit) => timeout(limit, answer).await.unwrap_or(Err(Failure::GivenUp)),
-                None => answer.await,
+                Some(limit) => timeout(limit, response).await.unwrap_or(Err(Failure::Abandoned)),
+                None => response.await,
             }
         };
         Some(sending.map(move |result| Attempt { nth, begun, result }))
     }
 
-    fn further(&self, headers: &mut HeaderMap, condition: Option<Condition>) {
+    fn extra_headers(&self, headers: &mut HeaderMap, condition: Option<Condition>) {
         if let Some(condition) = condition
             && let Ok(date) = HeaderValue::from_str(&http_date(condition.second()))
         {
             headers.insert(IF_UNMODIFIED_SINCE, date);
         }
-        headers.extend(self.further.iter().cloned());
+        headers.extend(self.extra_headers.iter().cloned());
     }
 
     /// Evaluates an attempt's result. Returns the outcome if it ends the request.
-    fn judge(&self, attempt: Attempt, past: &mut Past<'_>) -> Option<End> {
-        let mut answer = match attempt.result {
-            Ok(answer) => answer,
+    fn judge(&self, attempt: Attempt, history: &mut History<'_>) -> Option<Outcome> {
+        let mut response = match attempt.result {
+            Ok(response) => response,
             Err(failure) => {
                 match failure {
                     Failure::NotSent(_) => {
-                        past.open.end(attempt.nth);
+                        history.open.end(attempt.nth);
                     }
-                    Failure::NoAnswer(_) => past.unclear = true,
-                    Failure::GivenUp => return None,
+                    Failure::NoResponse(_) => history.unclear = true,
+                    Failure::Abandoned => return None,
                 }
-                past.failures += 1;
+                history.failures += 1;
                 return None;
             }
         };
-        let condition = past.open.end(attempt.nth);
-        let status = answer.status();
+        let condition = history.open.end(attempt.nth);
+        let status = response.status();
         if status == StatusCode::PRECONDITION_FAILED {
             if let Some(condition) = condition {
                 // Another write changed the object during the upload or just before it. Retry, which orders this upload
                 // after that write.
-                past.changed += u32::from(condition.backdated.is_none());
-                past.backdates = false;
+                history.changed += u32::from(condition.backdated.is_none());
+                history.backdates = false;
                 return None;
             }
             // The client's condition may have failed on our own earlier attempt: a gateway whose filer dies returns an
             // error even if it stored the object.
-            if (past.unclear || past.errors > 0) && self.ask.has_condition() && self.upload.is_some() {
-                return Some(End::Unknown);
+            if (history.unclear || history.errors > 0) && self.request_info.has_condition() && self.upload.is_some() {
+                return Some(Outcome::Unknown);
             }
         }
         // A gateway without a filer returns 404 for every bucket.
-        let missing = self.ask.kind == Kind::HeadBucket && status == StatusCode::NOT_FOUND;
-        let rejected = status == StatusCode::BAD_REQUEST && self.ask.stores_data() && past.rejected < REJECTED_MAX;
-        past.rejected += u32::from(rejected);
-        let doubtful = rejected || (missing && past.asked.len() < self.gateways.count());
+        let missing = self.request_info.kind == Kind::HeadBucket && status == StatusCode::NOT_FOUND;
+        let rejected =
+            status == StatusCode::BAD_REQUEST && self.request_info.stores_data() && history.rejected < REJECTED_MAX;
+        history.rejected += u32::from(rejected);
+        let doubtful = rejected || (missing && history.tried.len() < self.gateways.count());
         if !fails(status) && !doubtful {
             // A read records only its successful attempt. Otherwise a hung server would make the store look slow, and
             // later reads would get fewer attempts.
             let writes = self.upload.is_some();
             self.gateways
-                .succeeded(writes, if writes { past.begun } else { attempt.begun });
-            if (self.ask.is_absent(status) || self.ask.is_lossy_list())
-                && let Some(gateway) = past.asked.get(attempt.nth)
+                .succeeded(writes, if writes { history.begun } else { attempt.begun });
+            if (self.request_info.is_absent(status) || self.request_info.is_lossy_list())
+                && let Some(gateway) = history.tried.get(attempt.nth)
             {
-                answer.extensions_mut().insert(gateway.clone());
+                response.extensions_mut().insert(gateway.clone());
             }
-            return Some(End::Answer(answer));
+            return Some(Outcome::Response(response));
         }
-        past.failures += 1;
-        past.errors += 1;
-        past.last = Some(answer);
+        history.failures += 1;
+        history.errors += 1;
+        history.last = Some(response);
         // At the end of an outage, other reads succeed while earlier attempts still fail. Only attempts begun after
         // that count.
-        match past.others_since {
-            Some(since) if attempt.begun >= since => past.alone += 1,
-            None if self.others_succeed(past.begun) => past.others_since = Some(Clock.now()),
+        match history.others_since {
+            Some(since) if attempt.begun >= since => history.isolated_failures += 1,
+            None if self.others_succeed(history.begun) => history.others_since = Some(Clock.now()),
             Some(_) | None => {}
         }
-        if past.alone >= ALONE_MAX {
-            return Some(End::Nobody(past.last.take()));
+        if history.isolated_failures >= ISOLATED_FAILURES_MAX {
+            return Some(Outcome::Unavailable(history.last.take()));
         }
         None
     }

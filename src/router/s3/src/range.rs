@@ -5,7 +5,7 @@ use http::response::Parts;
 use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
-use super::request::Ask;
+use super::request::RequestInfo;
 
 /// The bytes `start..end` of an object of `size` bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +25,9 @@ impl Extent {
     }
 
     /// The extent in a `GetObject` response. Returns `None` for other responses and for empty objects.
-    pub(super) fn of(ask: &Ask, head: &Parts) -> Option<Self> {
-        if ask.head.method != Method::GET || !ask.is_for_content() || !head.headers.contains_key(ETAG) {
+    pub(super) fn of(request_info: &RequestInfo, head: &Parts) -> Option<Self> {
+        if request_info.head.method != Method::GET || !request_info.is_for_content() || !head.headers.contains_key(ETAG)
+        {
             return None;
         }
         let header = |name| head.headers.get(name)?.to_str().ok();

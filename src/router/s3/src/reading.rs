@@ -17,23 +17,23 @@ use tokio::time::{sleep, timeout};
 
 use super::S3;
 use super::backoff::after_failures;
-use super::connections::Answered;
+use super::connections::PooledBody;
 use super::payload::Payload;
-use super::race::{End, Race};
-use super::request::Ask;
+use super::race::{Outcome, Race};
+use super::request::RequestInfo;
 use super::sink::Sink;
 
 /// The stall timeout. It grows with each further break, because the store may only be slow. A frozen volume server
 /// blocks its readers for half a minute.
-const SILENCE: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of consecutive breaks. Progress resets the count, because each chunk of a large object can hit the
 /// hung server.
 const BREAKS_MAX: u32 = 24;
 
 /// An object that is being read.
-pub(super) struct Reading {
+pub(super) struct ResumableDownload {
     s3: Arc<S3>,
-    ask: Arc<Ask>,
+    request_info: Arc<RequestInfo>,
     body: Payload,
     etag: HeaderValue,
     /// First and last byte within the object.
@@ -42,7 +42,7 @@ pub(super) struct Reading {
     /// The number of bytes sent to the client.
     sent: u64,
     /// The number of bytes to skip, because the client already has them.
-    surplus: u64,
+    skip: u64,
     breaks: u32,
     /// Receives every piece, for verification and caching.
     sink: Option<Sink>,
@@ -50,29 +50,30 @@ pub(super) struct Reading {
     fallback: Option<Payload>,
 }
 
-impl Reading {
+impl ResumableDownload {
     /// Wraps a response body so that it can be resumed, if it is an object's content.
     pub(super) fn of(
         s3: &Arc<S3>,
-        ask: &Arc<Ask>,
+        request_info: &Arc<RequestInfo>,
         head: &http::response::Parts,
         body: Payload,
         sink: Option<Sink>,
         fallback: Option<Payload>,
     ) -> Payload {
-        let Some((first, last, etag)) = extent(&head.headers, head.status).filter(|_| ask.head.method == Method::GET)
+        let Some((first, last, etag)) =
+            extent(&head.headers, head.status).filter(|_| request_info.head.method == Method::GET)
         else {
             return once(body, sink, s3.wait);
         };
         let reading = Self {
             s3: s3.clone(),
-            ask: ask.clone(),
+            request_info: request_info.clone(),
             body,
             etag,
             first,
             last,
             sent: 0,
-            surplus: 0,
+            skip: 0,
             breaks: 0,
             sink,
             fallback,
@@ -93,24 +94,24 @@ impl Reading {
             if self.first + self.sent > self.last {
                 return None;
             }
-            let silence = self
+            let stall_timeout = self
                 .s3
                 .gateways
-                .silence(false, SILENCE)
-                .max(SILENCE * (self.breaks + 1));
-            let broken = match timeout(silence, self.body.frame()).await {
+                .hedge_delay(false, STALL_TIMEOUT)
+                .max(STALL_TIMEOUT * (self.breaks + 1));
+            let broken = match timeout(stall_timeout, self.body.frame()).await {
                 Ok(Some(Ok(frame))) => {
                     let Ok(mut piece) = frame.into_data() else { continue };
-                    let known = usize::try_from(self.surplus).unwrap_or(usize::MAX).min(piece.len());
+                    let known = usize::try_from(self.skip).unwrap_or(usize::MAX).min(piece.len());
                     drop(piece.split_to(known));
-                    self.surplus -= known as u64;
+                    self.skip -= known as u64;
                     if piece.is_empty() {
                         continue;
                     }
                     self.sent += piece.len() as u64;
                     // A client's range is requested from its start each time, so resetting the count could loop
                     // forever.
-                    if self.breaks > 0 && !self.ask.head.headers.contains_key(RANGE) {
+                    if self.breaks > 0 && !self.request_info.head.headers.contains_key(RANGE) {
                         self.breaks = 0;
                     }
                     let is_last = self.first + self.sent > self.last;
@@ -122,14 +123,14 @@ impl Reading {
             };
             if let Some(cached) = self.fallback.take() {
                 self.s3.metrics.cached.increment(1);
-                (self.body, self.surplus) = (cached, self.sent);
+                (self.body, self.skip) = (cached, self.sent);
                 continue;
             }
             // A gateway returns 200 before it has reached a volume server. Without a pause, a restart of those would
             // use up all attempts at once.
             sleep(after_failures(self.breaks)).await;
             self.breaks += 1;
-            if self.breaks > BREAKS_MAX || !self.read_on().await {
+            if self.breaks > BREAKS_MAX || !self.resume().await {
                 return Some(Err(broken));
             }
         }
@@ -137,26 +138,26 @@ impl Reading {
 
     /// Requests the rest of the object. A client's own range may be signed, so it is repeated unchanged and the bytes
     /// already sent are skipped.
-    async fn read_on(&mut self) -> bool {
-        let whole = self.ask.head.headers.contains_key(RANGE);
-        let mut further = vec![(IF_MATCH, self.etag.clone())];
+    async fn resume(&mut self) -> bool {
+        let whole = self.request_info.head.headers.contains_key(RANGE);
+        let mut extra_headers = vec![(IF_MATCH, self.etag.clone())];
         if !whole {
             let range = format!("bytes={}-{}", self.first + self.sent, self.last);
-            further.extend(HeaderValue::from_str(&range).ok().map(|range| (RANGE, range)));
+            extra_headers.extend(HeaderValue::from_str(&range).ok().map(|range| (RANGE, range)));
         }
         let race = Race {
             gateways: &self.s3.gateways,
             metrics: &self.s3.metrics,
-            ask: &self.ask,
+            request_info: &self.request_info,
             upload: None,
-            further: &further,
+            extra_headers: &extra_headers,
             wait: self.s3.wait,
         };
-        let End::Answer(answer) = race.run_confirming().await else {
+        let Outcome::Response(response) = race.run_confirming().await else {
             return false;
         };
-        let found = extent(answer.headers(), answer.status());
-        let (wanted, surplus) = if whole {
+        let found = extent(response.headers(), response.status());
+        let (wanted, skip) = if whole {
             (self.first, self.sent)
         } else {
             (self.first + self.sent, 0)
@@ -165,8 +166,8 @@ impl Reading {
             return false;
         }
         self.s3.metrics.resumed.increment(1);
-        self.body = answer.into_body().boxed_unsync();
-        self.surplus = surplus;
+        self.body = response.into_body().boxed_unsync();
+        self.skip = skip;
         true
     }
 }
@@ -213,9 +214,9 @@ fn extent(headers: &HeaderMap, status: StatusCode) -> Option<(u64, u64, HeaderVa
 }
 
 /// Splits a response, and removes its hop-by-hop headers.
-pub(super) fn passed_on(answer: Response<Answered>) -> (http::response::Parts, Answered) {
-    let (mut head, body) = answer.into_parts();
-    super::request::without_connection(&mut head.headers, |_| false);
+pub(super) fn into_client_parts(response: Response<PooledBody>) -> (http::response::Parts, PooledBody) {
+    let (mut head, body) = response.into_parts();
+    super::request::remove_hop_by_hop(&mut head.headers, |_| false);
     (head, body)
 }
 

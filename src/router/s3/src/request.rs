@@ -17,7 +17,7 @@ const RENAME: &str = "renameObject";
 /// A condition that always holds.
 const FAR_FUTURE: HeaderValue = HeaderValue::from_static("Fri, 01 Jan 2100 00:00:00 GMT");
 /// Hop-by-hop headers.
-static OF_CONNECTION: [HeaderName; 7] = [
+static HOP_BY_HOP: [HeaderName; 7] = [
     CONNECTION,
     TE,
     TRANSFER_ENCODING,
@@ -49,12 +49,12 @@ pub(super) enum Kind {
 
 /// A request that may be sent several times.
 #[derive(Debug)]
-pub(super) struct Ask {
+pub(super) struct RequestInfo {
     pub(super) head: Parts,
     pub(super) kind: Kind,
 }
 
-impl Ask {
+impl RequestInfo {
     pub(super) fn new(head: Parts) -> Self {
         let kind = kind(&head);
         Self { head, kind }
@@ -166,7 +166,7 @@ impl Ask {
     }
 
     /// Whether the client expects `100 Continue` but gets none, because the request has no body.
-    pub(super) fn expects_in_vain(&self) -> bool {
+    pub(super) fn expects_continue_without_body(&self) -> bool {
         self.head.headers.contains_key(EXPECT) && self.length() == Some(0)
     }
 
@@ -186,25 +186,25 @@ impl Ask {
     }
 
     /// Builds the request for a gateway. Nothing that a signature covers is changed.
-    pub(super) fn request(&self, body: Payload, further: impl FnOnce(&mut HeaderMap)) -> Request<Payload> {
+    pub(super) fn request(&self, body: Payload, extra_headers: impl FnOnce(&mut HeaderMap)) -> Request<Payload> {
         let mut request = Request::new(body);
         *request.method_mut() = self.head.method.clone();
         *request.uri_mut() = self.head.uri.clone();
         *request.version_mut() = Version::HTTP_11;
         *request.headers_mut() = self.head.headers.clone();
-        without_connection(request.headers_mut(), |name| self.is_signed(name));
+        remove_hop_by_hop(request.headers_mut(), |name| self.is_signed(name));
         // Without a date newer gateways skip the object's lock, and a compare-and-swap would not exclude other uploads.
         if self.overwrites() && self.has_condition() {
             request.headers_mut().entry(IF_UNMODIFIED_SINCE).or_insert(FAR_FUTURE);
         }
-        further(request.headers_mut());
+        extra_headers(request.headers_mut());
         request
     }
 }
 
 /// Removes the hop-by-hop headers, except those for which `stays` is true.
-pub(super) fn without_connection(headers: &mut HeaderMap, stays: impl Fn(&str) -> bool) {
-    for name in &OF_CONNECTION {
+pub(super) fn remove_hop_by_hop(headers: &mut HeaderMap, stays: impl Fn(&str) -> bool) {
+    for name in &HOP_BY_HOP {
         if headers.contains_key(name) && !stays(name.as_str()) {
             headers.remove(name);
         }
@@ -273,25 +273,25 @@ fn put(query: Option<&str>) -> Kind {
 mod tests {
     use super::*;
 
-    fn ask(method: &str, path: &str) -> Ask {
+    fn request_info(method: &str, path: &str) -> RequestInfo {
         let request = Request::builder().method(method).uri(path).body(()).unwrap();
-        Ask::new(request.into_parts().0)
+        RequestInfo::new(request.into_parts().0)
     }
 
     #[test]
     fn a_rename_is_never_sent_twice_at_a_time() {
-        assert_eq!(ask("PUT", "/b/new?renameObject").kind, Kind::Change);
+        assert_eq!(request_info("PUT", "/b/new?renameObject").kind, Kind::Change);
     }
 
     #[test]
     fn a_conditional_upload_gets_a_date_unless_it_has_one() {
-        let date = |ask: &Ask| {
+        let date = |ask: &RequestInfo| {
             ask.request(crate::payload::empty(), |_| {})
                 .headers()
                 .get(IF_UNMODIFIED_SINCE)
                 .cloned()
         };
-        let (mut put, own) = (ask("PUT", "/b/k"), HeaderValue::from_static("own"));
+        let (mut put, own) = (request_info("PUT", "/b/k"), HeaderValue::from_static("own"));
         assert_eq!(date(&put), None);
         put.head.headers.insert(IF_MATCH, own.clone());
         assert_eq!(date(&put), Some(FAR_FUTURE));
@@ -313,7 +313,7 @@ mod tests {
             ("HEAD", "/b", Kind::HeadBucket),
             ("HEAD", "/b/", Kind::HeadBucket),
         ] {
-            assert_eq!(ask(method, path).kind, kind, "{method} {path}");
+            assert_eq!(request_info(method, path).kind, kind, "{method} {path}");
         }
     }
 
@@ -326,7 +326,11 @@ mod tests {
             ("GET", "/b/k", false),
             ("PUT", "/b/k?acl", false),
         ] {
-            assert_eq!(ask(method, path).needs_no_volume(), expected, "{method} {path}");
+            assert_eq!(
+                request_info(method, path).needs_no_volume(),
+                expected,
+                "{method} {path}"
+            );
         }
     }
 
@@ -340,7 +344,7 @@ mod tests {
             ("GET", "/b?list-type=2&prefix=versions", false),
             ("GET", "/b/k?versionId=1", false),
         ] {
-            assert_eq!(ask(method, path).is_lossy_list(), expected, "{path}");
+            assert_eq!(request_info(method, path).is_lossy_list(), expected, "{path}");
         }
     }
 
@@ -361,7 +365,7 @@ mod tests {
             .header("x-amz-date", "20261222T000000Z")
             .body(())
             .unwrap();
-        let sent = Ask::new(request.into_parts().0).request(super::super::payload::empty(), |_| {});
+        let sent = RequestInfo::new(request.into_parts().0).request(super::super::payload::empty(), |_| {});
         assert_eq!(sent.uri().path_and_query().unwrap().as_str(), "/b/a%2Fb%20c?x=%7e");
         let names: Vec<&str> = sent.headers().keys().map(HeaderName::as_str).collect();
         assert_eq!(names, ["host", "x-amz-date"]);

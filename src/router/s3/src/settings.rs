@@ -18,33 +18,33 @@ use tokio::time::timeout;
 use super::connections::Connections;
 use super::gateways::Gateways;
 use super::payload::empty;
-use super::request::Ask;
+use super::request::RequestInfo;
 use super::upload::Upload;
 
 /// Timeout for a gateway's or filer's response. A gateway that is down loads all settings when it restarts.
-const TELL_MAX: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether a request changes a setting of a bucket, such as `PUT /bucket?versioning`.
-fn is_one(ask: &Ask) -> bool {
-    let (bucket, key) = ask.names();
-    let query = ask.head.uri.query().unwrap_or_default();
+fn is_bucket_setting(request_info: &RequestInfo) -> bool {
+    let (bucket, key) = request_info.names();
+    let query = request_info.head.uri.query().unwrap_or_default();
     let named = query
         .split('&')
         .any(|pair| !pair.is_empty() && !pair.starts_with("x-id="));
-    let changes = matches!(ask.head.method, Method::PUT | Method::DELETE);
+    let changes = matches!(request_info.head.method, Method::PUT | Method::DELETE);
     changes && !bucket.is_empty() && key.is_empty() && named
 }
 
 /// Propagates a request that a gateway has accepted, if it created a bucket or changed its settings.
-pub(super) async fn spread(gateways: &Gateways, ask: &Ask, upload: Option<&Upload>) {
-    let (bucket, key) = ask.names();
-    if is_one(ask) {
-        tell_gateways(gateways, ask, upload).await;
-    } else if ask.head.method != Method::PUT || bucket.is_empty() || !key.is_empty() {
+pub(super) async fn propagate(gateways: &Gateways, request_info: &RequestInfo, upload: Option<&Upload>) {
+    let (bucket, key) = request_info.names();
+    if is_bucket_setting(request_info) {
+        send_to_all_gateways(gateways, request_info, upload).await;
+    } else if request_info.head.method != Method::PUT || bucket.is_empty() || !key.is_empty() {
         return;
     }
     let announced = gateways.filers.all.iter().map(|filer| async move {
-        if timeout(TELL_MAX, announce(filer, bucket)).await != Ok(Some(())) {
+        if timeout(PROPAGATION_TIMEOUT, announce(filer, bucket)).await != Ok(Some(())) {
             tracing::warn!(
                 filer = filer.address(),
                 bucket,
@@ -59,28 +59,28 @@ pub(super) async fn spread(gateways: &Gateways, ask: &Ask, upload: Option<&Uploa
 /// a gateway is not enough, because filers do not announce an update that changes nothing.
 async fn announce(filer: &Arc<Connections>, bucket: &str) -> Option<()> {
     let path = format!("/buckets/{bucket}?tagging").parse().ok()?;
-    let answer = filer.ask(Method::PUT, path).await.ok()?;
-    answer.status().is_success().then_some(())
+    let response = filer.send_empty(Method::PUT, path).await.ok()?;
+    response.status().is_success().then_some(())
 }
 
-async fn tell_gateways(gateways: &Gateways, ask: &Ask, upload: Option<&Upload>) {
+async fn send_to_all_gateways(gateways: &Gateways, request_info: &RequestInfo, upload: Option<&Upload>) {
     if let Some(upload) = upload
-        && !upload.again().await
+        && !upload.is_replayable().await
     {
         return;
     }
-    let told = gateways.all().iter().map(|gateway| async move {
-        let request = ask.request(upload.map_or_else(empty, Upload::body), |_| {});
-        let answer = timeout(TELL_MAX, gateway.send(true, request)).await;
-        if !matches!(&answer, Ok(Ok(answer)) if answer.status().is_success()) {
+    let sent = gateways.all().iter().map(|gateway| async move {
+        let request = request_info.request(upload.map_or_else(empty, Upload::body), |_| {});
+        let response = timeout(PROPAGATION_TIMEOUT, gateway.send(true, request)).await;
+        if !matches!(&response, Ok(Ok(response)) if response.status().is_success()) {
             tracing::warn!(
                 gateway = gateway.address(),
-                path = ask.head.uri.path(),
+                path = request_info.head.uri.path(),
                 "a gateway did not accept a bucket setting; it loads it at its next start"
             );
         }
     });
-    join_all(told).await;
+    join_all(sent).await;
 }
 
 #[cfg(test)]
@@ -102,7 +102,11 @@ mod tests {
             ("PUT", "/b/k?tagging", false),
         ] {
             let request = Request::builder().method(method).uri(path).body(()).unwrap();
-            assert_eq!(is_one(&Ask::new(request.into_parts().0)), expected, "{method} {path}");
+            assert_eq!(
+                is_bucket_setting(&RequestInfo::new(request.into_parts().0)),
+                expected,
+                "{method} {path}"
+            );
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::S3;
 use super::cache::{Fill, Ticket};
 use super::range::Extent;
-use super::request::Ask;
+use super::request::RequestInfo;
 
 /// The MD5 that an object should have, and that of the bytes so far.
 #[derive(Debug)]
@@ -67,21 +67,21 @@ impl Checksum {
 
 impl Sink {
     /// Returns `None` if the response is neither verified nor cached. Reads of cached buckets have a `ticket`.
-    pub(super) fn new(s3: &S3, ask: &Ask, head: &Parts, ticket: Option<Ticket>) -> Option<Self> {
+    pub(super) fn new(s3: &S3, request_info: &RequestInfo, head: &Parts, ticket: Option<Ticket>) -> Option<Self> {
         let verifies = s3.verify.covers(ticket.is_some());
         if !verifies && ticket.is_none() {
             return None;
         }
-        let extent = Extent::of(ask, head);
+        let extent = Extent::of(request_info, head);
         let checksum = || extent.filter(|_| verifies).and_then(|_| Checksum::of(head));
         let work = Work {
             checksum: checksum().filter(|_| extent.is_some_and(Extent::is_whole)),
-            fill: ticket.and_then(|ticket| Fill::new(ticket, ask, head, checksum())),
+            fill: ticket.and_then(|ticket| Fill::new(ticket, request_info, head, checksum())),
         };
         (work.checksum.is_some() || work.fill.is_some()).then(|| Self {
             work: s3.tasks.spawn(async { work }),
             tasks: s3.tasks.clone(),
-            path: ask.head.uri.path().to_owned(),
+            path: request_info.head.uri.path().to_owned(),
             mismatches: s3.metrics.mismatches.clone(),
         })
     }

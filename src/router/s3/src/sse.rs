@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use crate::request::Ask;
+use crate::request::RequestInfo;
 
 pub(super) const REFUSAL: &str = "request refused: SeaweedFS cannot read ranges of an object with server-side encryption while its \
     volume servers use TLS (encrypt_content). Upload without it, or encrypt in the client (see s3.refuse_sse)";
@@ -12,19 +12,19 @@ const PREFIX: &str = "x-amz-server-side-encryption";
 pub(super) const FORM_FIELDS_BYTES: usize = 20 << 10;
 
 /// Whether the request stores encrypted content, or makes that a bucket's default.
-pub(super) fn is_requested(ask: &Ask) -> bool {
-    let headers = ask.head.headers.keys().map(http::HeaderName::as_str);
-    let mut names = headers.chain(ask.head.uri.query().unwrap_or_default().split('&'));
+pub(super) fn is_requested(request_info: &RequestInfo) -> bool {
+    let headers = request_info.head.headers.keys().map(http::HeaderName::as_str);
+    let mut names = headers.chain(request_info.head.uri.query().unwrap_or_default().split('&'));
     let is_sse = |name: &str| {
         name.get(..PREFIX.len())
             .is_some_and(|it| it.eq_ignore_ascii_case(PREFIX))
     };
-    matches!(ask.head.method, Method::PUT | Method::POST)
-        && (ask.parameter("encryption").is_some() || names.any(is_sse))
+    matches!(request_info.head.method, Method::PUT | Method::POST)
+        && (request_info.parameter("encryption").is_some() || names.any(is_sse))
 }
 
-pub(super) fn is_form(ask: &Ask) -> bool {
-    ask.head.method == Method::POST && ask.names().1.is_empty() && !ask.deletes()
+pub(super) fn is_form(request_info: &RequestInfo) -> bool {
+    request_info.head.method == Method::POST && request_info.names().1.is_empty() && !request_info.deletes()
 }
 
 /// Whether a form with this beginning requests encryption. SeaweedFS would ignore that and store the object
@@ -82,7 +82,7 @@ mod tests {
                 .body(())
                 .unwrap();
             assert_eq!(
-                is_requested(&Ask::new(request.into_parts().0)),
+                is_requested(&RequestInfo::new(request.into_parts().0)),
                 expected,
                 "{method} {path} {header}"
             );

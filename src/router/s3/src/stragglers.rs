@@ -2,7 +2,7 @@
 //!
 //! An attempt's `If-Unmodified-Since` holds for an object that does not exist, so it would recreate an object that was
 //! deleted meanwhile. Rule: a delete or rename through this router waits until such attempts have ended. If an attempt
-//! has no condition, every write of its object waits. The wait is bounded by `FOLLOWED_MAX` and `UPLOADS_MAX`.
+//! has no condition, every write of its object waits. The wait is bounded by `TRACKING_TIMEOUT` and `UPLOADS_MAX`.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,11 +13,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::request::{Ask, Kind, stored_name};
+use super::request::{Kind, RequestInfo, stored_name};
 
 /// How long attempts are tracked. A hung server is disconnected after ten seconds, and a dead server's lock expires
 /// after twenty.
-const FOLLOWED_MAX: Duration = Duration::from_secs(30);
+const TRACKING_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of tracked uploads, each of which holds a few connections. The oldest is dropped first.
 const UPLOADS_MAX: usize = 512;
 
@@ -38,9 +38,9 @@ struct Straggler {
 
 impl Stragglers {
     /// Tracks an upload until `attempts` resolves, which it must when all of its remaining attempts have ended.
-    pub(super) fn follow(
+    pub(super) fn track(
         &self,
-        upload: &Ask,
+        upload: &RequestInfo,
         attempts: impl Future<Output = ()> + Send + 'static,
         has_condition: bool,
     ) {
@@ -57,23 +57,23 @@ impl Stragglers {
             ended: ended.clone(),
         });
         self.tasks.spawn(async move {
-            ended.run_until_cancelled(timeout(FOLLOWED_MAX, attempts)).await;
+            ended.run_until_cancelled(timeout(TRACKING_TIMEOUT, attempts)).await;
             ended.cancel();
         });
     }
 
     /// Waits for the attempts that could undo this request. `DeleteObjects` names its keys in the body and a rename
     /// names one in a header, so these wait for all attempts in the bucket.
-    pub(super) async fn outlast(&self, ask: &Ask) {
-        if !matches!(ask.kind, Kind::Put | Kind::Copy | Kind::Change) {
+    pub(super) async fn wait_for_conflicting(&self, request_info: &RequestInfo) {
+        if !matches!(request_info.kind, Kind::Put | Kind::Copy | Kind::Change) {
             return;
         }
-        let (bucket, key) = ask.names();
+        let (bucket, key) = request_info.names();
         let key = stored_name(key);
         let undoes = |it: &&Straggler| {
             it.bucket == bucket
-                && (key.is_empty() || ask.renames() || it.key == key)
-                && (!it.has_condition || ask.deletes() || ask.renames())
+                && (key.is_empty() || request_info.renames() || it.key == key)
+                && (!it.has_condition || request_info.deletes() || request_info.renames())
         };
         let ends: Vec<_> = self
             .all()

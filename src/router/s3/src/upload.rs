@@ -53,10 +53,10 @@ type Pieces = mpsc::Receiver<Option<Bytes>>;
 /// The progress of receiving the body from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Receiving {
-    UnderWay,
-    /// Receiving has ended. `again` is set if the whole body is spooled and can be sent again.
+    InProgress,
+    /// Receiving has ended. `is_replayable` is set if the whole body is spooled and can be sent again.
     Whole {
-        again: bool,
+        is_replayable: bool,
     },
     /// The client is gone.
     Broken,
@@ -126,14 +126,14 @@ impl Upload {
             _ => Spooled::new(spool),
         };
         let (to_gateway, live) = mpsc::channel(PIECES_MAX);
-        let (tell, receiving) = watch::channel(Receiving::UnderWay);
+        let (progress, receiving) = watch::channel(Receiving::InProgress);
         let wanted = CancellationToken::new();
         let pump = Pump {
             body,
             checksum,
             live: Some(to_gateway),
             file: file.clone(),
-            tell,
+            progress,
             spool: spool.clone(),
         };
         spool
@@ -162,7 +162,7 @@ impl Upload {
     }
 
     /// The body from its beginning. The first call may stream it from the client; later calls require that
-    /// [`Upload::again`] returned true.
+    /// [`Upload::is_replayable`] returned true.
     pub(super) fn body(&self) -> Payload {
         match self {
             Self::Small(bytes) if bytes.is_empty() => empty(),
@@ -180,11 +180,11 @@ impl Upload {
     }
 
     /// Waits until receiving has ended, and returns whether the body can be sent again.
-    pub(super) async fn again(&self) -> bool {
+    pub(super) async fn is_replayable(&self) -> bool {
         let Self::Large(large) = self else { return true };
         let mut receiving = large.receiving.clone();
-        let end = receiving.wait_for(|state| *state != Receiving::UnderWay).await;
-        end.is_ok_and(|state| *state == Receiving::Whole { again: true })
+        let end = receiving.wait_for(|state| *state != Receiving::InProgress).await;
+        end.is_ok_and(|state| *state == Receiving::Whole { is_replayable: true })
     }
 }
 
@@ -254,7 +254,7 @@ struct Pump {
     body: Peeked,
     live: Option<mpsc::Sender<Option<Bytes>>>,
     file: Option<Arc<Spooled>>,
-    tell: watch::Sender<Receiving>,
+    progress: watch::Sender<Receiving>,
     spool: Arc<Spool>,
 }
 
@@ -271,7 +271,7 @@ impl Pump {
         let mut withheld = None;
         while let Some(frame) = self.body.frame().await {
             let Ok(frame) = frame else {
-                self.tell.send_replace(Receiving::Broken);
+                self.progress.send_replace(Receiving::Broken);
                 return;
             };
             let Ok(piece) = frame.into_data() else { continue };
@@ -296,7 +296,7 @@ impl Pump {
             }
         }
         if self.checksum.take().is_some_and(|checksum| !checksum.matches()) {
-            self.tell.send_replace(Receiving::Corrupt);
+            self.progress.send_replace(Receiving::Corrupt);
             return;
         }
         if withheld.is_some() {
@@ -308,16 +308,16 @@ impl Pump {
             Some(written) => written.await.unwrap_or(false),
             None => false,
         };
-        let again = kept && written;
-        self.spool.missed.increment(u64::from(!again));
-        self.tell.send_replace(Receiving::Whole { again });
+        let is_replayable = kept && written;
+        self.spool.missed.increment(u64::from(!is_replayable));
+        self.progress.send_replace(Receiving::Whole { is_replayable });
     }
 
     /// Passes a piece to the gateway. A stalled gateway is abandoned, and sooner if the body can be sent to another.
-    async fn pass(&mut self, piece: Option<Bytes>, again: bool) {
+    async fn pass(&mut self, piece: Option<Bytes>, is_replayable: bool) {
         let Some(live) = &self.live else { return };
-        let patience = if again { STALL_MAX } else { self.spool.wait };
-        if !matches!(timeout(patience, live.send(piece)).await, Ok(Ok(()))) {
+        let stall_timeout = if is_replayable { STALL_MAX } else { self.spool.wait };
+        if !matches!(timeout(stall_timeout, live.send(piece)).await, Ok(Ok(()))) {
             self.live = None;
         }
     }

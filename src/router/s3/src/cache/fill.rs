@@ -12,7 +12,7 @@ use http::{Method, StatusCode};
 use super::record::{Integrity, Record};
 use super::{Cache, Draft, Ticket};
 use crate::range::Extent;
-use crate::request::Ask;
+use crate::request::RequestInfo;
 use crate::sink::{Checksum, Mismatch};
 
 /// An entry whose body is being received. Its methods block.
@@ -27,16 +27,21 @@ pub(crate) struct Fill {
 
 impl Fill {
     /// Returns `None` if the response is not cached. If it is a whole object with a `checksum`, verify it before [`Self::commit`].
-    pub(crate) fn new(ticket: Ticket, ask: &Ask, head: &Parts, checksum: Option<Checksum>) -> Option<Self> {
-        let (cache, extent) = (&ticket.cache, Extent::of(ask, head));
+    pub(crate) fn new(
+        ticket: Ticket,
+        request_info: &RequestInfo,
+        head: &Parts,
+        checksum: Option<Checksum>,
+    ) -> Option<Self> {
+        let (cache, extent) = (&ticket.cache, Extent::of(request_info, head));
         let mut record = Record::of(ticket.key.clone(), head, 0)?;
-        match (extent, head.status, ask.head.headers.get(RANGE)) {
+        match (extent, head.status, request_info.head.headers.get(RANGE)) {
             (Some(extent), ..) if extent.len() > cache.max => return None,
             (Some(extent), ..) => record.hold(extent),
             // A 206 without a range answers `partNumber`, which is in the key.
             (None, StatusCode::OK | StatusCode::NOT_FOUND, _) | (None, StatusCode::PARTIAL_CONTENT, None) => {}
             // An SDK that starts with a range learns from this that the object is empty.
-            (None, StatusCode::RANGE_NOT_SATISFIABLE, Some(range)) if ask.head.method == Method::GET => {
+            (None, StatusCode::RANGE_NOT_SATISFIABLE, Some(range)) if request_info.head.method == Method::GET => {
                 record.key = format!("{} {}", record.key, range.to_str().ok()?);
             }
             _ => return None,
@@ -48,7 +53,7 @@ impl Fill {
             (Some(_), Some(_)) => Integrity::Pending,
         };
         Some(Self {
-            draft: cache.draft().inspect_err(|error| cache.complain(error)).ok()?,
+            draft: cache.draft().inspect_err(|error| cache.log_failure(error)).ok()?,
             ticket,
             record,
             checksum,
@@ -61,7 +66,7 @@ impl Fill {
         self.draft
             .file
             .write_all(piece)
-            .inspect_err(|error| cache.complain(error))
+            .inspect_err(|error| cache.log_failure(error))
             .ok()?;
         self.record.length += piece.len() as u64;
         (self.record.length <= cache.max).then_some(self)
@@ -74,7 +79,7 @@ impl Fill {
     pub(crate) fn commit(self) -> Result<(), Mismatch> {
         let cache = &self.ticket.cache;
         if let Err(error) = self.publish() {
-            cache.complain(&error);
+            cache.log_failure(&error);
         }
         let (Some(range), Some(mut checksum)) = (self.record.range, self.checksum) else {
             return Ok(());

@@ -18,7 +18,7 @@ use super::{Cache, Ticket, key};
 use crate::error;
 use crate::payload::{Payload, empty, of_file};
 use crate::range::Extent;
-use crate::request::Ask;
+use crate::request::RequestInfo;
 
 /// The entries that together answer a request.
 #[derive(Debug)]
@@ -35,10 +35,10 @@ pub(crate) struct Hit {
 }
 
 impl Hit {
-    pub(crate) fn find(ticket: &Ticket, ask: &Ask) -> Option<Self> {
-        let (cache, get) = (&ticket.cache, key::of(&Method::GET, ask));
-        let is_get = ask.head.method == Method::GET;
-        let header = ask
+    pub(crate) fn find(ticket: &Ticket, request_info: &RequestInfo) -> Option<Self> {
+        let (cache, get) = (&ticket.cache, key::of(&Method::GET, request_info));
+        let is_get = request_info.head.method == Method::GET;
+        let header = request_info
             .head
             .headers
             .get(RANGE)
@@ -50,7 +50,7 @@ impl Hit {
         let known = known.or_else(|| index.ranges(&get).next());
         let known = known.or_else(|| index.get(&format!("{get} {}", header?)))?.clone();
         let size = known.extent().size;
-        let range = header.filter(|_| known.status() == StatusCode::OK && ask.is_for_content());
+        let range = header.filter(|_| known.status() == StatusCode::OK && request_info.is_for_content());
         let range = range.and_then(|range| Extent::parse(range.strip_prefix("bytes=")?, size));
         let wanted = range.unwrap_or_else(|| Extent::whole(size));
         let records = match known.range {
@@ -89,21 +89,21 @@ impl Hit {
         head.headers.get(ETAG).map(HeaderValue::as_bytes) == self.first.etag().map(str::as_bytes)
     }
 
-    pub(crate) fn has_body_of(&self, ask: &Ask, head: &Parts) -> bool {
+    pub(crate) fn has_body_of(&self, request_info: &RequestInfo, head: &Parts) -> bool {
         let is_same_part = || {
-            ask.head.method == Method::GET
+            request_info.head.method == Method::GET
                 && head.status == StatusCode::PARTIAL_CONTENT
                 && self.first.status() == head.status
                 && self.first.headers().get(CONTENT_RANGE) == head.headers.get(CONTENT_RANGE)
         };
-        self.has_etag_of(head) && Extent::of(ask, head).map_or_else(is_same_part, |it| it == self.extent())
+        self.has_etag_of(head) && Extent::of(request_info, head).map_or_else(is_same_part, |it| it == self.extent())
     }
 
     /// A header with which the store sends the object only if it or its metadata has changed.
-    pub(crate) fn revalidation(&self, ask: &Ask) -> Option<(HeaderName, HeaderValue)> {
-        let is_plain = ask.head.method == Method::GET
-            && !ask.has_condition()
-            && ask.head.headers.contains_key(RANGE) == self.range.is_some()
+    pub(crate) fn revalidation(&self, request_info: &RequestInfo) -> Option<(HeaderName, HeaderValue)> {
+        let is_plain = request_info.head.method == Method::GET
+            && !request_info.has_condition()
+            && request_info.head.headers.contains_key(RANGE) == self.range.is_some()
             && !self.extent().is_empty();
         let since = self.first.unchanged_since().filter(|_| is_plain && self.is_trusted())?;
         Some((IF_MODIFIED_SINCE, since))
@@ -129,10 +129,10 @@ impl Hit {
         StreamBody::new(stream::iter(bodies).try_flatten()).boxed_unsync()
     }
 
-    pub(crate) fn into_response(self, ask: &Ask) -> Response<Payload> {
+    pub(crate) fn into_response(self, request_info: &RequestInfo) -> Response<Payload> {
         let (mut status, mut headers) = (self.first.status(), self.first.headers());
         if status.is_success() && self.first.etag().is_some() {
-            status = failed_condition(&ask.head.headers, &headers).unwrap_or(status);
+            status = failed_condition(&request_info.head.headers, &headers).unwrap_or(status);
         }
         match (status, self.range) {
             (StatusCode::PRECONDITION_FAILED, _) => {
@@ -162,7 +162,7 @@ impl Hit {
             }
             _ => {}
         }
-        let has_body = ask.head.method == Method::GET && status != StatusCode::NOT_MODIFIED;
+        let has_body = request_info.head.method == Method::GET && status != StatusCode::NOT_MODIFIED;
         let mut response = Response::new(if has_body { self.into_body() } else { empty() });
         (*response.status_mut(), *response.headers_mut()) = (status, headers);
         response

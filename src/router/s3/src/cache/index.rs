@@ -10,7 +10,7 @@ use super::record::Record;
 use crate::range::Extent;
 
 /// The minimum size charged for an entry, in bytes, because each takes two files.
-const LEAST: u64 = 4096;
+const ENTRY_SIZE_MIN: u64 = 4096;
 /// An entry takes about 2 KiB of memory, whatever the size of its object.
 const ENTRIES_MAX: usize = 2 * RANGES_MAX;
 /// A client that seeks in a large object creates one entry per read.
@@ -80,14 +80,14 @@ impl Index {
         let record = Arc::new(record);
         self.by_use.insert(self.turn, record.clone());
         self.records.insert(record.key.clone(), (self.turn, record));
-        let mut gone = Vec::new();
+        let mut evicted = Vec::new();
         let is_full = |index: &Self| index.used > max || index.records.len() > ENTRIES_MAX;
         while is_full(self) || self.ranges > RANGES_MAX {
             let oldest = self.by_use.values().find(|it| is_full(self) || it.range.is_some());
             let Some(oldest) = oldest.cloned() else { break };
-            gone.extend(self.remove(&oldest.key));
+            evicted.extend(self.remove(&oldest.key));
         }
-        gone
+        evicted
     }
 
     pub(super) fn remove(&mut self, key: &str) -> Option<Arc<Record>> {
@@ -119,18 +119,18 @@ impl Index {
         keys
     }
 
-    /// The keys of all entries that satisfy `goes`.
-    pub(super) fn keys(&self, goes: impl Fn(&Record) -> bool) -> Vec<String> {
+    /// The keys of all entries that satisfy `predicate`.
+    pub(super) fn keys(&self, predicate: impl Fn(&Record) -> bool) -> Vec<String> {
         self.by_use
             .values()
-            .filter(|it| goes(it))
+            .filter(|it| predicate(it))
             .map(|it| it.key.clone())
             .collect()
     }
 }
 
 fn size(record: &Record) -> u64 {
-    record.length.max(LEAST)
+    record.length.max(ENTRY_SIZE_MIN)
 }
 
 #[cfg(test)]
@@ -198,14 +198,14 @@ mod tests {
     #[test]
     fn what_was_used_longest_ago_goes_first() {
         let mut index = Index::default();
-        let max = 3 * LEAST;
+        let max = 3 * ENTRY_SIZE_MIN;
         for key in ["a", "b", "c"] {
             assert!(index.add(record(key, 1), max).is_empty());
         }
         index.touch("a");
-        let gone = index.add(record("d", LEAST + 1), max);
-        let gone: Vec<&str> = gone.iter().map(|record| record.key.as_str()).collect();
-        assert_eq!(gone, ["b", "c"]);
+        let evicted = index.add(record("d", ENTRY_SIZE_MIN + 1), max);
+        let evicted: Vec<&str> = evicted.iter().map(|record| record.key.as_str()).collect();
+        assert_eq!(evicted, ["b", "c"]);
         // One that is too large for all the room.
         assert_eq!(index.add(record("e", max + 1), max).len(), 3);
         assert_eq!((index.used, index.records.len()), (0, 0));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::request::{Ask, is_signature_parameter, stored_name};
+use crate::request::{RequestInfo, is_signature_parameter, stored_name};
 
 /// A request that has changed a bucket.
 #[derive(Debug)]
@@ -24,15 +24,15 @@ enum Scope {
 }
 
 /// The key for a request, without its signature parameters.
-pub(super) fn of(method: &Method, ask: &Ask) -> String {
-    let uri = &ask.head.uri;
+pub(super) fn of(method: &Method, request_info: &RequestInfo) -> String {
+    let uri = &request_info.head.uri;
     let query = uri.query().unwrap_or_default().split('&');
     let mut query: Vec<&str> = query
         .filter(|pair| !pair.is_empty() && !is_signature_parameter(pair.split('=').next().unwrap_or_default()))
         .collect();
     query.sort_unstable();
     // `b/` is the bucket `b`, but `b/k/` is a folder and not the object `k`.
-    let path = match ask.names() {
+    let path = match request_info.names() {
         (_, "") => uri.path().trim_end_matches('/'),
         _ => uri.path(),
     };
@@ -54,16 +54,18 @@ pub(super) fn split(key: &str) -> (&str, &str, &str) {
 
 impl<'a> Change<'a> {
     /// `body` is the request's, if it is in memory.
-    pub(super) fn of(ask: &'a Ask, body: Option<&Bytes>) -> Self {
-        let (bucket, object) = ask.names();
-        let scope = match ask.head.method {
-            _ if ask.renames() => Scope::Everything,
+    pub(super) fn of(request_info: &'a RequestInfo, body: Option<&Bytes>) -> Self {
+        let (bucket, object) = request_info.names();
+        let scope = match request_info.head.method {
+            _ if request_info.renames() => Scope::Everything,
             _ if !object.is_empty() => Scope::Objects(vec![stored_name(object)]),
             Method::POST => {
-                let deleted = body.filter(|_| ask.deletes()).and_then(|body| deleted_keys(body));
+                let deleted = body
+                    .filter(|_| request_info.deletes())
+                    .and_then(|body| deleted_keys(body));
                 deleted.map_or(Scope::Everything, Scope::Objects)
             }
-            Method::DELETE if !ask.has_subresource() => Scope::Everything,
+            Method::DELETE if !request_info.has_subresource() => Scope::Everything,
             _ => Scope::Settings,
         };
         Self { bucket, scope }
@@ -131,8 +133,8 @@ mod tests {
             ("DELETE", "/b?X-Amz-Signature=1", "", &[0, 1, 2, 3]),
         ] {
             let request = Request::builder().method(method).uri(path).body(()).unwrap();
-            let ask = Ask::new(request.into_parts().0);
-            let change = Change::of(&ask, Some(&body.into()));
+            let request_info = RequestInfo::new(request.into_parts().0);
+            let change = Change::of(&request_info, Some(&body.into()));
             let affected: Vec<usize> = (0..keys.len())
                 .filter(|nth| change.affects(keys[*nth], false))
                 .collect();

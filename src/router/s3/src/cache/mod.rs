@@ -25,7 +25,7 @@ use http::{Method, StatusCode};
 use quorate_router_core::config::S3Cache;
 use tokio_util::task::TaskTracker;
 
-use super::request::{Ask, Kind};
+use super::request::{Kind, RequestInfo};
 pub(super) use fill::Fill;
 pub(super) use hit::Hit;
 use index::Index;
@@ -186,25 +186,30 @@ impl Cache {
         if state.index.get(&record.key).is_some_and(|it| Arc::ptr_eq(it, record))
             && let Err(error) = self.save(&mut state, amended)
         {
-            self.complain(&error);
+            self.log_failure(&error);
         }
     }
 
-    fn complain(&self, error: &io::Error) {
+    fn log_failure(&self, error: &io::Error) {
         tracing::warn!(dir = %self.dir.display(), %error, "cannot cache an object");
     }
 
     /// Registers a request before it is sent. Returns `None` unless it reads from a cached bucket.
-    pub(super) fn ticket(self: &Arc<Self>, ask: &Ask) -> Option<Ticket> {
-        let (bucket, _) = ask.names();
-        let reads = matches!(ask.kind, Kind::Read | Kind::HeadBucket) && ask.head.method != Method::OPTIONS;
-        let lists_uploads = || ["uploads", "uploadId"].iter().any(|name| ask.parameter(name).is_some());
+    pub(super) fn ticket(self: &Arc<Self>, request_info: &RequestInfo) -> Option<Ticket> {
+        let (bucket, _) = request_info.names();
+        let reads =
+            matches!(request_info.kind, Kind::Read | Kind::HeadBucket) && request_info.head.method != Method::OPTIONS;
+        let lists_uploads = || {
+            ["uploads", "uploadId"]
+                .iter()
+                .any(|name| request_info.parameter(name).is_some())
+        };
         if !reads || !self.buckets.contains(bucket) || lists_uploads() {
             return None;
         }
         let (id, key) = (
             self.serial.fetch_add(1, Ordering::Relaxed),
-            key::of(&ask.head.method, ask),
+            key::of(&request_info.head.method, request_info),
         );
         let mut state = self.state();
         state.reads.insert(id, key.clone());
@@ -217,13 +222,14 @@ impl Cache {
     }
 
     /// Invalidates the entries that a write may have changed, given the `status` that the store returned.
-    pub(super) fn forget(&self, ask: &Ask, body: Option<&Bytes>, status: StatusCode) {
-        let is_invisible =
-            ask.kind == Kind::Part || ask.parameter("uploads").is_some() || status == StatusCode::FORBIDDEN;
-        if is_invisible || !self.buckets.contains(ask.names().0) {
+    pub(super) fn invalidate(&self, request_info: &RequestInfo, body: Option<&Bytes>, status: StatusCode) {
+        let is_invisible = request_info.kind == Kind::Part
+            || request_info.parameter("uploads").is_some()
+            || status == StatusCode::FORBIDDEN;
+        if is_invisible || !self.buckets.contains(request_info.names().0) {
             return;
         }
-        let (change, mut state) = (Change::of(ask, body), self.state());
+        let (change, mut state) = (Change::of(request_info, body), self.state());
         state.reads.retain(|_, key| !change.affects(key, false));
         let stale = state
             .index

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use crate::range::Extent;
 
 /// An upper bound on the clock skew between gateways.
-const SETTLED: Duration = Duration::from_secs(10);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(10);
 
 /// The status and headers of a cached response, and its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,7 +145,7 @@ impl Record {
         let headers = self.headers();
         let at = |name| httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok();
         let (changed, read) = (at(LAST_MODIFIED)?, at(DATE)?);
-        let settled = read.duration_since(changed).is_ok_and(|age| age >= SETTLED);
+        let settled = read.duration_since(changed).is_ok_and(|age| age >= CLOCK_SKEW_MAX);
         headers
             .get(LAST_MODIFIED)
             .filter(|_| settled && self.status() == StatusCode::OK)

@@ -19,13 +19,13 @@ use http::{Response, StatusCode};
 use quorate_api::clock::Clock;
 use tokio::time::sleep;
 
-use super::{Attempt, Past, Race};
+use super::{Attempt, History, Race};
 use crate::late::Condition;
 use crate::request::Kind;
 use crate::upload::Upload;
 
 /// The interval between checks whether another upload of the same object has ended.
-const GIVE_WAY: Duration = Duration::from_millis(5);
+const UPLOAD_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// After this many failed conditions the upload is sent without one, since other clients keep changing the object.
 pub(super) const CHANGED_MAX: u32 = 3;
 /// This many errors take several seconds, longer than a gateway needs to switch filers if it can.
@@ -33,30 +33,31 @@ const ERRORS_MAX: u32 = 8;
 
 impl Race<'_> {
     /// Drops the condition if it is the cause of the upload's failure.
-    pub(super) async fn review_condition(&self, past: &mut Past<'_>) {
-        let last = past.last.as_ref().map(Response::status);
+    pub(super) async fn review_condition(&self, history: &mut History<'_>) {
+        let last = history.last.as_ref().map(Response::status);
         if last == Some(StatusCode::INTERNAL_SERVER_ERROR)
-            && self.condition(past).is_some()
-            && (self.gateways.filers.lack_latest_version(self.ask).await || self.shuns_last_filer(past).await)
+            && self.condition(history).is_some()
+            && (self.gateways.filers.lack_latest_version(self.request_info).await
+                || self.blocks_filer_failover(history).await)
         {
-            past.changed = CHANGED_MAX;
+            history.changed = CHANGED_MAX;
         }
     }
 
     /// Whether the condition keeps a gateway from switching filers. After losing its filer, a gateway tries one that
     /// has "failed" only every 30 s. If that try is the condition's lookup of a new name, it counts as another failure,
     /// indefinitely. An unconditional upload begins with a call that succeeds.
-    async fn shuns_last_filer(&self, past: &Past<'_>) -> bool {
-        past.errors >= ERRORS_MAX
-            && self.gateways.shun_filers()
-            && self.gateways.filers.one_fails_and_lack(self.ask).await
+    async fn blocks_filer_failover(&self, history: &History<'_>) -> bool {
+        history.errors >= ERRORS_MAX
+            && self.gateways.may_avoid_filers()
+            && self.gateways.filers.is_missing_while_one_fails(self.request_info).await
     }
 
     /// Whether to begin with a backdated condition. If that fails the body is sent once more, so it must be small.
     pub(super) fn may_backdate(&self) -> bool {
-        let is_first = |second| self.gateways.late.is_first(self.ask.head.uri.path(), second);
-        self.ask.kind == Kind::Put
-            && !self.ask.has_condition()
+        let is_first = |second| self.gateways.late.is_first(self.request_info.head.uri.path(), second);
+        self.request_info.kind == Kind::Put
+            && !self.request_info.has_condition()
             && self
                 .gateways
                 .clocks()
@@ -65,62 +66,64 @@ impl Race<'_> {
     }
 
     /// The condition for the next attempt: the time since which the object must not have changed.
-    pub(super) fn condition(&self, past: &Past<'_>) -> Option<Condition> {
-        if !self.ask.overwrites() || self.ask.has_condition() || past.changed >= CHANGED_MAX {
+    pub(super) fn condition(&self, history: &History<'_>) -> Option<Condition> {
+        if !self.request_info.overwrites() || self.request_info.has_condition() || history.changed >= CHANGED_MAX {
             return None;
         }
         let (clocks, now) = (self.gateways.clocks()?, Clock.unix());
         Some(Condition {
             sent: clocks.latest(now),
-            backdated: past.backdates.then(|| clocks.passed(now)),
+            backdated: history.backdates.then(|| clocks.passed(now)),
         })
     }
 
     /// Waits until no abandoned attempt can undo the client's next write.
-    pub(super) async fn outlast(
+    pub(super) async fn wait_for_abandoned(
         &self,
-        past: &Past<'_>,
+        history: &History<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) {
-        if self.follow(past, running) {
+        if self.track_stragglers(history, running) {
             // An attempt without a condition could also undo a write through another router, so wait for it here.
-            self.gateways.stragglers.outlast(self.ask).await;
+            self.gateways.stragglers.wait_for_conflicting(self.request_info).await;
         }
-        self.outlast_conditions(past).await;
+        self.wait_for_conditions(history).await;
     }
 
     /// Registers the running attempts, so that later writes of the object wait for them. Returns whether any could undo
     /// such a write.
-    pub(super) fn follow(
+    pub(super) fn track_stragglers(
         &self,
-        past: &Past<'_>,
+        history: &History<'_>,
         running: FuturesUnordered<impl Future<Output = Attempt> + Send + 'static>,
     ) -> bool {
-        let any = self.ask.overwrites() && !running.is_empty();
+        let any = self.request_info.overwrites() && !running.is_empty();
         if any {
-            self.gateways
-                .stragglers
-                .follow(self.ask, running.count().map(drop), past.open.all_have_conditions());
+            self.gateways.stragglers.track(
+                self.request_info,
+                running.count().map(drop),
+                history.open.all_have_conditions(),
+            );
         }
         any
     }
 
     /// Waits until a new write would make the conditions of all open attempts fail.
-    pub(super) async fn outlast_conditions(&self, past: &Past<'_>) {
-        if let (Some(latest), Some(clocks)) = (past.open.latest(), self.gateways.clocks()) {
+    pub(super) async fn wait_for_conditions(&self, history: &History<'_>) {
+        if let (Some(latest), Some(clocks)) = (history.open.latest(), self.gateways.clocks()) {
             sleep(clocks.until_after(latest, Clock.unix())).await;
         }
     }
 
     /// Waits until no other upload of the same object can undo this one: it has ended, or would fail. Also waits out a filer's
     /// planned stop.
-    pub(super) async fn give_way(&self) {
-        if !matches!(self.ask.kind, Kind::Put | Kind::Copy | Kind::Change) {
+    pub(super) async fn wait_for_earlier_writes(&self) {
+        if !matches!(self.request_info.kind, Kind::Put | Kind::Copy | Kind::Change) {
             return;
         }
         self.gateways.drain.hold_write().await;
-        self.gateways.stragglers.outlast(self.ask).await;
-        let path = self.ask.head.uri.path();
+        self.gateways.stragglers.wait_for_conflicting(self.request_info).await;
+        let path = self.request_info.head.uri.path();
         let _turn = self.gateways.late.queue_up(path).await;
         while let (Some(late), Some(clocks)) = (self.gateways.late.of(path), self.gateways.clocks()) {
             let wait = clocks.until_after(late, Clock.unix());
@@ -128,7 +131,7 @@ impl Race<'_> {
                 self.gateways.late.forget_before(late + 1);
                 return;
             }
-            sleep(wait.min(GIVE_WAY)).await;
+            sleep(wait.min(UPLOAD_POLL_INTERVAL)).await;
         }
     }
 }
