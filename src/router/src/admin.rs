@@ -45,7 +45,7 @@ struct Readiness {
 
 impl Admin {
     /// Why agents' proxies refuse this router while they serve others, if they do.
-    fn why_shut_out(&self) -> Option<String> {
+    fn why_rejected(&self) -> Option<String> {
         if self.tls.is_revoked() {
             return Some("this router's certificate was revoked".to_owned());
         }
@@ -84,9 +84,9 @@ impl Admin {
 /// only reported in the body, because a failover must not take all applications out of service at once.
 async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
     let route = admin.routes.borrow().clone();
-    let shut_out = admin.why_shut_out();
+    let rejected = admin.why_rejected();
     // Redis and S3 are found from the configuration, without a supervisor.
-    let ready = (route.is_known() || !admin.serves_mariadb) && shut_out.is_none();
+    let ready = (route.is_known() || !admin.serves_mariadb) && rejected.is_none();
     let status = if ready {
         StatusCode::OK
     } else {
@@ -96,7 +96,7 @@ async fn ready(State(admin): State<Admin>) -> impl IntoResponse {
         ready,
         epoch: route.epoch().0,
         primary: route.writable().map(|primary| primary.node.to_string()),
-        why: shut_out
+        why: rejected
             .or_else(|| admin.why_holding(&route).filter(|_| admin.serves_mariadb))
             .or_else(|| admin.why_no_logins()),
     };

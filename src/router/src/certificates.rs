@@ -13,11 +13,11 @@ use tokio_util::sync::CancellationToken;
 pub(crate) async fn keep_fresh(tls: Arc<Tls>, metrics: Arc<Metrics>, stop: CancellationToken) {
     tokio::select! {
         () = tls::keep_fresh(tls.clone(), stop) => {}
-        never = tell(&tls, &metrics) => match never {},
+        never = export_expiry(&tls, &metrics) => match never {},
     }
 }
 
-async fn tell(tls: &Tls, metrics: &Metrics) -> Infallible {
+async fn export_expiry(tls: &Tls, metrics: &Metrics) -> Infallible {
     let mut changes = tls.changes();
     loop {
         if let Ok(own) = tls.own() {

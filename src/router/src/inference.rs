@@ -26,7 +26,7 @@ use crate::{Config, Error, certificates};
 /// The resources that the inference route gets from its router.
 pub(crate) struct Host {
     pub(crate) config: Live,
-    pub(crate) plane: Arc<WorkerPool>,
+    pub(crate) workers: Arc<WorkerPool>,
     pub(crate) tasks: TaskTracker,
     pub(crate) clients: TaskTracker,
     /// Stops accepting, and requests the clients to reconnect.
@@ -38,16 +38,16 @@ pub(crate) struct Host {
 impl Host {
     pub(crate) fn start(&self, route: &Arc<Route>, sockets: Vec<(Protocol, TcpListener)>) {
         self.tasks.spawn(watch_servers(Arc::clone(route), self.stopped.clone()));
-        let room = Arc::default();
+        let connection_limit = Arc::default();
         for (protocol, socket) in sockets {
             let (route, config) = (Arc::clone(route), Arc::clone(&self.config));
             let (stopping, stopped) = (self.stopping.clone(), self.stopped.clone());
             let listener = Listener {
                 name: "inference",
                 socket,
-                limit: Arc::clone(&room),
+                limit: Arc::clone(&connection_limit),
                 config: Arc::clone(&config),
-                workers: Arc::clone(&self.plane),
+                workers: Arc::clone(&self.workers),
             };
             self.tasks.spawn(
                 listener.run(self.clients.clone(), stopping.clone(), move |stream, slot| {
@@ -85,7 +85,7 @@ pub async fn route_inference(
     let metrics = Arc::new(crate::admin::new_metrics()?);
     let sockets = Sockets::open(&config, None).await?;
     let host = Host {
-        plane: Arc::new(WorkerPool::start(config.threads).map_err(Error::Threads)?),
+        workers: Arc::new(WorkerPool::start(config.threads).map_err(Error::Threads)?),
         config: Arc::new(ArcSwap::from_pointee(config)),
         tasks: TaskTracker::new(),
         clients: TaskTracker::new(),

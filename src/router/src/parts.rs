@@ -63,13 +63,13 @@ pub(crate) struct Parts {
     stop: CancellationToken,
     /// The links and the state file's writer, which only one process may run at a time. They run until `stop` or a
     /// takeover.
-    outward: TaskTracker,
-    yielded: CancellationToken,
+    exclusive_tasks: TaskTracker,
+    exclusive_stop: CancellationToken,
     accepting: CancellationToken,
     /// The task that forwards tables to the predecessor while it has clients. The predecessor may have one of its own.
-    behind: TaskTracker,
+    predecessor_tasks: TaskTracker,
     /// The epoch below which neither this process nor a predecessor has a connection left.
-    left: OnceLock<watch::Receiver<Epoch>>,
+    drained_epoch: OnceLock<watch::Receiver<Epoch>>,
     /// Passes tables to the driver.
     tables: mpsc::Sender<RouteTable>,
     redis_maps: watch::Sender<PublishedMaps>,
@@ -78,9 +78,9 @@ pub(crate) struct Parts {
     stopping: CancellationToken,
     stopped: CancellationToken,
     /// The worker threads that serve clients. Everything else runs on the runtime that started the router.
-    plane: Arc<WorkerPool>,
+    workers: Arc<WorkerPool>,
     /// Shared by all connections to agents, so that TLS sessions are resumed.
-    visitor: Arc<RouterIdentity>,
+    router_identity: Arc<RouterIdentity>,
     fleet: Arc<Fleet>,
     registry: Arc<Registry>,
     config: Live,
@@ -111,7 +111,7 @@ impl Parts {
         config: &Config,
         tls: &Arc<Tls>,
         metrics: Metrics,
-        plane: WorkerPool,
+        workers: WorkerPool,
         inference: Option<Arc<quorate_router_inference::Route>>,
     ) -> (Self, Routes, mpsc::Receiver<RouteTable>) {
         let (stop, stopping) = (CancellationToken::new(), CancellationToken::new());
@@ -124,7 +124,7 @@ impl Parts {
             connections: Connections::new(),
             hold: Arc::new(Hold::new(live.clone())),
             route: routes.subscribe(),
-            visitor: Arc::new(RouterIdentity {
+            router_identity: Arc::new(RouterIdentity {
                 cluster: config.cluster.clone(),
                 router: config.router.clone(),
                 tls: tls.client(),
@@ -137,18 +137,18 @@ impl Parts {
             accounts: OnceLock::new(),
             login_fault: watch::Sender::default(),
             tasks: TaskTracker::new(),
-            outward: TaskTracker::new(),
-            yielded: stop.child_token(),
+            exclusive_tasks: TaskTracker::new(),
+            exclusive_stop: stop.child_token(),
             stop,
             accepting: stopping.child_token(),
-            behind: TaskTracker::new(),
-            left: OnceLock::new(),
+            predecessor_tasks: TaskTracker::new(),
+            drained_epoch: OnceLock::new(),
             tables,
             redis_maps: watch::Sender::default(),
             clients: TaskTracker::new(),
             stopping,
             stopped: CancellationToken::new(),
-            plane: Arc::new(plane),
+            workers: Arc::new(workers),
             fleet: Fleet::new(),
             registry: Registry::new(rand::rng().random_range(SESSION_IDS)),
             config: live,
@@ -190,10 +190,13 @@ impl Parts {
             tracing::info!(epoch = %table.epoch, "following the table of the router that was taken over");
             driver.follow(table);
         }
-        let left = self.left.get_or_init(|| self.drained(start.predecessor)).clone();
+        let drained_epoch = self
+            .drained_epoch
+            .get_or_init(|| self.drained(start.predecessor))
+            .clone();
         let inputs = Inputs {
             tables: start.tables,
-            drained: left,
+            drained: drained_epoch,
             on_disk,
         };
         self.tasks.spawn(driver.run(inputs, self.stop.clone()));
@@ -204,7 +207,7 @@ impl Parts {
             fault,
             metrics: self.metrics.clone(),
         };
-        self.outward.spawn(writer.run(self.yielded.clone()));
+        self.exclusive_tasks.spawn(writer.run(self.exclusive_stop.clone()));
         let links = Links {
             config: self.config.clone(),
             tables: self.tables.clone(),
@@ -214,19 +217,19 @@ impl Parts {
                 .inference
                 .as_ref()
                 .map_or_else(|| watch::channel(Vec::new()).1, |route| route.reports()),
-            dials: self.visitor.dials.clone(),
+            dials: self.router_identity.dials.clone(),
             metrics: self.metrics.clone(),
             identity: self.identity.clone(),
             build: start.build,
             connected: self.fleet.supervisors.clone(),
         };
-        self.outward.spawn(links.run(self.yielded.clone()));
+        self.exclusive_tasks.spawn(links.run(self.exclusive_stop.clone()));
         if !config.mariadb {
             return;
         }
-        let probing = probe_alternatives(self.visitor.clone(), self.route.clone(), alternatives);
+        let probing = probe_alternatives(self.router_identity.clone(), self.route.clone(), alternatives);
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(probing));
-        let watching = watch_proxies(self.visitor.clone(), self.route.clone());
+        let watching = watch_proxies(self.router_identity.clone(), self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(watching));
     }
 
@@ -240,7 +243,8 @@ impl Parts {
         let lowering = lower_of(ours, predecessor.drained(), lower);
         let leading = predecessor.forward_tables(self.route.clone());
         self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(lowering));
-        self.behind.spawn(self.stop.clone().run_until_cancelled_owned(leading));
+        self.predecessor_tasks
+            .spawn(self.stop.clone().run_until_cancelled_owned(leading));
         both
     }
 
@@ -248,9 +252,9 @@ impl Parts {
     pub(crate) fn start_admin(&self, socket: TcpListener, tls: Arc<Tls>) {
         let admin = Admin {
             serves_mariadb: self.config.load().mariadb,
-            dials: self.visitor.dials.clone(),
-            refusals: self.visitor.refusals.clone(),
-            closed: self.visitor.closed.clone(),
+            dials: self.router_identity.dials.clone(),
+            refusals: self.router_identity.refusals.clone(),
+            closed: self.router_identity.closed.clone(),
             accounts: self.accounts.get().cloned(),
             tls,
             inference: self.inference.clone(),
@@ -258,7 +262,7 @@ impl Parts {
             metrics: self.metrics.clone(),
             clock: self.clock,
         };
-        self.tasks.spawn(admin.run(socket, self.yielded.clone()));
+        self.tasks.spawn(admin.run(socket, self.exclusive_stop.clone()));
     }
 
     /// Starts reloading replaced certificates.
@@ -269,7 +273,7 @@ impl Parts {
 
     /// Starts applying configuration changes.
     pub(crate) fn start_reload(&self, changes: watch::Receiver<Config>) {
-        self.tasks.spawn(reload::take_up(
+        self.tasks.spawn(reload::apply_changes(
             self.config.clone(),
             self.redis.clone(),
             changes,
@@ -282,7 +286,7 @@ impl Parts {
         let monitor = Monitor {
             fleet: self.fleet.clone(),
             connections: self.connections.clone(),
-            visitor: self.visitor.clone(),
+            visitor: self.router_identity.clone(),
             registry: self.registry.clone(),
             config: self.config.clone(),
             metrics: self.metrics.clone(),
@@ -298,10 +302,10 @@ impl Parts {
             self.tasks.spawn(tls.clone().keep_fresh(self.stop.clone()));
         }
         let split = self.start_split(files);
-        let room = Arc::new(ConnectionLimit::default());
+        let connection_limit = Arc::new(ConnectionLimit::default());
         let balance = Arc::new(Balance::default());
         for (port, socket) in sockets {
-            let listener = self.listener(port.name(), socket, &room);
+            let listener = self.listener(port.name(), socket, &connection_limit);
             let (clients, accepting) = (self.clients.clone(), self.accepting.clone());
             if let (Port::Rw, Some(split)) = (port, &split) {
                 let split = split.clone();
@@ -312,7 +316,7 @@ impl Parts {
             let tunnel = Arc::new(Tunnel {
                 port,
                 access: port.access(),
-                identity: self.visitor.clone(),
+                identity: self.router_identity.clone(),
                 routes: self.route.clone(),
                 connections: self.connections.clone(),
                 balance: balance.clone(),
@@ -335,13 +339,13 @@ impl Parts {
         }
     }
 
-    fn listener(&self, name: &'static str, socket: TcpListener, room: &Arc<ConnectionLimit>) -> Listener {
+    fn listener(&self, name: &'static str, socket: TcpListener, connection_limit: &Arc<ConnectionLimit>) -> Listener {
         Listener {
             name,
             socket,
-            limit: room.clone(),
+            limit: connection_limit.clone(),
             config: self.config.clone(),
-            workers: self.plane.clone(),
+            workers: self.workers.clone(),
         }
     }
 
@@ -349,35 +353,35 @@ impl Parts {
     /// or `shutdown`. Connected clients are not disturbed.
     pub(crate) async fn hand_over(&self, mut successor: Successor, shutdown: &CancellationToken) {
         self.accepting.cancel();
-        self.yielded.cancel();
-        self.outward.close();
-        self.outward.wait().await;
+        self.exclusive_stop.cancel();
+        self.exclusive_tasks.close();
+        self.exclusive_tasks.wait().await;
         let table = self.route.borrow().table().map(|table| RouteTable::clone(table));
         match successor.hand(table).await {
             Ok(()) => {
-                let left = self.left.get().cloned();
-                let left = left.unwrap_or_else(|| self.connections.drained());
-                let obeying = follow_successor(successor, self.tables.clone(), left);
-                self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(obeying));
+                let drained_epoch = self.drained_epoch.get().cloned();
+                let drained_epoch = drained_epoch.unwrap_or_else(|| self.connections.drained());
+                let following = follow_successor(successor, self.tables.clone(), drained_epoch);
+                self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(following));
             }
             Err(error) => tracing::error!(%error, "the process that was taking over is gone; start one"),
         }
         self.clients.close();
-        self.behind.close();
-        let patience = self.config.load().limits.hand_over();
+        self.predecessor_tasks.close();
+        let limit = self.config.load().limits.hand_over();
         tracing::info!(
             clients = self.clients.len(),
-            ?patience,
+            patience = ?limit,
             "another process took over; clients may go on here"
         );
         // Also wait for the predecessor, which receives new route tables only through this process.
-        let alone = async {
+        let all_gone = async {
             self.clients.wait().await;
-            self.behind.wait().await;
+            self.predecessor_tasks.wait().await;
         };
         tokio::select! {
-            () = alone => {}
-            () = tokio::time::sleep(patience) => {}
+            () = all_gone => {}
+            () = tokio::time::sleep(limit) => {}
             () = shutdown.cancelled() => {}
         }
     }
@@ -391,7 +395,7 @@ impl Parts {
             return None;
         };
         let around = Dependencies {
-            visitor: &self.visitor,
+            visitor: &self.router_identity,
             routes: &self.route,
             connections: &self.connections,
             hold: &self.hold,
@@ -427,14 +431,14 @@ impl Parts {
         self.stopped.cancel();
         self.clients.wait().await;
         self.stop.cancel();
-        self.outward.close();
-        self.outward.wait().await;
-        self.behind.close();
-        self.behind.wait().await;
+        self.exclusive_tasks.close();
+        self.exclusive_tasks.wait().await;
+        self.predecessor_tasks.close();
+        self.predecessor_tasks.wait().await;
         self.tasks.close();
         self.tasks.wait().await;
-        if let Some(plane) = Arc::into_inner(self.plane) {
-            plane.end().await;
+        if let Some(workers) = Arc::into_inner(self.workers) {
+            workers.end().await;
         }
     }
 }

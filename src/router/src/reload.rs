@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Config;
 
 /// Applies changes until `stop`.
-pub(crate) async fn take_up(
+pub(crate) async fn apply_changes(
     live: Live,
     redis: Vec<LiveRedis>,
     mut changes: watch::Receiver<Config>,

@@ -34,7 +34,7 @@ pub struct Router {
     file: StateFile,
     table: Option<RouteTable>,
     metrics: Metrics,
-    plane: WorkerPool,
+    workers: WorkerPool,
     sockets: Sockets,
     /// The predecessor's route table, after a takeover.
     handed: Option<RouteTable>,
@@ -90,7 +90,7 @@ impl Router {
         metrics.describe(redis::metrics::describe);
         metrics.describe(quorate_router_s3::metrics::describe);
         let (file, table) = StateFile::open(&config.state_file, &config.cluster)?;
-        let plane = WorkerPool::start(config.threads).map_err(Error::Threads)?;
+        let workers = WorkerPool::start(config.threads).map_err(Error::Threads)?;
         let sockets = Sockets::open(&config, claimed).await?;
         Ok(Self {
             config,
@@ -101,7 +101,7 @@ impl Router {
             file,
             table,
             metrics,
-            plane,
+            workers,
             sockets,
             handed: None,
             predecessor: None,
@@ -165,14 +165,14 @@ impl Router {
                 file,
                 table,
                 metrics,
-                plane,
+                workers,
                 sockets,
                 handed,
                 predecessor,
                 build,
             } = self;
             let offer = open_offer(&config, &sockets);
-            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, plane, inference);
+            let (parts, routes, tables) = Parts::new(&config, &tls, metrics, workers, inference);
             parts.start_core(Start {
                 routes,
                 tables,

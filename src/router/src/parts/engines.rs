@@ -20,9 +20,9 @@ impl Parts {
     pub(crate) fn start_redis(&self, files: Vec<Files>, sockets: Vec<RedisSockets>) {
         let addresses = Vec::from_iter(self.config.load().redis.iter().map(|side| side.listen));
         let metrics = self.metrics.per_listener(&addresses, RedisMetrics::register);
-        let room = Arc::default();
+        let connection_limit = Arc::default();
         for (((side, files), sockets), metrics) in self.redis.iter().zip(files).zip(sockets).zip(metrics) {
-            self.serve_redis(side, files, sockets, metrics, &room);
+            self.serve_redis(side, files, sockets, metrics, &connection_limit);
         }
     }
 
@@ -31,9 +31,9 @@ impl Parts {
         let config = self.config.load();
         let addresses = Vec::from_iter(config.s3.iter().map(|side| side.listen));
         let metrics = self.metrics.per_listener(&addresses, S3Metrics::register);
-        let room = Arc::default();
+        let connection_limit = Arc::default();
         for ((side, socket), metrics) in config.s3.iter().zip(sockets).zip(metrics) {
-            self.serve_s3(side, socket, metrics, &room);
+            self.serve_s3(side, socket, metrics, &connection_limit);
         }
     }
 
@@ -41,7 +41,7 @@ impl Parts {
         let Some(route) = &self.inference else { return };
         let host = Host {
             config: self.config.clone(),
-            plane: self.plane.clone(),
+            workers: self.workers.clone(),
             tasks: self.tasks.clone(),
             clients: self.clients.clone(),
             stopping: self.accepting.clone(),
@@ -56,7 +56,7 @@ impl Parts {
         files: Files,
         sockets: RedisSockets,
         metrics: Arc<RedisMetrics>,
-        room: &Arc<ConnectionLimit>,
+        connection_limit: &Arc<ConnectionLimit>,
     ) {
         let redis = Redis::start(
             side.clone(),
@@ -70,7 +70,7 @@ impl Parts {
         let sockets = [("redis", Some(sockets.store), store), ("cache", sockets.cache, cache)];
         for (name, socket, manner) in sockets {
             let Some(socket) = socket else { continue };
-            let listener = self.listener(name, socket, room);
+            let listener = self.listener(name, socket, connection_limit);
             let redis = redis.clone();
             let serve = move |client, slot| redis.clone().serve(client, slot, manner);
             self.tasks
@@ -78,7 +78,13 @@ impl Parts {
         }
     }
 
-    fn serve_s3(&self, side: &S3Side, socket: TcpListener, metrics: Arc<S3Metrics>, room: &Arc<ConnectionLimit>) {
+    fn serve_s3(
+        &self,
+        side: &S3Side,
+        socket: TcpListener,
+        metrics: Arc<S3Metrics>,
+        connection_limit: &Arc<ConnectionLimit>,
+    ) {
         let opened = side.cache.as_ref().map(|cache| Cache::open(cache, &self.tasks));
         let cache = opened.transpose().unwrap_or_else(|error| {
             tracing::error!(%error, "`s3.cache.dir` cannot be used: the object cache is disabled");
@@ -92,7 +98,7 @@ impl Parts {
             &self.tasks,
             [&self.stop, &self.stopping, &self.stopped],
         );
-        let listener = self.listener("s3", socket, room);
+        let listener = self.listener("s3", socket, connection_limit);
         let serve = move |client, slot| s3.clone().serve(client, slot);
         self.tasks
             .spawn(listener.run(self.clients.clone(), self.accepting.clone(), serve));
