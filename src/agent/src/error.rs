@@ -52,7 +52,7 @@ pub enum Error {
     },
     /// The agent's state file cannot be used.
     #[error("cannot use the agent's state file")]
-    Memory(#[source] MemoryError),
+    StateFile(#[source] DurableStoreError),
     /// The disk probe thread cannot be started.
     #[error("cannot start the disk probe thread")]
     DiskProbe(#[source] io::Error),
@@ -81,7 +81,7 @@ pub enum Error {
 
 /// Why the agent's state file cannot be read or written.
 #[derive(Debug, Error)]
-pub enum MemoryError {
+pub enum DurableStoreError {
     /// An I/O operation failed.
     #[error("cannot access `{}`", path.display())]
     Access {

@@ -1,9 +1,9 @@
 //! The agent as a process on its host: its child process, supervisor links, state files, health endpoints and signals.
 
+pub(crate) mod durable_store;
 pub(crate) mod endpoints;
 pub(crate) mod error;
 pub(crate) mod health;
-pub(crate) mod memory;
 pub(crate) mod node;
 pub(crate) mod options;
 pub(crate) mod orders;

@@ -20,7 +20,7 @@ mod mariadb;
 pub mod redis;
 pub mod seaweedfs;
 
-pub use error::{Error, MemoryError};
+pub use error::{DurableStoreError, Error};
 pub use host::error::ServeError;
 pub use host::options::{LinkOptions, NodeOptions};
 pub use mariadb::adopt::{AdoptError, Adopted, adopt_datadir, adopt_scratch_datadir};

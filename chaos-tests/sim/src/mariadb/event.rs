@@ -20,7 +20,7 @@ pub(crate) enum What {
     Rebuilt {
         node: usize,
         life: u32,
-        job: agent::Job,
+        job: agent::RebuildJob,
     },
     /// A local event for an agent's state machine.
     Agent {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_agent::machine::{self as agent, Binlog, Door, Durable, Target};
+use quorate_agent::machine::{self as agent, BinlogRecovery, Durable, ProxyPolicy, Target};
 use quorate_model::mariadb::{AgentReport, DoorState, RouteTable, RouterReport};
 use quorate_model::{Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 use quorate_router::machine as router;
@@ -36,7 +36,7 @@ pub(crate) struct Node {
     /// The last stop was a power cut.
     pub(crate) power_cut: bool,
     /// How the next crash recovery treats the binlog.
-    pub(crate) binlog: Binlog,
+    pub(crate) binlog: BinlogRecovery,
     pub(crate) agent: AgentBox,
     /// The replication stream that this node receives as a replica.
     pub(crate) stream: Stream,
@@ -53,11 +53,11 @@ pub(crate) struct AgentBox {
     pub(crate) durable: Durable,
     /// State file writes that are not durable yet.
     pub(crate) writing: Vec<Durable>,
-    pub(crate) door: Door,
+    pub(crate) door: ProxyPolicy,
     pub(crate) relay: Option<Target>,
     pub(crate) last_report: Option<Box<AgentReport>>,
     /// The rebuild in progress.
-    pub(crate) rebuild: Option<agent::Job>,
+    pub(crate) rebuild: Option<agent::RebuildJob>,
     pub(crate) wake_at: Micros,
     pub(crate) cancelled: BTreeSet<u64>,
     /// Set at each start of the agent, and never read.
@@ -79,13 +79,13 @@ impl Node {
             stalled_until: 0,
             apply: rng.range(100, 2_000),
             power_cut: false,
-            binlog: Binlog::Truncated,
+            binlog: BinlogRecovery::Truncated,
             agent: AgentBox {
                 machine: None,
                 life: 0,
                 durable: Durable::default(),
                 writing: Vec::new(),
-                door: Door::closed(),
+                door: ProxyPolicy::closed(),
                 relay: None,
                 last_report: None,
                 rebuild: None,

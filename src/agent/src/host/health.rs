@@ -11,25 +11,25 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::endpoints::{self, Scrape};
-use crate::mariadb::door::Gate;
+use crate::mariadb::proxy::Gate;
 use crate::mariadb::rebuild::Donor;
 
-type Heard = watch::Receiver<Option<AgentReport>>;
+type ReportReceiver = watch::Receiver<Option<AgentReport>>;
 
 /// Serves `/healthz`, `/readyz` and `/metrics`.
 pub(crate) async fn serve(
     listener: TcpListener,
-    heard: Heard,
+    reports: ReportReceiver,
     gate: Arc<Gate>,
     donor: Arc<Donor>,
     tls: Arc<Tls>,
     stop: CancellationToken,
 ) {
-    let ready = heard.clone();
+    let ready = reports.clone();
     let collect = move |scrape: &Scrape| {
-        let report = heard.borrow().clone();
+        let report = reports.borrow().clone();
         scrape.certificate(&tls);
-        itself(&gate, &donor, scrape);
+        proxy_metrics(&gate, &donor, scrape);
         if let Some(report) = report {
             metrics(&report, scrape);
         }
@@ -131,7 +131,7 @@ fn lag(lag_ms: u64, scrape: &Scrape) {
     );
 }
 
-fn itself(gate: &Gate, donor: &Donor, scrape: &Scrape) {
+fn proxy_metrics(gate: &Gate, donor: &Donor, scrape: &Scrape) {
     let (clients, replicas) = gate.count();
     scrape.gauge(
         "quorate_agent_clients",

@@ -24,7 +24,7 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     /// `host:port` of each node's proxy port, as last sent by a supervisor.
-    pub(crate) doors: watch::Sender<BTreeMap<NodeId, String>>,
+    pub(crate) addresses: watch::Sender<BTreeMap<NodeId, String>>,
     pub(crate) dials: Dials,
 }
 
@@ -36,11 +36,11 @@ impl Peers {
 
     async fn round(&self) {
         sleep(EVERY).await;
-        let doors = self.doors.borrow().clone();
-        let tries = doors.into_iter().map(|(node, door)| async move {
-            let connected = timeout(CONNECT_MAX, quorate_dns::connect(&door, Freshness::LastGood)).await;
+        let addresses = self.addresses.borrow().clone();
+        let tries = addresses.into_iter().map(|(node, address)| async move {
+            let connected = timeout(CONNECT_MAX, quorate_dns::connect(&address, Freshness::LastGood)).await;
             let error = connected.map_or_else(|late| Some(io::Error::from(late)), Result::err);
-            (node, error.map(|error| format!("{door}: {error}")))
+            (node, error.map(|error| format!("{address}: {error}")))
         });
         for (node, failure) in JoinSet::from_iter(tries).join_all().await {
             self.dials.note(&node, failure, Clock.now());

@@ -31,7 +31,7 @@ impl Signals {
     }
 
     /// Waits for a stop request. Used during startup, before the state machine runs.
-    pub(crate) async fn asked(&mut self, shutdown: &CancellationToken) {
+    pub(crate) async fn stop_requested(&mut self, shutdown: &CancellationToken) {
         tokio::select! {
             () = shutdown.cancelled() => {}
             _ = self.terminate.recv() => {}
@@ -47,15 +47,15 @@ impl Signals {
         shutdown: CancellationToken,
         stop: CancellationToken,
     ) {
-        let mut asked = false;
+        let mut stop_requested = false;
         // The signal that made the caller cancel `shutdown` also arrives here, and must not count as a second request.
-        let mut same = false;
+        let mut duplicate_expected = false;
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = shutdown.cancelled(), if !asked => same = true,
-                _ = self.terminate.recv() => if std::mem::take(&mut same) { continue },
-                _ = self.interrupt.recv() => if std::mem::take(&mut same) { continue },
+                () = shutdown.cancelled(), if !stop_requested => duplicate_expected = true,
+                _ = self.terminate.recv() => if std::mem::take(&mut duplicate_expected) { continue },
+                _ = self.interrupt.recv() => if std::mem::take(&mut duplicate_expected) { continue },
                 _ = self.hang_up.recv() => {
                     reload(&tls);
                     continue;
@@ -67,7 +67,7 @@ impl Signals {
                     continue;
                 }
             }
-            asked = true;
+            stop_requested = true;
             tracing::info!("asked to stop");
             if events.send(Event::Terminate).await.is_err() {
                 return;

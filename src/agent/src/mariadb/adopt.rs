@@ -22,7 +22,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde::Serialize;
 
 use crate::error::Error;
-use crate::host::memory::Memory;
+use crate::host::durable_store::DurableStore;
 use crate::mariadb::config::Config;
 use crate::mariadb::prepare::{find_binaries, new_identity};
 use crate::mariadb::tuning;
@@ -159,7 +159,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
     refuse(overlap(source, &home).into_iter().collect())?;
     let work = WorkDir::create(&home)?;
     let identity = new_identity(config);
-    let memory = Memory::new(&home, identity.cluster.clone(), identity.node.clone());
+    let memory = DurableStore::new(&home, identity.cluster.clone(), identity.node.clone());
 
     let source = blocking(source, move |path| SourceDirectory::inspect(path, version)).await?;
     let (bytes, is_backup) = (source.bytes, source.is_backup);
@@ -204,7 +204,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
     if mode != Mode::DryRun {
         let run_as = launch.run_as;
         blocking(&copy, move |path| seal(path, &identity, run_as.as_deref())).await?;
-        memory.load_or_begin(false).map_err(Error::Memory)?;
+        memory.load_or_create(false).map_err(Error::StateFile)?;
         // Fails if an agent has created a data directory meanwhile.
         fs::rename(&copy, &datadir)
             .and_then(|()| work.home.sync_all())
@@ -230,12 +230,12 @@ fn overlap(source: &Path, home: &Path) -> Option<String> {
     })
 }
 
-fn node_obstacles(home: &Path, memory: &Memory, bytes: u64) -> Result<Vec<String>, AdoptError> {
+fn node_obstacles(home: &Path, memory: &DurableStore, bytes: u64) -> Result<Vec<String>, AdoptError> {
     let mut obstacles = Vec::new();
     let datadir = Layout::below(home).datadir();
     if let Some(durable) = memory
         .load()
-        .map_err(Error::Memory)?
+        .map_err(Error::StateFile)?
         .filter(|it| it.promised > Epoch::ZERO)
     {
         obstacles.push(format!(

@@ -222,7 +222,7 @@ impl Timing {
 impl Config {
     /// Validates the configuration beyond parsing. Each message names the invalid field.
     #[must_use]
-    pub fn complaints(&self) -> Vec<String> {
+    pub fn validation_errors(&self) -> Vec<String> {
         let mut found = Vec::new();
         let label = |text: &str| {
             !text.is_empty() && text.len() <= 63 && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')

@@ -28,7 +28,7 @@ const HELD_MAX: Duration = Duration::from_secs(10);
 /// A message from the primary's agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Said {
+enum PrimaryMessage {
     /// The tables are locked against writes, and all earlier writes are in the binlog up to `position`.
     Held { position: GtidSet, left_out: Vec<String> },
     /// A statement that transfers some of the rows.
@@ -41,7 +41,7 @@ enum Said {
     Failed { why: String },
 }
 
-/// The replica's reply to [`Said::All`].
+/// The replica's reply to [`PrimaryMessage::All`].
 #[derive(Debug, Serialize, Deserialize)]
 struct Filled {}
 
@@ -61,33 +61,33 @@ pub(crate) enum FillError {
 }
 
 /// Sends the rows of the MEMORY tables to a replica. Writes to the tables are blocked meanwhile.
-pub(crate) async fn give(
+pub(crate) async fn send_rows(
     connector: &Connector,
     layout: &Layout,
     mut to: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), LinkError> {
-    let given = async {
+    let transfer = async {
         let mut locked = Locked::on(connector, layout, LIMIT).await?;
-        let held = Said::Held {
+        let held = PrimaryMessage::Held {
             position: locked.position.clone(),
             left_out: std::mem::take(&mut locked.left_out),
         };
         send(&mut to, &held).await?;
         while let Some(statements) = locked.next(LIMIT).await? {
             for sql in statements {
-                send(&mut to, &Said::Run { sql }).await?;
+                send(&mut to, &PrimaryMessage::Run { sql }).await?;
             }
         }
-        send(&mut to, &Said::All).await?;
+        send(&mut to, &PrimaryMessage::All).await?;
         let Filled {} = receive(&mut to).await?;
         locked.release(LIMIT).await?;
         Ok::<(), FillError>(())
     };
-    let last = match timeout(HELD_MAX, given).await {
-        Ok(Ok(())) => Said::StillHeld,
+    let last = match timeout(HELD_MAX, transfer).await {
+        Ok(Ok(())) => PrimaryMessage::StillHeld,
         Ok(Err(FillError::Link(error))) => return Err(error),
-        Ok(Err(error)) => Said::Failed { why: chain(&error) },
-        Err(_) => Said::Failed {
+        Ok(Err(error)) => PrimaryMessage::Failed { why: chain(&error) },
+        Err(_) => PrimaryMessage::Failed {
             why: format!("it took longer than {HELD_MAX:?}"),
         },
     };
@@ -95,7 +95,11 @@ pub(crate) async fn give(
 }
 
 /// Fills this replica's MEMORY tables. Returns the tables that were left out, each with the reason.
-pub(crate) async fn take(connector: &Connector, caller: &Caller, target: &Target) -> Result<Vec<String>, FillError> {
+pub(crate) async fn fetch_rows(
+    connector: &Connector,
+    caller: &Caller,
+    target: &Target,
+) -> Result<Vec<String>, FillError> {
     let purpose = Purpose::MemoryTables {
         node: caller.node.clone(),
     };
@@ -105,14 +109,14 @@ pub(crate) async fn take(connector: &Connector, caller: &Caller, target: &Target
     let mut missing = Vec::new();
     loop {
         match receive(&mut from).await? {
-            Said::Held { position, left_out } => {
+            PrimaryMessage::Held { position, left_out } => {
                 drain(&mut session, &position, LIMIT).await?;
                 missing = left_out;
             }
-            Said::Run { sql } => fill(&mut session, &sql, LIMIT).await?,
-            Said::All => send(&mut from, &Filled {}).await?,
-            Said::StillHeld => return Ok(missing),
-            Said::Failed { why } => return Err(FillError::Refused(why)),
+            PrimaryMessage::Run { sql } => fill(&mut session, &sql, LIMIT).await?,
+            PrimaryMessage::All => send(&mut from, &Filled {}).await?,
+            PrimaryMessage::StillHeld => return Ok(missing),
+            PrimaryMessage::Failed { why } => return Err(FillError::Refused(why)),
         }
     }
 }

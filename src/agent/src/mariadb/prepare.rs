@@ -15,7 +15,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::error::Error;
-use crate::host::memory::Memory;
+use crate::host::durable_store::DurableStore;
 use crate::mariadb::config::Config;
 use crate::mariadb::machine::Durable;
 use crate::mariadb::tuning;
@@ -31,7 +31,7 @@ pub(crate) struct Prepared {
     pub(crate) launch: Launch,
     pub(crate) config: ServerConfig,
     pub(crate) durable: Durable,
-    pub(crate) memory: Memory,
+    pub(crate) store: DurableStore,
 }
 
 pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result<Prepared, Error> {
@@ -50,7 +50,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
         path: server.home.clone(),
         source,
     })?;
-    let memory = Memory::new(
+    let store = DurableStore::new(
         &server.home,
         ClusterId::new(config.cluster.as_str()),
         NodeId::new(config.node.as_str()),
@@ -66,7 +66,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
             .require(&datadir, &cluster, &node)
             .map_err(|error| Error::Install(error.into()))?;
     }
-    let durable = memory.load_or_begin(datadir.exists()).map_err(Error::Memory)?;
+    let durable = store.load_or_create(datadir.exists()).map_err(Error::StateFile)?;
     let identity = install(config, &binaries, secrets, &datadir).await?;
     server_config.server_id = identity.server_id;
     server_config.at_start = restore(secrets);
@@ -85,7 +85,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
         launch,
         config: server_config,
         durable,
-        memory,
+        store,
     })
 }
 

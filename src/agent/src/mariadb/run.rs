@@ -23,25 +23,25 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::error::Error;
+use crate::host::durable_store;
 use crate::host::health;
-use crate::host::memory;
 use crate::host::peers::Peers;
 use crate::host::signals::Signals;
 use crate::mariadb::config::Config;
-use crate::mariadb::door::{Gate, Listener, Passwords, Positions, Searches, room_to_wait};
 use crate::mariadb::durability::Durability;
-use crate::mariadb::feed::{Answers, Caller, OwnServer, Relay, Stream};
+use crate::mariadb::feed::{Caller, FailsafeResponder, OwnServer, Relay, Stream};
 use crate::mariadb::machine;
-use crate::mariadb::machine::{Event, Job, Machine, Target};
+use crate::mariadb::machine::{Event, Machine, RebuildJob, Target};
 use crate::mariadb::prepare::{Prepared, prepare_server};
+use crate::mariadb::proxy::{Gate, Listener, Passwords, Positions, Searches, waiting_limit};
 use crate::mariadb::rebuild::{Donor, Worker};
-use crate::mariadb::server::{BinlogWatch, Mood, Site, watch_disk};
+use crate::mariadb::server::{BinlogWatch, ServerContext, StateSnapshot, watch_disk};
 use crate::mariadb::shell::Shell;
 
 /// Capacity of the state machine's event queue.
 const EVENTS_MAX: usize = 256;
 /// Capacity of the queue of failsafe grants.
-const ANSWERS_MAX: usize = 4;
+const GRANTS_MAX: usize = 4;
 /// How long shutdown waits for tasks. Any that remain end with the process.
 const TASKS_END_MAX: Duration = Duration::from_secs(2);
 
@@ -64,9 +64,9 @@ pub fn run_with_build(
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
-        let complaints = config.complaints();
-        if !complaints.is_empty() {
-            return Err(Error::Config(complaints));
+        let errors = config.validation_errors();
+        if !errors.is_empty() {
+            return Err(Error::Config(errors));
         }
         raise_file_limit();
         let tls = load_tls(&config)?;
@@ -75,7 +75,7 @@ pub fn run_with_build(
         let mut signals = Signals::listen().map_err(Error::Signals)?;
         let server = tokio::select! {
             server = prepare_server(&config, &secrets) => server?,
-            () = signals.asked(&shutdown) => return Ok(()),
+            () = signals.stop_requested(&shutdown) => return Ok(()),
         };
         tracing::info!(node = config.node, incarnation = %server.identity.incarnation, "agent starts");
         quorate_dns::persist(config.server.home.join(quorate_dns::CACHE_FILE));
@@ -100,8 +100,8 @@ pub fn run_with_build(
         agent.spawn(agent.signals(signals, shutdown));
         agent.spawn(keep_fresh(agent.tls.clone(), agent.stop.clone()));
         agent.spawn(agent.peers.clone().run(agent.stop.clone()));
-        let (disk, asked) = mpsc::channel(1);
-        watch_disk(agent.config.server.home.clone(), asked, agent.events.clone()).map_err(Error::DiskProbe)?;
+        let (disk, disk_requests) = mpsc::channel(1);
+        watch_disk(agent.config.server.home.clone(), disk_requests, agent.events.clone()).map_err(Error::DiskProbe)?;
         let shell = agent.assemble(server, secrets, listeners, disk);
         shell.run(inbox).await;
         agent.stop.cancel();
@@ -143,68 +143,80 @@ impl Agent {
             server_id: server.identity.server_id,
         };
         let machine = Machine::new(identity, self.config.timing.settings(), server.durable, Clock.now());
-        let (memory, wanted) = watch::channel(None);
-        self.spawn(memory::keep(server.memory.clone(), wanted, self.events.clone(), stop()));
+        let (persist, wanted) = watch::channel(None);
+        self.spawn(durable_store::run_writer(
+            server.store.clone(),
+            wanted,
+            self.events.clone(),
+            stop(),
+        ));
 
         let nudge = Arc::new(Notify::new());
         let (relay, target) = watch::channel(None);
-        let site = self.site(server, secrets, &listeners.relay, nudge.clone(), target.clone());
+        let context = self.context(server, secrets, &listeners.relay, nudge.clone(), target.clone());
         let clients_max = usize::try_from(self.config.door.connections_max).unwrap_or(usize::MAX);
-        let gate = Gate::new(clients_max, site.binlog.clone());
-        let rebuild = self.rebuilds(site.clone());
+        let gate = Gate::new(clients_max, context.binlog.clone());
+        let rebuild = self.rebuilds(context.clone());
         let donor = Donor::new(
-            site.launch.layout.clone(),
-            site.secrets.agent.clone(),
+            context.launch.layout.clone(),
+            context.secrets.agent.clone(),
             self.config.rebuild.bandwidth_mib,
         );
-        let door = Listener {
+        let proxy = Listener {
             gate: gate.clone(),
             tls: self.tls.clone(),
             cluster: self.caller.cluster.clone(),
-            socket: site.config.layout.socket().to_owned(),
+            socket: context.config.layout.socket().to_owned(),
             direct_clients: self.config.door.direct_clients,
             routers: self.config.door.routers.clone(),
             events: self.events.clone(),
             tasks: self.tasks.clone(),
             donor: donor.clone(),
-            waiting: room_to_wait(),
-            passwords: Passwords::new(site.clone()),
+            waiting: waiting_limit(),
+            passwords: Passwords::new(context.clone()),
             positions: Positions::default(),
-            searches: Searches::new(site.secrets.replication.clone()),
-            site: site.clone(),
+            searches: Searches::new(context.secrets.replication.clone()),
+            context: context.clone(),
         };
-        self.spawn(door.run(listeners.door, stop()));
+        self.spawn(proxy.run(listeners.proxy, stop()));
         let stream = Stream::new(self.events.clone(), nudge);
-        let answers = self.feed(listeners.relay, stream.clone(), &site, target);
+        let grants = self.feed(listeners.relay, stream.clone(), &context, target);
         let reports = self.links();
-        let (said, heard) = watch::channel(None);
+        let (latest_report, report_receiver) = watch::channel(None);
         if let Some(listener) = listeners.health {
             let tls = self.tls.clone();
-            self.spawn(health::serve(listener, heard, gate.clone(), donor.clone(), tls, stop()));
+            self.spawn(health::serve(
+                listener,
+                report_receiver,
+                gate.clone(),
+                donor.clone(),
+                tls,
+                stop(),
+            ));
         }
         Shell {
             machine,
-            site,
+            context,
             gate,
             stream,
-            memory,
+            persist,
             relay,
             rebuild,
             donor,
             reports,
-            answers,
-            said,
+            grants,
+            latest_report,
             peers: self.peers.clone(),
             disk,
             boot: None,
-            own: Vec::new(),
+            local_events: Vec::new(),
         }
     }
 
-    fn rebuilds(&self, site: Arc<Site>) -> watch::Sender<Option<Job>> {
+    fn rebuilds(&self, context: Arc<ServerContext>) -> watch::Sender<Option<RebuildJob>> {
         let (rebuild, wanted) = watch::channel(None);
         let worker = Worker {
-            site,
+            context,
             caller: self.caller.clone(),
             events: self.events.clone(),
             wanted,
@@ -214,17 +226,17 @@ impl Agent {
         rebuild
     }
 
-    fn site(
+    fn context(
         &self,
         server: Prepared,
         secrets: Secrets,
         relay: &TcpListener,
         nudge: Arc<Notify>,
         primary: watch::Receiver<Option<Target>>,
-    ) -> Arc<Site> {
+    ) -> Arc<ServerContext> {
         let configured = self.config.relay.listen;
         let relay = relay.local_addr().unwrap_or(configured);
-        Arc::new(Site {
+        Arc::new(ServerContext {
             node: self.caller.node.clone(),
             connector: Connector::new(&server.launch.layout, &secrets.agent),
             durability: Durability::new(&server.launch.layout, self.config.door.allow_unlogged_writes),
@@ -240,9 +252,9 @@ impl Agent {
             events: self.events.clone(),
             tasks: self.tasks.clone(),
             nudge,
-            mood: Mood::new(),
+            snapshot: StateSnapshot::new(),
             binlog: Arc::<BinlogWatch>::default(),
-            laboratory: self.config.door.listen.ip().is_loopback(),
+            is_lab: self.config.door.listen.ip().is_loopback(),
             caller: self.caller.clone(),
             primary,
             own: OwnServer::new(),
@@ -253,27 +265,27 @@ impl Agent {
         &self,
         listener: TcpListener,
         stream: Arc<Stream>,
-        site: &Site,
+        context: &ServerContext,
         target: watch::Receiver<Option<Target>>,
-    ) -> Answering {
-        let (answers, answered) = mpsc::channel(ANSWERS_MAX);
+    ) -> GrantSender {
+        let (grants, grant_receiver) = mpsc::channel(GRANTS_MAX);
         let feed = Relay {
             caller: self.caller.clone(),
             target: target.clone(),
             stream,
-            relay_logs: site.connector.relay_logs().clone(),
-            own: site.own.clone(),
+            relay_logs: context.connector.relay_logs().clone(),
+            own: context.own.clone(),
             tasks: self.tasks.clone(),
         };
         self.spawn(feed.run(listener, self.stop.clone()));
-        let failsafe = Answers {
+        let failsafe = FailsafeResponder {
             caller: self.caller.clone(),
             target,
             events: self.events.clone(),
-            answers: answered,
+            grants: grant_receiver,
         };
         self.spawn(failsafe.run(self.stop.clone()));
-        answers
+        grants
     }
 
     fn links(&self) -> watch::Sender<Option<Frame>> {
@@ -309,34 +321,34 @@ fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Ev
         FromSupervisor::Order(order) => return Some(Event::Order(order)),
         FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
         FromSupervisor::Certificate(pem) => caller.tls.adopt(&pem),
-        FromSupervisor::Doors(mut doors) => {
-            doors.remove(&caller.node);
-            quorate_dns::prefetch(doors.values());
-            peers.doors.send_replace(doors);
+        FromSupervisor::Doors(mut addresses) => {
+            addresses.remove(&caller.node);
+            quorate_dns::prefetch(addresses.values());
+            peers.addresses.send_replace(addresses);
         }
         _ => {}
     }
     None
 }
 
-type Answering = mpsc::Sender<FailsafeGrant>;
+type GrantSender = mpsc::Sender<FailsafeGrant>;
 
 /// The agent's listening sockets, bound before anything on disk is changed.
 struct Listeners {
-    door: TcpListener,
+    proxy: TcpListener,
     relay: TcpListener,
     health: Option<TcpListener>,
 }
 
 impl Listeners {
     async fn bind(config: &Config) -> Result<Self, Error> {
-        let door = listen("door.listen", config.door.listen).await?;
+        let proxy = listen("door.listen", config.door.listen).await?;
         let relay = listen("relay.listen", config.relay.listen).await?;
         let health = match &config.metrics {
             Some(metrics) => Some(listen("metrics.listen", metrics.listen).await?),
             None => None,
         };
-        Ok(Self { door, relay, health })
+        Ok(Self { proxy, relay, health })
     }
 }
 

@@ -48,7 +48,7 @@ struct Stored {
 /// Keeps the ACL users of one server process.
 pub(super) struct UserSync<'a> {
     client: &'a Client,
-    home: &'a DataDir,
+    data_dir: &'a DataDir,
     state: AclState,
     configured: BTreeMap<String, String>,
     stored: Stored,
@@ -56,11 +56,11 @@ pub(super) struct UserSync<'a> {
 }
 
 /// Keeps the server's ACL users in sync for as long as it runs.
-pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
+pub(super) async fn run(users: Option<&mut UserSync<'_>>) -> Infallible {
     let Some(users) = users else { return pending().await };
     loop {
         sleep(CONNECT_EVERY).await;
-        let Ok(mut server) = users.client.peer(&users.home.address).await else {
+        let Ok(mut server) = users.client.peer(&users.data_dir.address).await else {
             continue;
         };
         let Err(error) = users.follow(&mut server).await;
@@ -75,17 +75,17 @@ pub(super) async fn attend(users: Option<&mut UserSync<'_>>) -> Infallible {
 
 impl<'a> UserSync<'a> {
     /// Reads the record before the server starts. Starting without it could restore revoked access.
-    pub(super) fn load(client: &'a Client, home: &'a DataDir) -> Result<Self, ServeError> {
-        let path = home.dir().join(FILE);
+    pub(super) fn load(client: &'a Client, data_dir: &'a DataDir) -> Result<Self, ServeError> {
+        let path = data_dir.dir().join(FILE);
         let stored = read(&path).map_err(|source| ServeError::AclFile { path, source })?;
         let digest = |(name, line): (String, String)| (name, format!("{:x}", Sha256::digest(line)));
-        let configured: BTreeMap<String, String> = home.configured_users().into_iter().map(digest).collect();
-        let modified = home.configured_at().map(|at| at.min(Clock.unix()));
+        let configured: BTreeMap<String, String> = data_dir.configured_users().into_iter().map(digest).collect();
+        let modified = data_dir.configured_at().map(|at| at.min(Clock.unix()));
         let edited_at = |name: &str| modified.filter(|_| configured.get(name) != stored.configured.get(name));
         let state = AclState::new(stored.changes.clone(), edited_at);
         Ok(Self {
             client,
-            home,
+            data_dir,
             state,
             configured,
             stored,
@@ -95,7 +95,7 @@ impl<'a> UserSync<'a> {
 
     /// Persists the last changes before a planned stop.
     pub(super) async fn flush(&mut self) {
-        if let Ok(mut server) = self.client.peer(&self.home.address).await
+        if let Ok(mut server) = self.client.peer(&self.data_dir.address).await
             && self.observe(&mut server).await.is_ok()
         {
             self.save().await;
@@ -107,7 +107,7 @@ impl<'a> UserSync<'a> {
         let mut fetched = Vec::new();
         loop {
             self.observe(server).await?;
-            let is_alone = round == 0 && self.home.nodes().is_some_and(|nodes| nodes.len() == 1);
+            let is_alone = round == 0 && self.data_dir.nodes().is_some_and(|nodes| nodes.len() == 1);
             for (versions, listed) in fetched.drain(..) {
                 self.state.merge(&versions, &listed);
             }
@@ -169,7 +169,7 @@ impl<'a> UserSync<'a> {
             return Vec::new();
         }
         let mut others: Vec<NodeLine> = self
-            .home
+            .data_dir
             .nodes()
             .unwrap_or_default()
             .into_values()
@@ -204,7 +204,7 @@ impl<'a> UserSync<'a> {
         if current == self.stored || current.changes.is_empty() {
             return;
         }
-        let directory: PathBuf = self.home.dir().to_owned();
+        let directory: PathBuf = self.data_dir.dir().to_owned();
         let written = spawn_blocking(move || write(&directory, &current).map(|()| current)).await;
         match written.map_err(io::Error::other).flatten() {
             Ok(current) => self.stored = current,

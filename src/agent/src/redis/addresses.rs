@@ -19,22 +19,22 @@ const LOOKUP_MAX: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 64;
 
 /// Polls the addresses of `names`, and records the new address of each known node that has moved to one of them.
-pub(super) async fn refresh(client: &Client, home: &DataDir, names: &[String]) {
+pub(super) async fn refresh(client: &Client, data_dir: &DataDir, names: &[String]) {
     let mut addresses = resolve(names).await;
-    let Some(known) = home.nodes().filter(|_| !addresses.is_empty()) else {
+    let Some(known) = data_dir.nodes().filter(|_| !addresses.is_empty()) else {
         return;
     };
     addresses.extend(known.values().filter_map(|line| line.address.clone()));
-    let looks = stream::iter(addresses).map(async |address| {
-        let sight = client.poll_address(&address).await;
-        (address, sight)
+    let polls = stream::iter(addresses).map(async |address| {
+        let observation = client.poll_address(&address).await;
+        (address, observation)
     });
-    let sights: Sights = looks.buffer_unordered(AT_ONCE).collect().await;
-    let moved = relocated(&known, &sights);
+    let observations: Sights = polls.buffer_unordered(AT_ONCE).collect().await;
+    let moved = relocated(&known, &observations);
     if moved.is_empty() {
         return;
     }
-    if let Err(error) = home.readdress(&moved) {
+    if let Err(error) = data_dir.readdress(&moved) {
         return tracing::warn!("new addresses cannot be written to `nodes.conf`: {error}");
     }
     for node in moved {

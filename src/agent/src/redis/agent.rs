@@ -40,7 +40,7 @@ pub struct Options {
 
 pub(super) struct Agent {
     pub(super) client: Client,
-    pub(super) home: DataDir,
+    pub(super) data_dir: DataDir,
     pub(super) options: Options,
     pub(super) node: Arc<Node<AgentReport>>,
     /// The recent replication offsets of the current server process.
@@ -59,20 +59,20 @@ impl Agent {
     }
 
     /// Records the masters' offsets, and sets the lag of the replicas of unreachable masters.
-    pub(super) fn compare(&self, sights: &mut Sights) {
-        self.offsets.borrow_mut().compare(sights, Clock.now());
+    pub(super) fn compare(&self, observations: &mut Sights) {
+        self.offsets.borrow_mut().compare(observations, Clock.now());
     }
 
     /// Polls the server and all nodes that it knows.
     pub(super) async fn poll_cluster(&self) -> Sights {
-        self.client.poll(std::slice::from_ref(&self.home.address)).await
+        self.client.poll(std::slice::from_ref(&self.data_dir.address)).await
     }
 
     /// Carries out a takeover or a handover and records it for the supervisors. Returns the outcome for the log.
-    pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, sights: &Sights) -> String {
-        let outcome = match Box::pin(self.client.execute(step, sights)).await {
+    pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, observations: &Sights) -> String {
+        let outcome = match Box::pin(self.client.execute(step, observations)).await {
             Ok(()) => {
-                self.takeovers.record(step, cause, sights);
+                self.takeovers.record(step, cause, observations);
                 step.to_string()
             }
             Err(error) => format!("failed: {step}: {}", chain(&error)),

@@ -15,35 +15,35 @@ use super::agent::{Agent, LOG_EVERY, POLL_EVERY};
 use super::decision::Start;
 
 /// Returns once the server belongs to a cluster and no replica is attached to it by mistake.
-pub(super) async fn attend(agent: &Agent) {
-    let mut said = None;
+pub(super) async fn guard_until_joined(agent: &Agent) {
+    let mut last_logged = None;
     let (client, mut kept) = (agent.client.polling(), None);
     loop {
         sleep(POLL_EVERY).await;
-        let problem = match settle(agent, &client, &mut kept).await {
-            Ok(Settled::Member) => return,
-            Ok(Settled::Waits { why }) => why,
+        let problem = match check_membership(agent, &client, &mut kept).await {
+            Ok(Membership::Member) => return,
+            Ok(Membership::Waits { why }) => why,
             Err(NodeQueryError::Server(error)) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "WRONGPASS")) => {
                 format!("this account may not run CLUSTER NODES, INFO and CONFIG SET ({error})")
             }
             // The server has not joined yet, or is starting, stopping or busy.
-            Ok(Settled::Alone) | Err(_) => continue,
+            Ok(Membership::Alone) | Err(_) => continue,
         };
         let now = Clock.now();
-        if said
+        if last_logged
             .as_ref()
             .is_none_or(|(at, before)| now.since(*at) > LOG_EVERY || *before != problem)
         {
             tracing::warn!(
                 "{} withholds full synchronization from replicas: {problem}",
-                agent.home.address
+                agent.data_dir.address
             );
-            said = Some((now, problem));
+            last_logged = Some((now, problem));
         }
     }
 }
 
-enum Settled {
+enum Membership {
     /// It belongs to a cluster, and its replicas are attached on purpose.
     Member,
     /// It knows no other node.
@@ -52,11 +52,15 @@ enum Settled {
     Waits { why: String },
 }
 
-async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Result<Settled, NodeQueryError> {
-    let home = &agent.home;
+async fn check_membership(
+    agent: &Agent,
+    client: &Client,
+    kept: &mut Option<Peer>,
+) -> Result<Membership, NodeQueryError> {
+    let data_dir = &agent.data_dir;
     let mut server = match kept.take() {
         Some(server) => server,
-        None => client.peer(&home.address).await?,
+        None => client.peer(&data_dir.address).await?,
     };
     let followers = server.followers().await?;
     let nodes = server.nodes().await?;
@@ -64,31 +68,31 @@ async fn settle(agent: &Agent, client: &Client, kept: &mut Option<Peer>) -> Resu
     let others = nodes.values().filter(|line| !line.myself);
     let mut seeds: Vec<String> = others.filter_map(|line| line.address.clone()).collect();
     seeds.extend(followers.iter().cloned());
-    let sights = client.poll(&seeds).await;
+    let observations = client.poll(&seeds).await;
     // Include masters whose replicas are suspended and have not connected yet.
-    let mut lost = vanished_masters(&home.address, &sights);
+    let mut lost = vanished_masters(&data_dir.address, &observations);
     // Add the master IDs that the connected replicas expect at this address.
-    let asked = followers.iter().filter_map(|address| master_of(&sights, address));
-    lost.extend(asked.filter(|id| !nodes.contains_key(id)));
+    let expected = followers.iter().filter_map(|address| master_of(&observations, address));
+    lost.extend(expected.filter(|id| !nodes.contains_key(id)));
     for master in &lost {
-        let why = match agent.decide(|rules| rules.after_disk_loss(master, &sights)) {
+        let why = match agent.decide(|rules| rules.after_disk_loss(master, &observations)) {
             Start::Now { .. } | Start::Restart(_) => continue,
-            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::DiskLost, &sights).await,
+            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::DiskLost, &observations).await,
             Start::Held(hold) => format!("no replica is promoted, because {hold}"),
             Start::Blocked { why } => why,
         };
         let why = format!("it has lost the data of master {master}; {why}");
-        return Ok(Settled::Waits { why });
+        return Ok(Membership::Waits { why });
     }
     if nodes.len() < 2 {
-        return Ok(Settled::Alone);
+        return Ok(Membership::Alone);
     }
-    server.set(&home.allow_full_sync_settings()).await?;
-    Ok(Settled::Member)
+    server.set(&data_dir.allow_full_sync_settings()).await?;
+    Ok(Membership::Member)
 }
 
-fn master_of(sights: &Sights, address: &str) -> Option<NodeId> {
-    match sights.get(address)? {
+fn master_of(observations: &Sights, address: &str) -> Option<NodeId> {
+    match observations.get(address)? {
         Sight::Answers(view) => view.master().cloned(),
         _ => None,
     }

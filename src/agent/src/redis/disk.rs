@@ -22,23 +22,23 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// published its own disk usage.
 const TRY_EVERY: u64 = 5;
 /// The interval between checks of the AOF's write status. The server retries a failed write once a second.
-const LOG_EVERY: Duration = Duration::from_millis(500);
+const AOF_STATUS_EVERY: Duration = Duration::from_millis(500);
 /// The delay after a failed rewrite, since each attempt may fill the disk again.
 const REWRITE_EVERY: Duration = Duration::from_secs(60);
 /// A temporary file that has not grown for this long has no writer.
 const ABANDONED_AFTER: Duration = Duration::from_mins(10);
 
 /// Monitors the disk for as long as the server runs.
-pub(super) async fn attend(agent: &Agent) -> Infallible {
-    let Agent { client, home, .. } = agent;
+pub(super) async fn monitor(agent: &Agent) -> Infallible {
+    let Agent { client, data_dir, .. } = agent;
     let (mut notice, mut full_for) = (None, 0_u64);
     loop {
         sleep(MEASURE_EVERY).await;
-        let Some(percent) = disk_percent(home).await else {
+        let Some(percent) = disk_percent(data_dir).await else {
             (notice, full_for) = (None, 0);
             continue;
         };
-        notice = announce(client, home, notice, percent).await.ok();
+        notice = announce(client, data_dir, notice, percent).await.ok();
         full_for = if is_nearly_full(percent) { full_for + 1 } else { 0 };
         if full_for > 0 && full_for.is_multiple_of(TRY_EVERY) {
             hand_over(agent, percent).await;
@@ -47,36 +47,42 @@ pub(super) async fn attend(agent: &Agent) -> Infallible {
 }
 
 /// Deletes the temporary files that killed servers have left behind.
-pub(super) async fn remove_temporary_files(home: &DataDir) -> Infallible {
+pub(super) async fn remove_temporary_files(data_dir: &DataDir) -> Infallible {
     loop {
         let before = UnixMillis(Clock.unix().0.saturating_sub(ABANDONED_AFTER.as_secs() * 1000));
-        on_disk(home, move |home| home.remove_temporary_files(before)).await;
+        on_disk(data_dir, move |data_dir| data_dir.remove_temporary_files(before)).await;
         sleep(ABANDONED_AFTER).await;
     }
 }
 
 /// Publishes the disk usage in a connection's name and returns that connection. The notice ends when it closes.
-async fn announce(client: &Client, home: &DataDir, open: Option<Peer>, percent: u64) -> Result<Peer, NodeQueryError> {
+async fn announce(
+    client: &Client,
+    data_dir: &DataDir,
+    open: Option<Peer>,
+    percent: u64,
+) -> Result<Peer, NodeQueryError> {
     let mut server = match open {
         Some(server) => server,
-        None => client.peer(&home.address).await?,
+        None => client.peer(&data_dir.address).await?,
     };
     server.announce_disk(percent).await?;
     Ok(server)
 }
 
 async fn hand_over(agent: &Agent, percent: u64) {
-    let Agent { client, home, .. } = agent;
-    let Some((own, _)) = home.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
+    let Agent { client, data_dir, .. } = agent;
+    let Some((own, _)) = data_dir.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
         return;
     };
-    let sights = agent.poll_cluster().await;
-    let Some(step) = agent.decide(|rules| rules.hand_over_full_disk(&own.id, &sights)) else {
+    let observations = agent.poll_cluster().await;
+    let Some(step) = agent.decide(|rules| rules.hand_over_full_disk(&own.id, &observations)) else {
         return;
     };
     let Step::HandOver { node, .. } = &step else { return };
-    let can_write = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.id == *node && view.refuses.is_none());
-    let Some((address, _)) = sights.iter().find(|(_, sight)| can_write(sight)) else {
+    let can_write =
+        |observation: &Sight| matches!(observation, Sight::Answers(view) if view.id == *node && view.refuses.is_none());
+    let Some((address, _)) = observations.iter().find(|(_, observation)| can_write(observation)) else {
         return;
     };
     if !client
@@ -86,24 +92,24 @@ async fn hand_over(agent: &Agent, percent: u64) {
     {
         return;
     }
-    let outcome = agent.promote(&step, TakeoverCause::DiskFull, &sights).await;
+    let outcome = agent.promote(&step, TakeoverCause::DiskFull, &observations).await;
     tracing::warn!("the disk is {percent} % full: {outcome}");
 }
 
 /// Rewrites the AOF once it is writable again after a failure. Valkey 9.1 can leave a partial command in it, and then
 /// cannot load it.
-pub(super) async fn rewrite_failed_log(client: &Client, home: &DataDir) -> Infallible {
+pub(super) async fn rewrite_failed_aof(client: &Client, data_dir: &DataDir) -> Infallible {
     let mut has_failed = false;
     loop {
-        sleep(LOG_EVERY).await;
-        let Ok(mut server) = client.peer(&home.address).await else {
+        sleep(AOF_STATUS_EVERY).await;
+        let Ok(mut server) = client.peer(&data_dir.address).await else {
             continue;
         };
         while let Ok(fails) = server.has_aof_failed().await {
             if fails && !std::mem::replace(&mut has_failed, true) {
                 tracing::warn!("the server cannot write its AOF; check the disk");
             }
-            if has_failed && !fails && has_room(disk_percent(home).await) {
+            if has_failed && !fails && has_room(disk_percent(data_dir).await) {
                 has_failed = !rewrite(&mut server).await.unwrap_or(false);
                 if has_failed {
                     tracing::warn!(
@@ -112,7 +118,7 @@ pub(super) async fn rewrite_failed_log(client: &Client, home: &DataDir) -> Infal
                     sleep(REWRITE_EVERY).await;
                 }
             }
-            sleep(LOG_EVERY).await;
+            sleep(AOF_STATUS_EVERY).await;
         }
     }
 }
@@ -121,14 +127,14 @@ pub(super) async fn rewrite_failed_log(client: &Client, home: &DataDir) -> Infal
 async fn rewrite(server: &mut Peer) -> Result<bool, NodeQueryError> {
     server.rewrite_aof().await?;
     while server.is_rewriting_aof().await? {
-        sleep(LOG_EVERY).await;
+        sleep(AOF_STATUS_EVERY).await;
     }
     server.has_rewritten_aof().await
 }
 
 /// The disk usage in percent, if the disk is filling.
-async fn disk_percent(home: &DataDir) -> Option<u64> {
-    let dir = home.dir().to_owned();
+async fn disk_percent(data_dir: &DataDir) -> Option<u64> {
+    let dir = data_dir.dir().to_owned();
     // A hung disk must not block the agent's other tasks.
     let space = spawn_blocking(move || disk_space(&dir).ok()).await.ok().flatten();
     space.filter(|it| it.is_filling()).map(|it| it.used_percent())

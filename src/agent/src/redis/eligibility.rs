@@ -18,7 +18,7 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// Runs for as long as the server does.
 pub(super) async fn enforce(agent: &Agent) -> Infallible {
-    let Agent { client, home, .. } = agent;
+    let Agent { client, data_dir, .. } = agent;
     let (mut bar, mut master, mut is_failing) = (ElectionBar::default(), None, false);
     let client = client.polling();
     let mut kept: Option<(String, Peer)> = None;
@@ -28,7 +28,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
         if bar.is_idle(&agent.node.order()) {
             continue;
         }
-        let Sight::Answers(view) = client.poll_address(&home.address).await else {
+        let Sight::Answers(view) = client.poll_address(&data_dir.address).await else {
             continue;
         };
         let source = view.replication.source.clone();
@@ -37,8 +37,8 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
                 node: view.id.clone(),
                 barred,
             };
-            let sights = Sights::from([(home.address.clone(), Sight::Answers(view))]);
-            let outcome = Box::pin(client.execute(&step, &sights)).await;
+            let observations = Sights::from([(data_dir.address.clone(), Sight::Answers(view))]);
+            let outcome = Box::pin(client.execute(&step, &observations)).await;
             match &outcome {
                 Ok(()) => tracing::info!("{step}"),
                 Err(_) if is_failing => {}

@@ -20,11 +20,11 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
     let mut has_answered = false;
     loop {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
-        let sight = agent.client.poll_address(&agent.home.address).await;
-        if matches!(sight, Sight::Answers(_)) {
-            agent.compare(&mut Sights::from([(agent.home.address.clone(), sight)]));
+        let observation = agent.client.poll_address(&agent.data_dir.address).await;
+        if matches!(observation, Sight::Answers(_)) {
+            agent.compare(&mut Sights::from([(agent.data_dir.address.clone(), observation)]));
             if !std::mem::replace(&mut has_answered, true) {
-                agent.home.clear_ahead();
+                agent.data_dir.clear_ahead();
             }
         }
     }
@@ -32,27 +32,27 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
 
 /// Returns whether the server is to be restarted from its AOF instead of being replaced.
 pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
-    let (home, recovery) = (&agent.home, Recovery::new(agent));
-    let Some((own, others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {
+    let (data_dir, recovery) = (&agent.data_dir, Recovery::new(agent));
+    let Some((own, others)) = data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
         return false;
     };
     // A server that is still marked as ahead has failed to start, so its offset was not observed.
-    if (home.is_ahead() && has_all_data(home)) || recovery.fall_back(&own.id, &others).await {
+    if (data_dir.is_ahead() && has_all_data(data_dir)) || recovery.fall_back(&own.id, &others).await {
         return false;
     }
-    let mut sights = recovery.drain(&own.id, &others).await;
-    agent.compare(&mut sights);
+    let mut observations = recovery.drain(&own.id, &others).await;
+    agent.compare(&mut observations);
     let mut files = recovery.files();
     loop {
-        match agent.decide(|rules| rules.after_exit(&own.id, exit, &files, &sights)) {
+        match agent.decide(|rules| rules.after_exit(&own.id, exit, &files, &observations)) {
             AfterExit::Nothing => {}
-            AfterExit::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return true,
+            AfterExit::Restart(restart) if recovery.begin(&own.id, &restart, &observations).await => return true,
             AfterExit::Restart(_) => {
                 files.may_restart = false;
                 continue;
             }
             AfterExit::TakeOver(step) => {
-                let outcome = agent.promote(&step, TakeoverCause::Exited, &sights).await;
+                let outcome = agent.promote(&step, TakeoverCause::Exited, &observations).await;
                 warn!("master {} has exited: {outcome}", own.id);
             }
             AfterExit::Held(hold) => warn!("master {} has exited and is not replaced, because {hold}", own.id),
@@ -61,7 +61,7 @@ pub(super) async fn after_exit(agent: &Agent, exit: Exit) -> bool {
                     "master {} has exited and is not replaced ({why}). Start it again with its data",
                     own.id
                 );
-                if let Err(error) = home.mark_ahead(exit == Exit::Saved) {
+                if let Err(error) = data_dir.mark_ahead(exit == Exit::Saved) {
                     warn!("cannot record that for the next start: {error}");
                 }
             }
@@ -79,16 +79,16 @@ pub(super) async fn until_frozen_and_replaced(agent: &Agent, pid: Option<u32>) {
             logged = None;
             continue;
         }
-        let Some((own, others)) = agent.home.cluster().filter(|(own, _)| owns_slots(own)) else {
+        let Some((own, others)) = agent.data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
             continue;
         };
-        let mut sights = agent.client.poll(&others).await;
-        agent.compare(&mut sights);
+        let mut observations = agent.client.poll(&others).await;
+        agent.compare(&mut observations);
         let files = Recovery::new(agent).files();
-        match agent.decide(|rules| rules.while_frozen(&own, &files, &sights)) {
+        match agent.decide(|rules| rules.while_frozen(&own, &files, &observations)) {
             WhileFrozen::Kill { why } => return warn!("master {} is frozen and is killed: {why}", own.id),
             WhileFrozen::TakeOver(step) => {
-                let outcome = agent.promote(&step, TakeoverCause::Frozen, &sights).await;
+                let outcome = agent.promote(&step, TakeoverCause::Frozen, &observations).await;
                 warn!("master {} is frozen: {outcome}", own.id);
             }
             WhileFrozen::Held(hold) if logged.replace(hold) != Some(hold) => {

@@ -17,7 +17,7 @@ use super::decision::{WriteFence, write_fence};
 
 const SETTING: &str = "min-replicas-to-write";
 /// The polling interval while the fence cannot block writes, because fencing is off or the server is not a master.
-const CALM: Duration = Duration::from_millis(500);
+const SLOW_POLL: Duration = Duration::from_millis(500);
 
 /// Additional start arguments for a server with a write fence. It starts unfenced, regardless of what `CONFIG REWRITE`
 /// left in its file.
@@ -27,29 +27,34 @@ pub(super) fn arguments() -> [String; 4] {
 
 /// Holds the connection that shows supervisors that the server has an agent. With `fences`, also maintains the write
 /// fence.
-pub(super) async fn attend(client: &Client, home: &DataDir, fences: bool) -> Infallible {
-    let mut is_told = false;
+pub(super) async fn maintain(client: &Client, data_dir: &DataDir, fences: bool) -> Infallible {
+    let mut has_warned = false;
     loop {
         sleep(POLL_EVERY).await;
         // The server is starting, stopping or busy.
-        let Ok(mut server) = client.peer(&home.address).await else {
+        let Ok(mut server) = client.peer(&data_dir.address).await else {
             continue;
         };
-        let Err(error) = watch(client, home, &mut server, fences).await;
+        let Err(error) = watch(client, data_dir, &mut server, fences).await;
         if matches!(&error, NodeQueryError::Server(error) if matches!(error.code(), Some("NOPERM" | "NOAUTH" | "ERR")))
         {
-            if !std::mem::replace(&mut is_told, true) {
+            if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(
                     "the account needs CLIENT SETNAME, INFO and CONFIG SET: {}",
                     chain(&error)
                 );
             }
-            sleep(CALM).await;
+            sleep(SLOW_POLL).await;
         }
     }
 }
 
-async fn watch(client: &Client, home: &DataDir, server: &mut Peer, fences: bool) -> Result<Infallible, NodeQueryError> {
+async fn watch(
+    client: &Client,
+    data_dir: &DataDir,
+    server: &mut Peer,
+    fences: bool,
+) -> Result<Infallible, NodeQueryError> {
     server.announce_agent().await?;
     let mut polling: Option<Client> = None;
     loop {
@@ -61,7 +66,7 @@ async fn watch(client: &Client, home: &DataDir, server: &mut Peer, fences: bool)
         match fence {
             Some(WriteFence::Set) => server.set(&[(SETTING, "1".to_owned())]).await?,
             Some(WriteFence::Lift) => server.set(&[(SETTING, "0".to_owned())]).await?,
-            Some(WriteFence::LiftUnlessReplaced) if is_still_master(client, home).await => {
+            Some(WriteFence::LiftUnlessReplaced) if is_still_master(client, data_dir).await => {
                 server.set(&[(SETTING, "0".to_owned())]).await?;
                 tracing::warn!(
                     "no replica is in sync and none was promoted: the master accepts writes without a replica"
@@ -72,16 +77,16 @@ async fn watch(client: &Client, home: &DataDir, server: &mut Peer, fences: bool)
         sleep(if fences && protection.is_master {
             POLL_EVERY
         } else {
-            CALM
+            SLOW_POLL
         })
         .await;
     }
 }
 
-async fn is_still_master(client: &Client, home: &DataDir) -> bool {
-    let Some((own, mut all)) = home.cluster() else {
+async fn is_still_master(client: &Client, data_dir: &DataDir) -> bool {
+    let Some((own, mut all)) = data_dir.cluster() else {
         return true;
     };
-    all.push(home.address.clone());
+    all.push(data_dir.address.clone());
     may_write_alone(&own.id, &client.poll(&all).await)
 }

@@ -16,14 +16,14 @@ use crate::host::error::ServeError;
 const BACK_UP_EVERY: Duration = Duration::from_millis(250);
 /// The interval at which the AOF's end is recorded, and the age of the recorded position. Redis syncs its AOF once a
 /// second.
-const NOTE_LOG_EVERY: Duration = Duration::from_secs(3);
+const RECORD_AOF_END_EVERY: Duration = Duration::from_secs(3);
 /// The timeout for checking the whole AOF.
 const CHECK_MAX: Duration = Duration::from_secs(600);
 
 /// Restores `nodes.conf` before the start. Without it the server would start as a new node, and with a partial file it
 /// would exit.
-pub(super) fn restore_state(home: &DataDir) {
-    match home.restore_nodes_conf() {
+pub(super) fn restore_nodes_conf(data_dir: &DataDir) {
+    match data_dir.restore_nodes_conf() {
         Ok(true) => tracing::warn!("`nodes.conf` was damaged or missing, and is restored from its copy"),
         Ok(false) => {}
         Err(error) => tracing::warn!("`nodes.conf` is damaged, and cannot be restored: {error}"),
@@ -31,8 +31,8 @@ pub(super) fn restore_state(home: &DataDir) {
 }
 
 /// Removes a torn tail from the AOF. This must precede the start and any decision that depends on the AOF's length.
-pub(super) fn cut_torn_tail(home: &DataDir) {
-    match home.cut_torn_tail() {
+pub(super) fn cut_torn_tail(data_dir: &DataDir) {
+    match data_dir.cut_torn_tail() {
         Ok(copies) => {
             for copy in copies {
                 tracing::warn!(
@@ -47,19 +47,23 @@ pub(super) fn cut_torn_tail(home: &DataDir) {
 
 /// Quarantines data that the start would delete, because the slots went to other shards or to a replica that lacked
 /// some of the keys. `is_ahead` is whether the server was ahead of its replicas when it exited.
-pub(super) async fn quarantine_unique_data(client: &Client, home: &DataDir, is_ahead: bool) -> Result<(), ServeError> {
-    let (Some(known), Some((own, others)), true) = (home.nodes(), home.cluster(), home.has_data()) else {
+pub(super) async fn quarantine_unique_data(
+    client: &Client,
+    data_dir: &DataDir,
+    is_ahead: bool,
+) -> Result<(), ServeError> {
+    let (Some(known), Some((own, others)), true) = (data_dir.nodes(), data_dir.cluster(), data_dir.has_data()) else {
         return Ok(());
     };
-    let sights = client.poll(&others).await;
-    let why = if is_given_away(&known, &sights) {
+    let observations = client.poll(&others).await;
+    let why = if is_given_away(&known, &observations) {
         "other shards serve its slots now"
-    } else if is_ahead && successor_of(&own, &sights).is_some() {
+    } else if is_ahead && successor_of(&own, &observations).is_some() {
         "a replica that may lack some of its writes was promoted"
     } else {
         return Ok(());
     };
-    let kept = home
+    let kept = data_dir
         .quarantine_data(Clock.unix())
         .map_err(|source| ServeError::Quarantine { why, source })?;
     tracing::warn!(
@@ -70,11 +74,11 @@ pub(super) async fn quarantine_unique_data(client: &Client, home: &DataDir, is_a
 }
 
 /// Keeps the backup of `nodes.conf` current while the server runs.
-pub(super) async fn back_up_state(home: &DataDir) -> Infallible {
+pub(super) async fn back_up_nodes_conf(data_dir: &DataDir) -> Infallible {
     let mut worked = true;
     loop {
         sleep(BACK_UP_EVERY).await;
-        let failure = on_disk(home, |home| home.back_up_nodes_conf().err()).await;
+        let failure = on_disk(data_dir, |data_dir| data_dir.back_up_nodes_conf().err()).await;
         if let Some(error) = failure.as_ref().filter(|_| worked) {
             tracing::warn!("cannot back up `nodes.conf`: {error}");
         }
@@ -84,20 +88,21 @@ pub(super) async fn back_up_state(home: &DataDir) -> Infallible {
 
 /// Records the AOF's end while the server runs, so that the next start can detect an AOF that is truncated or has
 /// missed writes.
-pub(super) async fn note_log_end(client: &Client, home: &DataDir) -> Infallible {
-    let (mut noted, mut seen) = (None, None);
+pub(super) async fn record_aof_end(client: &Client, data_dir: &DataDir) -> Infallible {
+    let (mut recorded, mut seen) = (None, None);
     loop {
-        sleep(NOTE_LOG_EVERY).await;
+        sleep(RECORD_AOF_END_EVERY).await;
         // Read the end first: if a rewrite finishes in between, the record must not demand another one.
-        let (end, is_superseded) = on_disk(home, |home| (home.aof_end(), home.is_aof_superseded())).await;
-        let is_off = async { client.peer(&home.address).await?.is_aof_off().await };
+        let (end, is_superseded) =
+            on_disk(data_dir, |data_dir| (data_dir.aof_end(), data_dir.is_aof_superseded())).await;
+        let is_off = async { client.peer(&data_dir.address).await?.is_aof_off().await };
         let has_lapsed = is_superseded || is_off.await.unwrap_or(false);
         let due = if has_lapsed { end.map(AofEnd::rewritten) } else { seen };
         // If the disk is full, the previous record remains and is still valid.
-        if let Some(due) = due.filter(|_| due > noted)
-            && on_disk(home, move |home| home.record_aof_end(due).is_ok()).await
+        if let Some(due) = due.filter(|_| due > recorded)
+            && on_disk(data_dir, move |data_dir| data_dir.record_aof_end(due).is_ok()).await
         {
-            noted = Some(due);
+            recorded = Some(due);
         }
         seen = end;
     }
@@ -105,18 +110,18 @@ pub(super) async fn note_log_end(client: &Client, home: &DataDir) -> Infallible 
 
 /// Runs file I/O on a blocking thread, so that a slow disk cannot keep the agent from noticing the server's exit.
 pub(super) async fn on_disk<T: Default + Send + 'static>(
-    home: &DataDir,
+    data_dir: &DataDir,
     work: impl FnOnce(&DataDir) -> T + Send + 'static,
 ) -> T {
-    let home = home.clone();
-    tokio::task::spawn_blocking(move || work(&home))
+    let data_dir = data_dir.clone();
+    tokio::task::spawn_blocking(move || work(&data_dir))
         .await
         .unwrap_or_default()
 }
 
 /// Quarantines the AOF after the server has exited with an error, if the AOF is damaged and a master has the data.
-pub(super) async fn quarantine_log(client: &Client, home: &DataDir, program: &str) {
-    let (Some(manifest), Some((own, mut all))) = (home.aof_manifest(), home.cluster()) else {
+pub(super) async fn quarantine_aof(client: &Client, data_dir: &DataDir, program: &str) {
+    let (Some(manifest), Some((own, mut all))) = (data_dir.aof_manifest(), data_dir.cluster()) else {
         return;
     };
     // The checker is the server's own binary under another name. A wrapper cannot act as the checker, so nothing is
@@ -124,10 +129,10 @@ pub(super) async fn quarantine_log(client: &Client, home: &DataDir, program: &st
     if !program.ends_with("redis-server") && !program.ends_with("valkey-server") {
         return;
     }
-    let Some(damaged) = find_damage(home, program, manifest).await else {
+    let Some(damaged) = find_damage(data_dir, program, manifest).await else {
         return;
     };
-    all.push(home.address.clone());
+    all.push(data_dir.address.clone());
     if !is_expendable(&own, &client.poll(&all).await) {
         return tracing::warn!(
             "the AOF is damaged, and no master is known to have its data. Start the shard's other nodes. If only a replica has \
@@ -136,7 +141,7 @@ pub(super) async fn quarantine_log(client: &Client, home: &DataDir, program: &st
             damaged.display()
         );
     }
-    match home.quarantine_aof(Clock.unix()) {
+    match data_dir.quarantine_aof(Clock.unix()) {
         Ok(kept) => tracing::warn!(
             "the AOF is damaged, and is quarantined as {}; the next start resynchronizes from the master",
             kept.display()
@@ -146,14 +151,14 @@ pub(super) async fn quarantine_log(client: &Client, home: &DataDir, program: &st
 }
 
 /// The path to pass to `redis-check-aof --fix`, if the AOF is damaged.
-async fn find_damage(home: &DataDir, program: &str, manifest: PathBuf) -> Option<PathBuf> {
-    if !complaint(program, &manifest).await?.contains(".rdb format error") {
+async fn find_damage(data_dir: &DataDir, program: &str, manifest: PathBuf) -> Option<PathBuf> {
+    if !damage_report(program, &manifest).await?.contains(".rdb format error") {
         return Some(manifest);
     }
     // The checker of Valkey 9 parses its own snapshots as commands, and so reports every AOF as damaged. It is correct
     // on single files.
-    for file in home.aof_paths().into_iter().filter(|file| file.exists()) {
-        if complaint(program, &file).await.is_some() {
+    for file in data_dir.aof_paths().into_iter().filter(|file| file.exists()) {
+        if damage_report(program, &file).await.is_some() {
             // Given a snapshot alone, `--fix` would empty it.
             return Some(if is_snapshot(&file) { manifest } else { file });
         }
@@ -166,7 +171,7 @@ fn is_snapshot(file: &Path) -> bool {
 }
 
 /// The checker's output for a damaged file. An AOF that is only truncated does not count, because the server loads it.
-async fn complaint(program: &str, file: &Path) -> Option<String> {
+async fn damage_report(program: &str, file: &Path) -> Option<String> {
     let name = if is_snapshot(file) {
         "redis-check-rdb"
     } else {
@@ -175,9 +180,9 @@ async fn complaint(program: &str, file: &Path) -> Option<String> {
     let mut checker = Command::new(program);
     checker.arg0(name).arg(file).kill_on_drop(true);
     let ended = timeout(CHECK_MAX, checker.output()).await.ok()?.ok()?;
-    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let output = String::from_utf8_lossy(&ended.stdout).into_owned();
     let is_harmless = ["Expected to read", "Reached EOF", "Cannot open"]
         .iter()
-        .any(|it| said.contains(it));
-    (ended.status.code() == Some(1) && !is_harmless).then_some(said)
+        .any(|it| output.contains(it));
+    (ended.status.code() == Some(1) && !is_harmless).then_some(output)
 }

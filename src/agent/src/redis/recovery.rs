@@ -38,11 +38,11 @@ const READMIT_MAX: Duration = Duration::from_secs(600);
 pub(super) struct Recovery<'a> {
     agent: &'a Agent,
     client: &'a Client,
-    home: &'a DataDir,
+    data_dir: &'a DataDir,
 }
 
-pub(super) fn has_all_data(home: &DataDir) -> bool {
-    home.has_data() && !home.is_aof_truncated()
+pub(super) fn has_all_data(data_dir: &DataDir) -> bool {
+    data_dir.has_data() && !data_dir.is_aof_truncated()
 }
 
 impl<'a> Recovery<'a> {
@@ -50,7 +50,7 @@ impl<'a> Recovery<'a> {
         Self {
             agent,
             client: &agent.client,
-            home: &agent.home,
+            data_dir: &agent.data_dir,
         }
     }
 
@@ -59,20 +59,22 @@ impl<'a> Recovery<'a> {
         let (mut checkpoints, mut saved) = (Checkpoints::default(), None);
         loop {
             sleep(POLL_EVERY).await;
-            let Ok(mut server) = self.client.peer(&self.home.address).await else {
+            let Ok(mut server) = self.client.peer(&self.data_dir.address).await else {
                 continue;
             };
             while let Ok(position) = server.write_position().await {
                 let pause = if position.is_some() { POLL_EVERY } else { SLOW_POLL };
                 if let Some(position) = position
-                    && let Some(end) =
-                        on_disk(self.home, |home| home.aof_end().filter(|_| !home.is_aof_superseded())).await
+                    && let Some(end) = on_disk(self.data_dir, |data_dir| {
+                        data_dir.aof_end().filter(|_| !data_dir.is_aof_superseded())
+                    })
+                    .await
                     && let Some(checkpoint) = checkpoints.observe(position, end)
                     && saved.as_ref() != Some(&checkpoint)
                 {
                     // If this fails, the previous checkpoint remains valid.
-                    saved = on_disk(self.home, |home| {
-                        home.save_checkpoint(&checkpoint).ok().map(|()| checkpoint)
+                    saved = on_disk(self.data_dir, |data_dir| {
+                        data_dir.save_checkpoint(&checkpoint).ok().map(|()| checkpoint)
                     })
                     .await;
                 }
@@ -82,10 +84,10 @@ impl<'a> Recovery<'a> {
     }
 
     fn extent(self, covered: fn(&DataDir, &Checkpoint) -> Option<u64>) -> Option<AofExtent> {
-        let checkpoint = self.home.checkpoint()?;
+        let checkpoint = self.data_dir.checkpoint()?;
         Some(AofExtent {
-            covered: covered(self.home, &checkpoint)?,
-            has_unobserved: self.home.has_unobserved_writes(&checkpoint),
+            covered: covered(self.data_dir, &checkpoint)?,
+            has_unobserved: self.data_dir.has_unobserved_writes(&checkpoint),
             seen: checkpoint.seen,
             replication_id: checkpoint.replication_id,
         })
@@ -93,17 +95,17 @@ impl<'a> Recovery<'a> {
 
     /// Reads the data directory.
     pub(super) fn files(self) -> Files {
-        if !has_all_data(self.home) {
+        if !has_all_data(self.data_dir) {
             return Files::default();
         }
         let intact = self.extent(DataDir::covered_offset);
         Files {
             has_all_data: true,
-            keeps_role: self.home.is_ahead(),
-            is_complete: self.home.is_complete(),
+            keeps_role: self.data_dir.is_ahead(),
+            is_complete: self.data_dir.is_complete(),
             may_restart: intact.is_some()
                 && !self.agent.options.restart_timeout.is_zero()
-                && self.home.fallback().is_none(),
+                && self.data_dir.fallback().is_none(),
             aof: intact.or_else(|| self.extent(DataDir::truncated_offset)),
         }
     }
@@ -115,29 +117,29 @@ impl<'a> Recovery<'a> {
         let extent = self.agent.decide(|rules| rules.restartable(&files));
         let (mut polls, mut barred) = (0, BTreeSet::new());
         loop {
-            let mut sights = self.client.poll(others).await;
-            for sight in sights.values_mut() {
-                if let Sight::Answers(view) = sight
+            let mut observations = self.client.poll(others).await;
+            for observation in observations.values_mut() {
+                if let Sight::Answers(view) = observation
                     && barred.contains(&view.id)
                 {
                     (view.replication.barred, view.replication.awaited_bytes) = (false, 0);
                 }
             }
-            let ahead = extent.filter(|it| it.recoverable(own, &sights).is_some());
+            let ahead = extent.filter(|it| it.recoverable(own, &observations).is_some());
             if let Some(extent) = ahead {
-                for replica in replicas_of(own, &sights).filter(|it| !it.replication.barred) {
+                for replica in replicas_of(own, &observations).filter(|it| !it.replication.barred) {
                     if barred.insert(replica.id.clone()) {
-                        self.bar(&replica.id, Some(extent.covered), &sights).await;
+                        self.bar(&replica.id, Some(extent.covered), &observations).await;
                     }
                 }
             }
-            let is_reading = replicas_of(own, &sights).any(|it| it.replication.link_up);
+            let is_reading = replicas_of(own, &observations).any(|it| it.replication.link_up);
             let is_undecided = match ahead {
-                Some(_) => is_reading || has_stalled_replica(own, &sights),
+                Some(_) => is_reading || has_stalled_replica(own, &observations),
                 None => {
                     extent.is_some()
-                        && has_stalled_replica(own, &sights)
-                        && matches!(gate(own, false, &sights), Gate::Closed { .. })
+                        && has_stalled_replica(own, &observations)
+                        && matches!(gate(own, false, &observations), Gate::Closed { .. })
                 }
             };
             if (is_reading && polls < DRAIN_POLLS) || (is_undecided && Clock.now().since(begun) < DRAIN_MAX) {
@@ -146,9 +148,9 @@ impl<'a> Recovery<'a> {
                 continue;
             }
             for replica in barred.iter().filter(|_| ahead.is_none()) {
-                self.bar(replica, None, &sights).await;
+                self.bar(replica, None, &observations).await;
             }
-            return sights;
+            return observations;
         }
     }
 
@@ -156,21 +158,21 @@ impl<'a> Recovery<'a> {
         self.agent.node.order().is_in_maintenance(replica, Clock.unix())
     }
 
-    async fn bar(self, replica: &NodeId, until: Option<u64>, sights: &Sights) {
+    async fn bar(self, replica: &NodeId, until: Option<u64>, observations: &Sights) {
         if until.is_none() && self.is_in_maintenance(replica) {
             return;
         }
-        if let Err(error) = self.client.bar_until(replica, until, sights).await {
+        if let Err(error) = self.client.bar_until(replica, until, observations).await {
             tracing::warn!("cannot change whether {replica} may be promoted: {}", chain(&error));
         }
     }
 
-    /// Records the restart of the master `from`, and returns whether that worked. `sights` are those of [`Recovery::drain`].
-    pub(super) async fn begin(self, from: &NodeId, restart: &Restart, sights: &Sights) -> bool {
+    /// Records the restart of the master `from`, and returns whether that worked. `observations` are those of [`Recovery::drain`].
+    pub(super) async fn begin(self, from: &NodeId, restart: &Restart, observations: &Sights) -> bool {
         let Restart { fallback: node, gap } = restart;
-        if let Err(error) = self.home.save_fallback(node) {
+        if let Err(error) = self.data_dir.save_fallback(node) {
             tracing::warn!("{from} is not restarted, because its directory is not writable: {error}");
-            self.bar(node, None, sights).await;
+            self.bar(node, None, observations).await;
             return false;
         }
         tracing::warn!(
@@ -185,7 +187,7 @@ impl<'a> Recovery<'a> {
     pub(super) async fn deadline(self, is_restart: bool, pid: Option<u32>) {
         let loaded = async {
             let client = self.client.polling();
-            while !matches!(client.poll_address(&self.home.address).await, Sight::Answers(_)) {
+            while !matches!(client.poll_address(&self.data_dir.address).await, Sight::Answers(_)) {
                 sleep(POLL_EVERY).await;
             }
         };
@@ -193,7 +195,7 @@ impl<'a> Recovery<'a> {
         let overdue = async {
             self.until_stalled(pid).await;
             // Killing the server is of no use while the replica may not be promoted.
-            let fallback = self.home.fallback();
+            let fallback = self.data_dir.fallback();
             while self.agent.decide(|rules| rules.hold_on(fallback.as_ref()?)).is_some() {
                 sleep(SLOW_POLL).await;
             }
@@ -204,7 +206,7 @@ impl<'a> Recovery<'a> {
                 return tracing::warn!("the server has read nothing more of its AOF within {seconds} s (--restart-timeout) and is killed");
             }
         }
-        self.home.clear_fallback();
+        self.data_dir.clear_fallback();
         let _left_to_the_supervisors = timeout(READMIT_MAX, self.readmit()).await;
         pending::<()>().await;
     }
@@ -215,7 +217,7 @@ impl<'a> Recovery<'a> {
         let (mut most, mut advanced_at, mut logged_at) = ((None, None), Clock.now(), Clock.now());
         while Clock.now().since(advanced_at) < self.agent.options.restart_timeout {
             sleep(SLOW_POLL).await;
-            let status = async { self.client.peer(&self.home.address).await?.sync_status().await };
+            let status = async { self.client.peer(&self.data_dir.address).await?.sync_status().await };
             let loaded = status.await.ok().map(|it| it.read_bytes);
             let current = (most.0.max(loaded), most.1.max(pid.and_then(bytes_read)));
             if current != most {
@@ -229,28 +231,28 @@ impl<'a> Recovery<'a> {
     }
 
     async fn readmit(self) {
-        let Some((own, _)) = self.home.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
+        let Some((own, _)) = self.data_dir.cluster().filter(|(own, _)| !own.slots.is_empty()) else {
             return;
         };
         let client = self.client.polling();
         loop {
-            let sights = client.poll(std::slice::from_ref(&self.home.address)).await;
-            let barred: Vec<&NodeId> = replicas_of(&own.id, &sights)
+            let observations = client.poll(std::slice::from_ref(&self.data_dir.address)).await;
+            let barred: Vec<&NodeId> = replicas_of(&own.id, &observations)
                 .filter(|it| it.replication.barred && !self.is_in_maintenance(&it.id))
                 .map(|it| &it.id)
                 .collect();
             if barred.is_empty()
-                && !sights
+                && !observations
                     .values()
                     .any(|it| matches!(it, Sight::Silent | Sight::Busy { .. }))
             {
                 return;
             }
-            for step in examine(&sights).steps() {
+            for step in examine(&observations).steps() {
                 if let Step::Bar { node, barred: false } = step
                     && barred.contains(&node)
                 {
-                    self.bar(node, None, &sights).await;
+                    self.bar(node, None, &observations).await;
                 }
             }
             sleep(SLOW_POLL).await;
@@ -259,32 +261,35 @@ impl<'a> Recovery<'a> {
 
     /// After a failed restart, promotes the replica that was eligible at the crash. Returns whether that was attempted.
     pub(super) async fn fall_back(self, own: &NodeId, others: &[String]) -> bool {
-        let (Some(node), Some(checkpoint)) = (self.home.fallback(), self.home.checkpoint()) else {
+        let (Some(node), Some(checkpoint)) = (self.data_dir.fallback(), self.data_dir.checkpoint()) else {
             return false;
         };
-        let sights = self.client.poll_with_retries(others).await;
+        let observations = self.client.poll_with_retries(others).await;
         let Some(step) = self
             .agent
-            .decide(|rules| rules.fall_back(own, &node, &checkpoint.replication_id, &sights))
+            .decide(|rules| rules.fall_back(own, &node, &checkpoint.replication_id, &observations))
         else {
             return false;
         };
-        let outcome = self.agent.promote(&step, TakeoverCause::RestartFailed, &sights).await;
-        for replica in replicas_of(own, &sights) {
-            self.bar(&replica.id, None, &sights).await;
+        let outcome = self
+            .agent
+            .promote(&step, TakeoverCause::RestartFailed, &observations)
+            .await;
+        for replica in replicas_of(own, &observations) {
+            self.bar(&replica.id, None, &observations).await;
         }
         tracing::warn!("{own} failed to restart from its AOF: {outcome}");
         true
     }
 
     /// Before a replaced master starts: preserves its AOF unless `successor` is known to have all of it.
-    pub(super) fn quarantine(self, successor: Option<&NodeId>, sights: &Sights) -> Result<(), ServeError> {
-        let (home, limit) = (self.home, self.agent.options.quarantine_bytes);
-        if limit == 0 || home.aof_end().is_none() || !home.has_data() {
+    pub(super) fn quarantine(self, successor: Option<&NodeId>, observations: &Sights) -> Result<(), ServeError> {
+        let (data_dir, limit) = (self.data_dir, self.agent.options.quarantine_bytes);
+        if limit == 0 || data_dir.aof_end().is_none() || !data_dir.has_data() {
             return Ok(());
         }
         let extent = self.extent(DataDir::covered_offset);
-        let (divergence, why) = match extent.as_ref().and_then(|it| it.is_ahead_of(successor?, sights)) {
+        let (divergence, why) = match extent.as_ref().and_then(|it| it.is_ahead_of(successor?, observations)) {
             Some(false) => return Ok(()),
             Some(true) => (Divergence::Known, "the AOF has writes that the new master lacks"),
             None => (
@@ -293,15 +298,15 @@ impl<'a> Recovery<'a> {
             ),
         };
         let extent = extent.or_else(|| self.extent(DataDir::truncated_offset));
-        let replicated =
-            extent.and_then(|it| home.replicated_bytes(&home.checkpoint()?, it.offset_of(successor?, sights)?));
-        let directory = home
+        let replicated = extent
+            .and_then(|it| data_dir.replicated_bytes(&data_dir.checkpoint()?, it.offset_of(successor?, observations)?));
+        let directory = data_dir
             .preserve_aof(divergence, replicated, Clock.unix())
             .map_err(|source| ServeError::Quarantine { why, source })?;
         tracing::warn!("{why}; it is quarantined in {}", directory.display());
         // The resynchronization needs room for a snapshot and a new AOF.
-        let room = disk_space(home.dir()).map_or(u64::MAX, |space| space.free / 2);
-        if let Err(error) = home.trim_quarantine(limit.min(room), room) {
+        let room = disk_space(data_dir.dir()).map_or(u64::MAX, |space| space.free / 2);
+        if let Err(error) = data_dir.trim_quarantine(limit.min(room), room) {
             tracing::warn!("cannot remove replicated writes from the quarantined AOFs: {error}");
         }
         Ok(())

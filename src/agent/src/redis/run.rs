@@ -38,13 +38,13 @@ pub fn serve(
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
         let signals = StopSignals::listen()?;
-        let home = DataDir::of(&options.command);
-        let node = Node::open(node, home.dir(), home.certificate().is_some())?;
+        let data_dir = DataDir::of(&options.command);
+        let node = Node::open(node, data_dir.dir(), data_dir.certificate().is_some())?;
         let agent = Agent {
             takeovers: Takeovers::load(node.clone()),
             offsets: RefCell::default(),
             client,
-            home,
+            data_dir,
             options,
             node,
         };
@@ -58,7 +58,7 @@ pub fn serve(
 
 async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus, ServeError> {
     let mut is_restart = false;
-    integrity::cut_torn_tail(&agent.home);
+    integrity::cut_torn_tail(&agent.data_dir);
     if !agent.options.start_empty {
         startup::prepare(agent).await?;
         is_restart = tokio::select! {
@@ -69,7 +69,7 @@ async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus
     loop {
         let status = Box::pin(run_process(agent, is_restart, &mut signals)).await?;
         let exit = match (status.success(), agent.node.state()) {
-            (true, _) if agent.home.has_saved(Clock.unix()) => Exit::Saved,
+            (true, _) if agent.data_dir.has_saved(Clock.unix()) => Exit::Saved,
             (true, _) => Exit::Unsaved,
             (false, ProcessState::Stopping) => Exit::FailedToStop,
             (false, _) => Exit::Crashed,
@@ -82,7 +82,7 @@ async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus
         }
         if let (Exit::Crashed, Some(1), Some(program)) = (exit, status.code(), agent.options.command.first()) {
             tokio::select! {
-                () = integrity::quarantine_log(&agent.client, &agent.home, program) => {}
+                () = integrity::quarantine_aof(&agent.client, &agent.data_dir, program) => {}
                 () = signals.received() => {}
             }
         }
@@ -92,22 +92,28 @@ async fn supervise(agent: &Agent, mut signals: StopSignals) -> Result<ExitStatus
 
 async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals) -> Result<ExitStatus, ServeError> {
     let Agent {
-        client, home, options, ..
+        client,
+        data_dir,
+        options,
+        ..
     } = agent;
     let recovery = Recovery::new(agent);
-    let mut users = options.sync_users.then(|| UserSync::load(client, home)).transpose()?;
-    let is_new = !options.start_empty && home.is_newcomer();
-    let certificate = home.certificate().map(|(content, _)| content);
-    home.clear_aof_end();
+    let mut users = options
+        .sync_users
+        .then(|| UserSync::load(client, data_dir))
+        .transpose()?;
+    let is_new = !options.start_empty && data_dir.is_newcomer();
+    let certificate = data_dir.certificate().map(|(content, _)| content);
+    data_dir.clear_aof_end();
     agent.offsets.take();
     let mut server = Process::start(&command_line(options, is_new), &[])?;
     agent.node.started();
     let pid = server.pid();
     let joining = async {
         if is_new {
-            bootstrap::attend(agent).await;
+            bootstrap::guard_until_joined(agent).await;
         } else {
-            startup::clear_failure_flags(client, home).await;
+            startup::clear_failure_flags(client, data_dir).await;
         }
         pending::<Infallible>().await
     };
@@ -121,16 +127,16 @@ async fn run_process(agent: &Agent, is_restart: bool, signals: &mut StopSignals)
         status = server.wait() => return status,
         () = stopping => {}
         never = joining => match never {},
-        never = reload_certificate(client, home, certificate) => match never {},
-        never = integrity::back_up_state(home) => match never {},
-        never = integrity::note_log_end(client, home) => match never {},
-        never = fence::attend(client, home, options.fence_writes) => match never {},
-        never = disk::attend(agent) => match never {},
-        never = disk::remove_temporary_files(home) => match never {},
-        never = disk::rewrite_failed_log(client, home) => match never {},
+        never = reload_certificate(client, data_dir, certificate) => match never {},
+        never = integrity::back_up_nodes_conf(data_dir) => match never {},
+        never = integrity::record_aof_end(client, data_dir) => match never {},
+        never = fence::maintain(client, data_dir, options.fence_writes) => match never {},
+        never = disk::monitor(agent) => match never {},
+        never = disk::remove_temporary_files(data_dir) => match never {},
+        never = disk::rewrite_failed_aof(client, data_dir) => match never {},
         never = failover::track_offset(agent) => match never {},
         never = recovery.record() => match never {},
-        never = acl::attend(users.as_mut()) => match never {},
+        never = acl::run(users.as_mut()) => match never {},
         never = eligibility::enforce(agent) => match never {},
         never = status::probe(agent, pid) => match never {},
         () = recovery.deadline(is_restart, pid) => return server.kill().await,
@@ -158,14 +164,14 @@ fn command_line(options: &Options, is_new: bool) -> Vec<String> {
 }
 
 /// Redis reads its certificate only at startup, and its peers refuse an expired one.
-async fn reload_certificate(client: &Client, home: &DataDir, mut loaded: Option<Vec<u8>>) -> Infallible {
+async fn reload_certificate(client: &Client, data_dir: &DataDir, mut loaded: Option<Vec<u8>>) -> Infallible {
     loop {
         sleep(CERTIFICATE_EVERY).await;
-        let changed = home
+        let changed = data_dir
             .certificate()
             .filter(|(content, _)| Some(content) != loaded.as_ref());
         let Some((content, setting)) = changed else { continue };
-        match async { client.peer(&home.address).await?.set(&[setting]).await }.await {
+        match async { client.peer(&data_dir.address).await?.set(&[setting]).await }.await {
             Ok(()) => {
                 tracing::info!("the server has loaded its new certificate");
                 loaded = Some(content);

@@ -16,13 +16,13 @@ const RETRY_MAX: Duration = Duration::from_secs(3);
 /// Hands over to a replica if possible, then stops the server.
 pub(super) async fn stop(agent: &Agent, server: &mut Process) -> Result<ExitStatus, ServeError> {
     let deadline = Instant::now() + RETRY_MAX;
-    while let Some((own, _)) = agent.home.cluster() {
-        let sights = agent.poll_cluster().await;
-        if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &sights)) {
-            let outcome = agent.promote(&step, TakeoverCause::Stopping, &sights).await;
+    while let Some((own, _)) = agent.data_dir.cluster() {
+        let observations = agent.poll_cluster().await;
+        if let Some(step) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
+            let outcome = agent.promote(&step, TakeoverCause::Stopping, &observations).await;
             tracing::info!("{outcome}");
         }
-        if !may_hand_over(agent, &sights) {
+        if !may_hand_over(agent, &observations) {
             break;
         }
         if Instant::now() >= deadline {
@@ -40,12 +40,17 @@ pub(super) fn may_succeed(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool
 
 /// Whether the server still has slots and a replica, and neither process is known to be gone. This reads `nodes.conf`,
 /// which works even while the server is unresponsive.
-fn may_hand_over(agent: &Agent, sights: &Sights) -> bool {
-    let may_live = |address: &String| !matches!(sights.get(address), Some(Sight::Refuses | Sight::Unreachable { .. }));
-    let known = agent.home.nodes().unwrap_or_default();
+fn may_hand_over(agent: &Agent, observations: &Sights) -> bool {
+    let may_live = |address: &String| {
+        !matches!(
+            observations.get(address),
+            Some(Sight::Refuses | Sight::Unreachable { .. })
+        )
+    };
+    let known = agent.data_dir.nodes().unwrap_or_default();
     let Some(own) = known.values().find(|line| line.myself && !line.slots.is_empty()) else {
         return false;
     };
     let replicas = known.values().filter(|line| may_succeed(agent, &own.id, line));
-    may_live(&agent.home.address) && replicas.filter_map(|line| line.address.as_ref()).any(may_live)
+    may_live(&agent.data_dir.address) && replicas.filter_map(|line| line.address.as_ref()).any(may_live)
 }

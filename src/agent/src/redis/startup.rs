@@ -24,49 +24,52 @@ const PROMOTE_BY_HAND: &str = "promote the best replica with `redis-cli -h HOST 
 
 /// Repairs `nodes.conf`, and quarantines data that the start would delete.
 pub(super) async fn prepare(agent: &Agent) -> Result<(), ServeError> {
-    let Agent { client, home, .. } = agent;
-    integrity::restore_state(home);
-    addresses::refresh(client, home, &agent.options.nodes).await;
-    integrity::quarantine_unique_data(client, home, home.is_ahead()).await
+    let Agent { client, data_dir, .. } = agent;
+    integrity::restore_nodes_conf(data_dir);
+    addresses::refresh(client, data_dir, &agent.options.nodes).await;
+    integrity::quarantine_unique_data(client, data_dir, data_dir.is_ahead()).await
 }
 
 /// Waits until the start is safe. Returns whether it is a restart from the AOF instead of a takeover.
 pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
-    let (Agent { client, home, .. }, recovery) = (agent, Recovery::new(agent));
-    let Some((own, mut others)) = home.cluster().filter(|(own, _)| owns_slots(own)) else {
+    let (Agent { client, data_dir, .. }, recovery) = (agent, Recovery::new(agent));
+    let Some((own, mut others)) = data_dir.cluster().filter(|(own, _)| owns_slots(own)) else {
         return Ok(false);
     };
     recovery.fall_back(&own.id, &others).await;
-    let has_replicas = home
+    let has_replicas = data_dir
         .nodes()
         .is_none_or(|nodes| nodes.values().any(|it| it.slots.is_empty()));
     let client = &client.polling();
     let (begun, mut logged, mut may_restart) = (Clock.now(), None, true);
     loop {
-        let (mut sights, mut files) = (client.poll(&others).await, recovery.files());
+        let (mut observations, mut files) = (client.poll(&others).await, recovery.files());
         files.may_restart &= may_restart;
-        if agent.decide(|rules| rules.gap(&own.id, &files, &sights)).is_some() {
-            sights = recovery.drain(&own.id, &others).await;
+        if agent
+            .decide(|rules| rules.gap(&own.id, &files, &observations))
+            .is_some()
+        {
+            observations = recovery.drain(&own.id, &others).await;
         }
         let now = Clock.now();
-        let why = match agent.decide(|rules| rules.start(&own.id, has_replicas, &files, &sights)) {
+        let why = match agent.decide(|rules| rules.start(&own.id, has_replicas, &files, &observations)) {
             Start::Now { why } => {
                 info!("{} starts: {why}", own.id);
-                return rejoin(agent, &own, &sights).map(|()| false);
+                return rejoin(agent, &own, &observations).map(|()| false);
             }
-            Start::Restart(restart) if recovery.begin(&own.id, &restart, &sights).await => return Ok(true),
+            Start::Restart(restart) if recovery.begin(&own.id, &restart, &observations).await => return Ok(true),
             Start::Restart(_) => {
                 may_restart = false;
                 continue;
             }
             Start::AfterTakeover(step) if now.since(begun) < SUPERVISORS_MAX => format!("until {step}"),
-            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::Exited, &sights).await,
+            Start::AfterTakeover(step) => agent.promote(&step, TakeoverCause::Exited, &observations).await,
             Start::Held(hold) => format!(
                 "a replica may have writes that this server lacks, and is not promoted because {hold}. End that, or {PROMOTE_BY_HAND}"
             ),
             Start::Blocked { why } => format!(
                 "{}, and {why}. Start the replicas, or {PROMOTE_BY_HAND}. `--start-empty` would delete their data",
-                if home.has_data() {
+                if data_dir.has_data() {
                     "its AOF is truncated"
                 } else {
                     "it has no data"
@@ -81,21 +84,21 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
             logged = Some((now, why));
         }
         sleep(POLL_EVERY).await;
-        addresses::refresh(client, home, &agent.options.nodes).await;
-        if let Some((_, present)) = home.cluster() {
+        addresses::refresh(client, data_dir, &agent.options.nodes).await;
+        if let Some((_, present)) = data_dir.cluster() {
             others = present;
         }
     }
 }
 
 /// Prepares a master that has been replaced to start as a replica.
-fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) -> Result<(), ServeError> {
-    let successor = successor_of(own, sights);
-    if successor.is_some() || is_replaced(own, sights) {
-        Recovery::new(agent).quarantine(successor.as_ref(), sights)?;
+fn rejoin(agent: &Agent, own: &NodeLine, observations: &Sights) -> Result<(), ServeError> {
+    let successor = successor_of(own, observations);
+    if successor.is_some() || is_replaced(own, observations) {
+        Recovery::new(agent).quarantine(successor.as_ref(), observations)?;
     }
     if let Some(master) = successor
-        && let Err(error) = agent.home.follow(&master)
+        && let Err(error) = agent.data_dir.follow(&master)
     {
         warn!("cannot write `nodes.conf`, so the server starts as a master instead of a replica of {master}: {error}");
     }
@@ -104,15 +107,17 @@ fn rejoin(agent: &Agent, own: &NodeLine, sights: &Sights) -> Result<(), ServeErr
 
 /// Some nodes still flag a restarted master as failed. Its replica could then be elected while clients write to it, and those writes
 /// would be lost. So this also runs during a pause.
-pub(super) async fn clear_failure_flags(client: &Client, home: &DataDir) {
-    let Some((own, mut all)) = home.cluster() else { return };
-    all.push(home.address.clone());
+pub(super) async fn clear_failure_flags(client: &Client, data_dir: &DataDir) {
+    let Some((own, mut all)) = data_dir.cluster() else {
+        return;
+    };
+    all.push(data_dir.address.clone());
     let (client, begun) = (client.polling(), Clock.now());
     while Clock.now().since(begun) < CLEAR_FLAGS_FOR {
-        let sights = client.poll(&all).await;
-        for step in clear_fail_flag(&own.id, &sights) {
+        let observations = client.poll(&all).await;
+        for step in clear_fail_flag(&own.id, &observations) {
             // Supervisors do the same, and may have been first.
-            if let Err(error) = client.execute(&step, &sights).await {
+            if let Err(error) = client.execute(&step, &observations).await {
                 info!("{step}: {}", chain(&error));
             }
         }

@@ -30,7 +30,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn probe(agent: &Agent, pid: Option<u32>) -> Infallible {
     let (mut detector, mut is_loading) = (FreezeDetector::new(pid), false);
     while agent.node.is_monitored() {
-        if let Ok(mut server) = agent.client.peer(&agent.home.address).await {
+        if let Ok(mut server) = agent.client.peer(&agent.data_dir.address).await {
             while let Ok(status) = server.sync_status().await {
                 // After a full synchronization the server has no AOF until its rewrite ends.
                 is_loading =
@@ -66,8 +66,8 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
         return !status.is_linked;
     }
     // `INFO` reports a restarted replica as a master at first, so read the role from `nodes.conf`.
-    let master = on_disk(&agent.home, |home| {
-        let nodes = home.nodes()?;
+    let master = on_disk(&agent.data_dir, |data_dir| {
+        let nodes = data_dir.nodes()?;
         nodes
             .get(nodes.values().find(|it| it.myself)?.master()?)?
             .address
@@ -83,9 +83,12 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
 /// Tracks the node's identity and disk, also while its server does not run.
 pub(super) async fn measure(agent: &Agent) -> Infallible {
     while agent.node.is_monitored() {
-        let (cluster, disk) = on_disk(&agent.home, |home| (home.cluster(), disk_space(home.dir()).ok())).await;
+        let (cluster, disk) = on_disk(&agent.data_dir, |data_dir| {
+            (data_dir.cluster(), disk_space(data_dir.dir()).ok())
+        })
+        .await;
         let (id, address) = cluster.map(|(own, _)| (own.id, own.address)).unzip();
-        let address = address.flatten().unwrap_or_else(|| agent.home.address.clone());
+        let address = address.flatten().unwrap_or_else(|| agent.data_dir.address.clone());
         agent
             .node
             .update(|report| (report.id, report.address, report.disk) = (id, address, disk));

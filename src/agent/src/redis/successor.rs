@@ -46,7 +46,7 @@ pub(super) async fn wait(agent: &Agent) {
             // A replica that is flushing its data set does not reply, but sends keepalives.
             has_advanced |= statuses.len() == 1 && status.loading_replicas.iter().any(|lag| *lag <= 1);
         }
-        let syncs = statuses.get(&agent.home.address).map(|it| it.full_syncs);
+        let syncs = statuses.get(&agent.data_dir.address).map(|it| it.full_syncs);
         if has_advanced && syncs.is_none_or(|syncs| syncs <= *first_sync.get_or_insert(syncs) + FULL_SYNCS_MAX) {
             deadline = Instant::now() + STALL_MAX;
         }
@@ -63,30 +63,32 @@ pub(super) async fn wait(agent: &Agent) {
 }
 
 async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
-    let ((own, _), known) = (agent.home.cluster()?, agent.home.nodes()?);
+    let ((own, _), known) = (agent.data_dir.cluster()?, agent.data_dir.nodes()?);
     let mut replicas = known
         .values()
         .filter(|line| may_succeed(agent, &own.id, line))
         .peekable();
     replicas.peek()?;
-    let sights = agent.poll_cluster().await;
+    let observations = agent.poll_cluster().await;
     let status = async |address: &str| agent.client.peer(address).await?.sync_status().await;
     let mut statuses = BTreeMap::from_iter(
-        status(&agent.home.address)
+        status(&agent.data_dir.address)
             .await
-            .map(|it| (agent.home.address.clone(), it)),
+            .map(|it| (agent.data_dir.address.clone(), it)),
     );
-    let gap = sights.values().find_map(|sight| match sight {
+    let gap = observations.values().find_map(|observation| match observation {
         Sight::Answers(master) if master.id == own.id => {
-            let linked = replicas_of(&own.id, &sights).filter(|it| it.replication.link_up);
+            let linked = replicas_of(&own.id, &observations).filter(|it| it.replication.link_up);
             linked
                 .map(|it| master.replication.offset.saturating_sub(it.replication.offset))
                 .min()
         }
         _ => None,
     });
-    if let Some(Step::HandOver { node, .. }) = agent.decide(|rules| rules.hand_over(&own.id, &sights)) {
-        let (address, _) = sights.iter().find(|(_, sight)| is_at_address(&node, sight))?;
+    if let Some(Step::HandOver { node, .. }) = agent.decide(|rules| rules.hand_over(&own.id, &observations)) {
+        let (address, _) = observations
+            .iter()
+            .find(|(_, observation)| is_at_address(&node, observation))?;
         let replica = status(address).await;
         let until = if replica
             .as_ref()
@@ -105,7 +107,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
     let is_feeding = statuses.values().any(|it| !it.loading_replicas.is_empty());
     let mut until = None;
     for (id, address) in replicas.filter_map(|line| Some((&line.id, line.address.as_ref()?))) {
-        match sights.get(address) {
+        match observations.get(address) {
             Some(Sight::Answers(_) | Sight::Busy { .. } | Sight::Silent) => {
                 statuses.extend(status(address).await.map(|it| (address.clone(), it)));
             }

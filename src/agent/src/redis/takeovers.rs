@@ -38,12 +38,12 @@ impl Takeovers {
         Self { node, file }
     }
 
-    /// Records a promotion. `sights` is the poll from before it.
-    pub(super) fn record(&self, step: &Step, cause: TakeoverCause, sights: &Sights) {
+    /// Records a promotion. `observations` is the poll from before it.
+    pub(super) fn record(&self, step: &Step, cause: TakeoverCause, observations: &Sights) {
         let (Step::TakeOver { node, from } | Step::HandOver { node, from }) = step else {
             return;
         };
-        let stream = replicas_of(from, sights)
+        let stream = replicas_of(from, observations)
             .find(|it| it.id == *node)
             .map(|it| &it.replication);
         // A handover waits for the replica to catch up.

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::command_line::CommandLine;
 use super::sockets::listening_ip;
-use super::status::{address, answers};
+use super::status::{address, is_responsive};
 
 /// The interval between probes.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -97,7 +97,7 @@ impl Monitor<'_> {
 
 async fn unreachable(filers: &BTreeSet<String>) -> BTreeSet<String> {
     let probes = filers.iter().map(|filer| async move {
-        let is_up = answers(grpc_address(filer).ok()?).await;
+        let is_up = is_responsive(grpc_address(filer).ok()?).await;
         (!is_up).then(|| filer.clone())
     });
     join_all(probes).await.into_iter().flatten().collect()

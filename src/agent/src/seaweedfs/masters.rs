@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::blocklist::Blocker;
 
 /// The interval between polls of the masters.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Maintains the blocklist of masters for the server that `command` starts. Returns at once if it has fewer than two
 /// masters, or `limit` is zero.
@@ -41,6 +41,6 @@ pub(super) async fn monitor(
         }
         blocker.set(peers);
         before = left;
-        sleep(ASK_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
 }

@@ -23,7 +23,7 @@ use super::sockets::idle_peers;
 const LIST_EVERY: Duration = Duration::from_secs(5);
 const LIST_EVERY_PER_MEMBER: Duration = Duration::from_millis(500);
 /// The number of consecutive failed requests after which a warning is logged. An election causes fewer.
-const FAILURES_TOLD: u32 = 12;
+const FAILURES_BEFORE_WARNING: u32 = 12;
 /// A running volume server sends a heartbeat every five seconds, so its connection is never idle for this long.
 const IDLE_MIN: Duration = Duration::from_secs(7);
 
@@ -56,7 +56,7 @@ impl Monitor {
             failures = if members.is_ok() { 0 } else { failures.saturating_add(1) };
             match members {
                 Ok(members) => drop(listed.send_replace(members)),
-                Err(error) if failures == FAILURES_TOLD => tracing::warn!(
+                Err(error) if failures == FAILURES_BEFORE_WARNING => tracing::warn!(
                     "cannot list the servers at the masters, so an unresponsive one may stall this one; with a security.toml, pass --cacert, \
                      --cert, --key and --tls-name: {}",
                     chain(&error)

@@ -50,7 +50,7 @@ impl Relay {
     /// Proxies connections. It closes those whose peer acknowledges nothing for `limit` or is on the blocklist. `limit`
     /// also bounds connecting.
     pub(super) async fn serve(&self, limit: Duration, blocklist: &Blocklist) -> Infallible {
-        accept(&self.0, |near| carry(near, limit, blocklist.clone())).await
+        accept(&self.0, |local| forward(local, limit, blocklist.clone())).await
     }
 }
 
@@ -65,69 +65,77 @@ pub(super) async fn front(address: SocketAddr, limit: Duration, blocklist: &Bloc
     while TcpStream::connect(server).await.is_err() {
         sleep(PAUSE).await;
     }
-    let pass = |far| {
+    let pass = |remote| {
         let blocklist = blocklist.clone();
-        async move { join(BufReader::new(TcpStream::connect(server).await?), far, limit, blocklist).await }
+        async move {
+            join(
+                BufReader::new(TcpStream::connect(server).await?),
+                remote,
+                limit,
+                blocklist,
+            )
+            .await
+        }
     };
     Ok(accept(&TcpListener::bind(address).await?, pass).await)
 }
 
-/// Runs `carry` for each connection, up to a limit.
-pub(super) async fn accept<F>(listener: &TcpListener, carry: impl Fn(TcpStream) -> F) -> Infallible
+/// Runs `forward` for each connection, up to a limit.
+pub(super) async fn accept<F>(listener: &TcpListener, forward: impl Fn(TcpStream) -> F) -> Infallible
 where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {
-    let mut carried = JoinSet::new();
+    let mut tasks = JoinSet::new();
     loop {
         tokio::select! {
-            accepted = listener.accept(), if carried.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => drop(carried.spawn(carry(stream))),
+            accepted = listener.accept(), if tasks.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => drop(tasks.spawn(forward(stream))),
                 Err(_) => sleep(PAUSE).await,
             },
             // The server sees how the connection ended, and logs that.
-            Some(_) = carried.join_next() => {}
+            Some(_) = tasks.join_next() => {}
         }
     }
 }
 
-async fn carry(near: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Result<()> {
-    let mut near = BufReader::new(near);
-    let target = timeout(limit, target(&mut near)).await??;
-    let far = match async { timeout(limit, quorate_dns::connect(&target, Freshness::CURRENT)).await? }.await {
-        Ok(far) => far,
+async fn forward(local: TcpStream, limit: Duration, blocklist: Blocklist) -> io::Result<()> {
+    let mut local = BufReader::new(local);
+    let target = timeout(limit, target(&mut local)).await??;
+    let remote = match async { timeout(limit, quorate_dns::connect(&target, Freshness::CURRENT)).await? }.await {
+        Ok(remote) => remote,
         Err(error) => {
-            return near
+            return local
                 .write_all(format!("HTTP/1.1 502 {error}\r\nContent-Length: 0\r\n\r\n").as_bytes())
                 .await;
         }
     };
-    near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
-    join(near, far, limit, blocklist).await
+    local.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+    join(local, remote, limit, blocklist).await
 }
 
-/// Copies bytes between `near`, the local server, and `far`, a remote peer.
+/// Copies bytes between `local`, the local server, and `remote`, a remote peer.
 async fn join(
-    mut near: BufReader<TcpStream>,
-    mut far: TcpStream,
+    mut local: BufReader<TcpStream>,
+    mut remote: TcpStream,
     limit: Duration,
     mut blocklist: Blocklist,
 ) -> io::Result<()> {
-    near.get_ref().set_nodelay(true)?;
-    far.set_nodelay(true)?;
+    local.get_ref().set_nodelay(true)?;
+    remote.set_nodelay(true)?;
     if !limit.is_zero() {
-        set_timeout(far.as_fd(), limit)?;
+        set_timeout(remote.as_fd(), limit)?;
     }
-    let peer = far.peer_addr()?;
+    let peer = remote.peer_addr()?;
     let blocked = async { blocklist.wait_for(|peers| peers.contains(&peer)).await.is_ok() };
     tokio::select! {
-        ended = copy_bidirectional_with_sizes(&mut near, &mut far, BUFFER, BUFFER) => ended.map(drop),
+        ended = copy_bidirectional_with_sizes(&mut local, &mut remote, BUFFER, BUFFER) => ended.map(drop),
         true = blocked => Ok(()),
     }
 }
 
 /// `host:port` of `CONNECT host:port HTTP/1.1`.
-async fn target(near: &mut BufReader<TcpStream>) -> io::Result<String> {
-    let (mut bounded, mut head) = (near.take(HEAD_MAX), String::new());
+async fn target(local: &mut BufReader<TcpStream>) -> io::Result<String> {
+    let (mut bounded, mut head) = (local.take(HEAD_MAX), String::new());
     while !head.ends_with("\r\n\r\n") {
         if bounded.read_line(&mut head).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -150,23 +158,26 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_pass_both_ways_and_a_failure_is_told() {
-        let (relay, Relay(far)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
+        let (relay, Relay(remote)) = (Relay::bind().await.unwrap(), Relay::bind().await.unwrap());
         let ask = async |request: String| {
-            let (mut near, mut answer) = (
+            let (mut local, mut answer) = (
                 TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap(),
                 String::new(),
             );
-            near.write_all(request.as_bytes()).await.unwrap();
-            near.read_to_string(&mut answer).await.unwrap();
+            local.write_all(request.as_bytes()).await.unwrap();
+            local.read_to_string(&mut answer).await.unwrap();
             answer
         };
         let echo = async {
-            let (mut stream, _) = far.accept().await.unwrap();
+            let (mut stream, _) = remote.accept().await.unwrap();
             let byte = stream.read_u8().await.unwrap();
             stream.write_u8(byte).await.unwrap();
         };
         let asked = async {
-            let request = format!("CONNECT {} HTTP/1.1\r\nHost: far\r\n\r\nx", far.local_addr().unwrap());
+            let request = format!(
+                "CONNECT {} HTTP/1.1\r\nHost: far\r\n\r\nx",
+                remote.local_addr().unwrap()
+            );
             assert_eq!(tokio::join!(ask(request), echo).0, "HTTP/1.1 200 OK\r\n\r\nx");
             assert!(
                 ask("CONNECT nowhere HTTP/1.1\r\n\r\n".to_owned())
@@ -188,12 +199,12 @@ mod tests {
         let (block, blocklist) = watch::channel(BTreeSet::new());
         let peer = frozen.local_addr().unwrap();
         let asked = async {
-            let mut near = TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap();
+            let mut local = TcpStream::connect(relay.0.local_addr().unwrap()).await.unwrap();
             let request = format!("CONNECT {peer} HTTP/1.1\r\n\r\n");
-            near.write_all(request.as_bytes()).await.unwrap();
-            assert_eq!(near.read_u8().await.unwrap(), b'H');
+            local.write_all(request.as_bytes()).await.unwrap();
+            assert_eq!(local.read_u8().await.unwrap(), b'H');
             block.send_replace([peer].into());
-            near.read_to_end(&mut Vec::new()).await.unwrap();
+            local.read_to_end(&mut Vec::new()).await.unwrap();
         };
         tokio::select! {
             never = relay.serve(Duration::from_secs(60), &blocklist) => match never {},

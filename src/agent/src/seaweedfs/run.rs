@@ -157,7 +157,7 @@ async fn supervise(
         let pid = server.pid();
         let timeouts = async {
             if let Some(pid) = pid.filter(|_| !options.peer_timeout.is_zero() && timeouts::can_borrow()) {
-                timeouts::keep(pid, options.peer_timeout, blocklist).await;
+                timeouts::enforce(pid, options.peer_timeout, blocklist).await;
             }
             pending::<Infallible>().await
         };

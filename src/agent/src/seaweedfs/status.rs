@@ -47,7 +47,7 @@ pub(super) async fn probe(node: &Node<AgentReport>, command: CommandLine<'_>, pi
             report.roles = command.roles();
         });
         let host = bound.as_deref().unwrap_or("127.0.0.1");
-        let probes = ports.iter().map(|(_, grpc)| answers(address(host, *grpc)));
+        let probes = ports.iter().map(|(_, grpc)| is_responsive(address(host, *grpc)));
         node.probed(if detector.is_frozen() {
             ProcessState::Frozen
         } else if join_all(probes).await.contains(&false) {
@@ -69,7 +69,7 @@ pub(super) fn address(host: &str, port: u16) -> String {
 
 /// Whether the process at a gRPC address responds. On a half-closed connection a gRPC server sends its preface or
 /// closes, with or without TLS, and logs nothing. The kernel alone does neither.
-pub(super) async fn answers(address: String) -> bool {
+pub(super) async fn is_responsive(address: String) -> bool {
     let probe = async {
         let mut stream = quorate_dns::connect(&address, Freshness::CURRENT).await.ok()?;
         stream.shutdown().await.ok()?;

@@ -28,7 +28,7 @@ use super::timeouts::set_timeout;
 use super::{filer_schema, orphans};
 
 /// Replaces a skipped statement, so that the database sends the OK.
-const NOTHING: &str = "DO 0";
+const NO_OP: &str = "DO 0";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -161,7 +161,7 @@ impl Upstream {
         let action = self.drops.lock().await.decide(packet.sql(), Clock.now());
         match action {
             Action::Forward => {}
-            Action::Skip => return send_query(database, NOTHING).await,
+            Action::Skip => return send_query(database, NO_OP).await,
             Action::DropFirst(table) => {
                 let reply =
                     while_connected(filer, execute(database, &format!("DROP TABLE IF EXISTS `{table}`"))).await?;
@@ -176,7 +176,7 @@ impl Upstream {
 
     async fn guard(&self, guard: Guard, packet: &Packet, filer: &mut Stream, database: &mut Stream) -> io::Result<()> {
         match guard {
-            Guard::Skip => send_query(database, NOTHING).await,
+            Guard::Skip => send_query(database, NO_OP).await,
             Guard::WatchListing(directory) => {
                 packet.forward(filer, database).await?;
                 let (columns, first) = while_connected(filer, read_columns(database)).await?;

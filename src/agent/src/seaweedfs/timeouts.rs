@@ -27,10 +27,10 @@ use super::blocklist::Blocklist;
 /// The interval between scans for new sockets.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 /// Scans use at most about one in this many parts of a core.
-const LOOK_SHARE: u32 = 50;
+const SCAN_DUTY_DIVISOR: u32 = 50;
 /// The idle time before and between TCP keepalive probes, and their number.
-const IDLE: Duration = Duration::from_secs(1);
-const QUESTIONS: u32 = 2;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+const KEEPALIVE_PROBES: u32 = 2;
 
 /// A socket's inode number, which is unique while it is open.
 type Inode = String;
@@ -44,7 +44,7 @@ pub(super) fn can_borrow() -> bool {
 
 /// Maintains the timeouts of the server's sockets until it exits. Connections and connection attempts whose peer
 /// acknowledges nothing for `limit` are closed, and so are all connections to a peer on the blocklist.
-pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
+pub(super) async fn enforce(pid: u32, limit: Duration, blocklist: &Blocklist) {
     let Some(server) = i32::try_from(pid).ok().and_then(Pid::from_raw) else {
         return;
     };
@@ -66,11 +66,11 @@ pub(super) async fn keep(pid: u32, limit: Duration, blocklist: &Blocklist) {
             let Ok(socket) = pidfd_getfd(&server, number, PidfdGetfdFlags::empty()) else {
                 continue;
             };
-            let connecting = look_after(&socket, now.since(since) > limit, limit, &blocked).unwrap_or(false);
+            let connecting = configure_socket(&socket, now.since(since) > limit, limit, &blocked).unwrap_or(false);
             known.insert(inode, connecting.then_some(since));
         }
         // With many thousands of connections, a scan takes long enough to matter.
-        sleep(POLL_EVERY.max(Clock.now().since(now) * LOOK_SHARE)).await;
+        sleep(POLL_EVERY.max(Clock.now().since(now) * SCAN_DUTY_DIVISOR)).await;
     }
 }
 
@@ -87,7 +87,12 @@ pub(super) fn sockets(pid: u32) -> BTreeMap<Inode, i32> {
 
 /// Sets the timeout of a socket, or shuts it down if it is blocked or overdue. Returns whether it is still connecting,
 /// and so must be checked again.
-fn look_after(socket: &OwnedFd, overdue: bool, limit: Duration, blocked: &BTreeSet<SocketAddr>) -> io::Result<bool> {
+fn configure_socket(
+    socket: &OwnedFd,
+    overdue: bool,
+    limit: Duration,
+    blocked: &BTreeSet<SocketAddr>,
+) -> io::Result<bool> {
     let socket = socket.as_fd();
     let internet = matches!(socket_domain(socket)?, AddressFamily::INET | AddressFamily::INET6);
     if !internet || socket_type(socket)? != SocketType::STREAM || socket_acceptconn(socket)? {
@@ -109,9 +114,9 @@ pub(super) fn set_timeout(socket: BorrowedFd<'_>, limit: Duration) -> io::Result
     let millis = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
     set_tcp_user_timeout(socket, millis)?;
     set_socket_keepalive(socket, true)?;
-    set_tcp_keepidle(socket, IDLE)?;
-    set_tcp_keepintvl(socket, IDLE)?;
-    set_tcp_keepcnt(socket, QUESTIONS)
+    set_tcp_keepidle(socket, KEEPALIVE_INTERVAL)?;
+    set_tcp_keepintvl(socket, KEEPALIVE_INTERVAL)?;
+    set_tcp_keepcnt(socket, KEEPALIVE_PROBES)
 }
 
 #[cfg(test)]
@@ -130,8 +135,8 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         client.write_all(b"x").unwrap();
         let (listening, connected) = (OwnedFd::from(listener), OwnedFd::from(client));
-        assert_eq!(look_after(&connected, false, limit, &BTreeSet::new()), Ok(false));
-        assert_eq!(look_after(&listening, true, limit, &BTreeSet::new()), Ok(false));
+        assert_eq!(configure_socket(&connected, false, limit, &BTreeSet::new()), Ok(false));
+        assert_eq!(configure_socket(&listening, true, limit, &BTreeSet::new()), Ok(false));
         assert_eq!(tcp_user_timeout(&connected), Ok(2000));
         assert_eq!(tcp_user_timeout(&listening), Ok(0));
         assert_eq!(socket_keepalive(&connected), Ok(true));

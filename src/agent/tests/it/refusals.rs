@@ -76,7 +76,7 @@ async fn a_foreign_or_forgetful_data_directory_is_not_touched() {
 
     std::fs::remove_file(home.join("quorate-agent.json")).unwrap();
     let (error, text) = refused(cluster.agents["m1"].config.clone()).await;
-    assert!(matches!(error, Error::Memory(_)), "{text}");
+    assert!(matches!(error, Error::StateFile(_)), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -127,7 +127,7 @@ fn host(url: &str) -> Option<&str> {
 
 impl RoleConfig for quorate_agent::Config {
     fn complaints(&self) -> Vec<String> {
-        Self::complaints(self)
+        Self::validation_errors(self)
     }
 
     fn files(&self) -> Vec<NamedFile> {

@@ -3,7 +3,7 @@
 mod effects;
 mod rebuild;
 
-use quorate_agent::machine::{Door, Durable, Event, Identity, Machine, Settings};
+use quorate_agent::machine::{Durable, Event, Identity, Machine, ProxyPolicy, Settings};
 use quorate_model::mariadb::DoorState;
 
 use crate::kernel::clock::Micros;
@@ -26,7 +26,7 @@ impl World {
         };
         let local = node.clock.local(self.now);
         node.agent.life += 1;
-        node.agent.door = Door::closed();
+        node.agent.door = ProxyPolicy::closed();
         node.agent.relay = None;
         node.agent.last_report = None;
         node.agent.rebuild = None;
@@ -63,7 +63,7 @@ impl World {
                 break;
             }
         }
-        self.nodes[at].agent.door = Door::closed();
+        self.nodes[at].agent.door = ProxyPolicy::closed();
         self.nodes[at].agent.relay = None;
         self.backlog[at].clear();
         self.paused[at] = false;

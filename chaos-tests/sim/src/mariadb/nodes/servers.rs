@@ -1,7 +1,7 @@
 //! Simulated server processes: their start behind the boot gate, their crashes, and the steps that the agent executes
 //! on them.
 
-use quorate_agent::machine::{Binlog, Disk, Event, Probe, Step, StepResult};
+use quorate_agent::machine::{BinlogRecovery, Disk, Event, Probe, Step, StepResult};
 use quorate_model::Epoch;
 use quorate_model::mariadb::IoThread;
 
@@ -11,7 +11,7 @@ use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
 
 impl World {
-    pub(crate) fn start_server(&mut self, at: usize, boot: u64, binlog: Binlog) {
+    pub(crate) fn start_server(&mut self, at: usize, boot: u64, binlog: BinlogRecovery) {
         if let Some(server) = &self.nodes[at].server {
             let old = server.boot;
             self.breach("shell", format!("m{} starts boot {boot} while boot {old} runs", at + 1));
@@ -79,12 +79,12 @@ impl World {
     }
 
     fn recover(&mut self, at: usize, power_cut: bool) {
-        let binlog = std::mem::replace(&mut self.nodes[at].binlog, Binlog::Truncated);
+        let binlog = std::mem::replace(&mut self.nodes[at].binlog, BinlogRecovery::Truncated);
         let disk = &mut self.nodes[at].disk;
         match binlog {
-            Binlog::Truncated => disk.recover(&mut self.rng, power_cut),
-            Binlog::Kept => disk.recover_as_master(),
-            Binlog::KeptUpTo(end) => {
+            BinlogRecovery::Truncated => disk.recover(&mut self.rng, power_cut),
+            BinlogRecovery::Kept => disk.recover_as_master(),
+            BinlogRecovery::KeptUpTo(end) => {
                 let end = end.seq(0).unwrap_or(0);
                 let lost = disk.keep_up_to(end);
                 // An epoch that never opened has only its epoch row and no client write, so truncating it loses
@@ -384,7 +384,7 @@ impl World {
                 let until = node.stalled_until;
                 self.at(until + 100, What::Probe { node: at, life, probe });
             }
-            Probe::Disk => self.agent_hears(at, life, Event::DiskProbed(Disk::Writes)),
+            Probe::Disk => self.agent_hears(at, life, Event::DiskProbed(Disk::Writable)),
             Probe::Commit { .. } | Probe::Nudge { .. } => self.commit_on(at, Waiter::Probe { life, probe }),
         }
     }

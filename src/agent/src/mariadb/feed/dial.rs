@@ -26,7 +26,7 @@ pub(crate) enum DialError {
     Io(#[source] io::Error),
     /// The attempt timed out.
     #[error("no answer from the source's agent within {ATTEMPT_MAX:?}")]
-    Silent,
+    Timeout,
     /// The agent refused the connection.
     #[error("the source's agent refused: {why}")]
     Refused {
@@ -39,7 +39,7 @@ pub(crate) enum DialError {
 
 impl DialError {
     /// Whether the proxy is not open yet, as during a promotion, so that a retry will probably succeed.
-    pub(super) fn is_early(&self) -> bool {
+    pub(super) fn is_not_open(&self) -> bool {
         matches!(
             self,
             Self::Refused {
@@ -65,7 +65,7 @@ pub(crate) async fn dial(
             )))
         }
         Ok(Err(error)) => Err(DialError::Io(error)),
-        Err(_) => Err(DialError::Silent),
+        Err(_) => Err(DialError::Timeout),
     }
 }
 
@@ -74,8 +74,8 @@ async fn attempt(
     target: &Target,
     purpose: Purpose,
 ) -> io::Result<(TlsStream<TcpStream>, DoorWelcome)> {
-    let stream = quorate_dns::connect(&target.door, Freshness::LastGood).await?;
-    quicken(&stream);
+    let stream = quorate_dns::connect(&target.address, Freshness::LastGood).await?;
+    tune_socket(&stream);
     let name = server_name(Role::Agent, Some(target.node.as_str()))?;
     let mut tls = TlsConnector::from(caller.client.clone()).connect(name, stream).await?;
     let hello = DoorHello {
@@ -93,7 +93,7 @@ async fn attempt(
 const PEER_GONE_AFTER_MS: u32 = 5_000;
 
 /// Sets `TCP_NODELAY` and `TCP_USER_TIMEOUT`.
-pub(crate) fn quicken(stream: &TcpStream) {
+pub(crate) fn tune_socket(stream: &TcpStream) {
     let _best_effort = stream.set_nodelay(true);
     let _best_effort = set_tcp_user_timeout(stream, PEER_GONE_AFTER_MS);
 }

@@ -15,14 +15,14 @@ use crate::mariadb::machine::{Event, Target};
 const RETRY_AFTER: Duration = Duration::from_millis(300);
 
 /// Passes lease requests to the state machine and sends its grants back.
-pub(crate) struct Answers {
+pub(crate) struct FailsafeResponder {
     pub(crate) caller: Caller,
     pub(crate) target: watch::Receiver<Option<Target>>,
     pub(crate) events: mpsc::Sender<Event>,
-    pub(crate) answers: mpsc::Receiver<FailsafeGrant>,
+    pub(crate) grants: mpsc::Receiver<FailsafeGrant>,
 }
 
-impl Answers {
+impl FailsafeResponder {
     pub(crate) async fn run(mut self, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => {}
@@ -46,12 +46,12 @@ impl Answers {
                         return;
                     }
                 }
-                () = self.talk(&target) => sleep(RETRY_AFTER).await,
+                () = self.serve_connection(&target) => sleep(RETRY_AFTER).await,
             }
         }
     }
 
-    async fn talk(&mut self, target: &Target) {
+    async fn serve_connection(&mut self, target: &Target) {
         let purpose = Purpose::Failsafe {
             node: self.caller.node.clone(),
         };
@@ -60,29 +60,29 @@ impl Answers {
         };
         let revoked = self.caller.tls.server_revoked(&primary);
         let (mut from, mut to) = tokio::io::split(primary);
-        let questions = async {
+        let requests = async {
             loop {
                 let FailsafeAsk { epoch, seq, release } = receive(&mut from).await?;
                 let from = target.node.clone();
-                let asked = Event::FailsafeAsked {
+                let event = Event::FailsafeRequested {
                     from,
                     epoch,
                     seq,
                     release,
                 };
-                if self.events.send(asked).await.is_err() {
+                if self.events.send(event).await.is_err() {
                     return Ok::<(), LinkError>(());
                 }
             }
         };
         let replies = async {
-            while let Some(answer) = self.answers.recv().await {
-                send(&mut to, &answer).await?;
+            while let Some(grant) = self.grants.recv().await {
+                send(&mut to, &grant).await?;
             }
             Ok::<(), LinkError>(())
         };
         let ended = tokio::select! {
-            ended = questions => ended,
+            ended = requests => ended,
             ended = replies => ended,
             error = revoked => Err(LinkError::Io(error)),
         };

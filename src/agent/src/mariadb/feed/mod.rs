@@ -10,8 +10,8 @@ mod relay;
 mod sockets;
 mod stream;
 
-pub(crate) use dial::{DialError, dial, quicken};
-pub(crate) use failsafe::Answers;
+pub(crate) use dial::{DialError, dial, tune_socket};
+pub(crate) use failsafe::FailsafeResponder;
 pub(crate) use own::OwnServer;
 pub(crate) use relay::Relay;
 pub(crate) use stream::Stream;

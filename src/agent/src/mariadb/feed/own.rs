@@ -20,26 +20,26 @@ use tokio::time::sleep;
 use super::sockets;
 
 /// Number of lookups. The kernel's socket list can miss a socket while others are opened and closed.
-const LOOKS: usize = 3;
+const LOOKUPS: usize = 3;
 /// Delay between lookups.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Refused connections are logged at most once in this interval.
-const TOLD_EVERY: Duration = Duration::from_secs(60);
+const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// The process of the agent's server.
 #[derive(Debug)]
 pub(crate) struct OwnServer {
     /// 0 before its first start.
     pid: AtomicU32,
-    told: LogLimit<()>,
+    log_limit: LogLimit<()>,
 }
 
 impl OwnServer {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             pid: AtomicU32::new(0),
-            told: LogLimit::new(TOLD_EVERY),
+            log_limit: LogLimit::new(LOG_EVERY),
         })
     }
 
@@ -48,11 +48,11 @@ impl OwnServer {
     }
 
     /// Fails unless `stream` comes from the agent's server.
-    pub(super) async fn must_have_dialled(&self, stream: &TcpStream) -> io::Result<()> {
-        if self.has_dialled(stream).await {
+    pub(super) async fn verify_peer(&self, stream: &TcpStream) -> io::Result<()> {
+        if self.is_peer(stream).await {
             return Ok(());
         }
-        if let Some(left_out) = self.told.due((), Clock.now()) {
+        if let Some(left_out) = self.log_limit.due((), Clock.now()) {
             tracing::warn!(
                 left_out,
                 "the replication relay refused a process that is not this node's server"
@@ -63,14 +63,14 @@ impl OwnServer {
 
     /// Whether `stream` comes from the agent's server. Returns true if the lookup fails, because replication matters
     /// more than this check.
-    async fn has_dialled(&self, stream: &TcpStream) -> bool {
+    async fn is_peer(&self, stream: &TcpStream) -> bool {
         let pid = self.pid.load(Ordering::Acquire);
         let (Ok(theirs), Ok(ours)) = (stream.peer_addr(), stream.local_addr()) else {
             return false;
         };
-        for _ in 0..LOOKS {
-            let looked = spawn_blocking(move || is_of(pid, theirs, ours)).await;
-            match looked.unwrap_or_else(|error| Err(io::Error::other(error))) {
+        for _ in 0..LOOKUPS {
+            let found = spawn_blocking(move || is_owned_by(pid, theirs, ours)).await;
+            match found.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 Ok(true) => return true,
                 Ok(false) => sleep(PAUSE).await,
                 Err(error) => {
@@ -84,7 +84,7 @@ impl OwnServer {
 }
 
 /// Whether the connection from `theirs` to `ours` belongs to process `pid`.
-fn is_of(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<bool> {
+fn is_owned_by(pid: u32, theirs: SocketAddr, ours: SocketAddr) -> io::Result<bool> {
     let Some(socket) = sockets::find(theirs, ours)? else {
         return Ok(false);
     };
@@ -136,9 +136,9 @@ mod tests {
             let _here = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let (stream, _) = listener.accept().await.unwrap();
             let own = OwnServer::new();
-            assert!(!own.has_dialled(&stream).await, "no server was started");
+            assert!(!own.is_peer(&stream).await, "no server was started");
             own.started(std::process::id());
-            assert!(own.has_dialled(&stream).await);
+            assert!(own.is_peer(&stream).await);
 
             let host = if loopback.starts_with('[') { "::1" } else { "127.0.0.1" };
             let mut stranger = Command::new("bash")
@@ -147,9 +147,9 @@ mod tests {
                 .spawn()
                 .unwrap();
             let (stream, _) = listener.accept().await.unwrap();
-            assert!(!own.has_dialled(&stream).await, "the same user, another process");
+            assert!(!own.is_peer(&stream).await, "the same user, another process");
             own.started(stranger.id());
-            assert!(own.has_dialled(&stream).await);
+            assert!(own.is_peer(&stream).await);
             drop(stranger.stdin.take());
             stranger.wait().unwrap();
         }

@@ -23,8 +23,8 @@ use super::dial::{DialError, dial};
 use super::greeting::Greeting;
 use super::own::OwnServer;
 use super::stream::Stream;
-use crate::mariadb::door::Buffer;
 use crate::mariadb::machine::Target;
+use crate::mariadb::proxy::Buffer;
 
 /// Delay between attempts while the primary's proxy is not open yet.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -93,9 +93,9 @@ impl Relay {
 
     async fn tunnel(&self, local: TcpStream, target: &Target) -> io::Result<()> {
         // Run both concurrently, so that the ownership check does not delay a change of primary.
-        let reach = async { self.reach(target).await.map_err(io::Error::other) };
-        let (remote, ()) = tokio::try_join!(reach, self.own.must_have_dialled(&local))?;
-        let standing = self.stream.opened().await;
+        let connect_to_primary = async { self.connect_to_primary(target).await.map_err(io::Error::other) };
+        let (remote, ()) = tokio::try_join!(connect_to_primary, self.own.verify_peer(&local))?;
+        let guard = self.stream.opened().await;
         tracing::info!(primary = %target.node, epoch = %target.epoch, "replication stream established");
         let revoked = self.caller.tls.server_revoked(&remote);
         let (mut from_primary, mut to_primary) = tokio::io::split(remote);
@@ -109,15 +109,15 @@ impl Relay {
                 if piece.is_empty() {
                     return io::Result::Ok(());
                 }
-                let greets = greeting.includes(piece);
-                if !greets {
+                let is_handshake = greeting.includes(piece);
+                if !is_handshake {
                     // These bytes may acknowledge anything that the server has written to its relay log, so sync it
                     // first. Acknowledgements that arrive meanwhile share the next sync.
                     self.relay_logs.make_durable().await?;
                 }
                 to_primary.write_all(piece).await?;
                 to_primary.flush().await?;
-                if greets {
+                if is_handshake {
                     continue;
                 }
                 if !acknowledged {
@@ -158,12 +158,12 @@ impl Relay {
             ended = down => ended,
             error = revoked => Err(error),
         };
-        drop(standing);
+        drop(guard);
         ended
     }
 
     /// Dials the primary until it admits the connection or `HELD_MAX` has passed.
-    async fn reach(&self, target: &Target) -> Result<TlsStream<TcpStream>, DialError> {
+    async fn connect_to_primary(&self, target: &Target) -> Result<TlsStream<TcpStream>, DialError> {
         let until = Instant::now() + HELD_MAX;
         loop {
             let purpose = Purpose::Replicate {
@@ -173,7 +173,7 @@ impl Relay {
                 Ok(stream) => return Ok(stream),
                 Err(error) if Instant::now() >= until => return Err(error),
                 Err(error) => {
-                    let pause = if error.is_early() {
+                    let pause = if error.is_not_open() {
                         RETRY_AFTER
                     } else {
                         RETRY_AFTER_FAILURE

@@ -17,8 +17,8 @@ use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
 /// Timeout of the netlink reply, which is normally immediate.
-const ANSWER_MAX: Duration = Duration::from_millis(100);
-const ANSWER_BYTES: usize = 4096;
+const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
+const REPLY_BYTES: usize = 4096;
 
 /// A socket's owner and inode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) struct Socket {
 
 /// The socket at the end `local` of a connection to `remote`.
 pub(super) fn find(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Socket>> {
-    if let Ok(Some(found)) = ask(local, remote) {
+    if let Ok(Some(found)) = query_sock_diag(local, remote) {
         return Ok(Some(found));
     }
     // A kernel without the `sock_diag` module gives the same reply as for a missing socket.
@@ -38,14 +38,14 @@ pub(super) fn find(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<S
     Ok(find_listed(&list, local, remote))
 }
 
-fn ask(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Socket>> {
+fn query_sock_diag(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Socket>> {
     let kernel = socket_with(
         AddressFamily::NETLINK,
         SocketType::DGRAM,
         SocketFlags::CLOEXEC,
         Some(netlink::SOCK_DIAG),
     )?;
-    set_socket_timeout(&kernel, Timeout::Recv, Some(ANSWER_MAX))?;
+    set_socket_timeout(&kernel, Timeout::Recv, Some(REPLY_TIMEOUT))?;
     let mut header = NetlinkHeader::default();
     header.flags = NLM_F_REQUEST;
     let request = SockDiagMessage::InetRequest(InetRequest {
@@ -68,11 +68,11 @@ fn ask(local: SocketAddr, remote: SocketAddr) -> io::Result<Option<Socket>> {
     let mut bytes = vec![0; request.buffer_len()];
     request.serialize(&mut bytes);
     send(&kernel, &bytes, SendFlags::empty())?;
-    let mut bytes = vec![0; ANSWER_BYTES];
+    let mut bytes = vec![0; REPLY_BYTES];
     let (len, _) = recv(&kernel, &mut bytes[..], RecvFlags::empty())?;
-    let answer = bytes.get(..len).unwrap_or_default();
-    let answer = NetlinkMessage::<SockDiagMessage>::deserialize(answer).map_err(io::Error::other)?;
-    Ok(match answer.payload {
+    let reply = bytes.get(..len).unwrap_or_default();
+    let reply = NetlinkMessage::<SockDiagMessage>::deserialize(reply).map_err(io::Error::other)?;
+    Ok(match reply.payload {
         NetlinkPayload::InnerMessage(SockDiagMessage::InetResponse(found)) => Some(Socket {
             uid: found.header.uid,
             inode: found.header.inode.into(),
@@ -128,7 +128,7 @@ mod tests {
             let listed = find_listed(&list, local, remote);
             assert!(listed.is_some());
             assert_eq!(find(local, remote).unwrap(), listed);
-            if let Some(found) = ask(local, remote).unwrap() {
+            if let Some(found) = query_sock_diag(local, remote).unwrap() {
                 assert_eq!(Some(found), listed);
             }
         }

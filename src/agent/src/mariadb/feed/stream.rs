@@ -38,19 +38,19 @@ impl Stream {
         self.last_byte.store(Clock.now().as_micros(), Ordering::Release);
     }
 
-    pub(super) async fn opened(self: &Arc<Self>) -> Standing {
+    pub(super) async fn opened(self: &Arc<Self>) -> StreamGuard {
         self.touch();
         self.open.fetch_add(1, Ordering::AcqRel);
         let _agent_is_stopping = self.events.send(Event::Stream(self.last_byte())).await;
-        Standing(self.clone())
+        StreamGuard(self.clone())
     }
 }
 
 /// Counts a stream as connected until it is dropped.
 #[derive(Debug)]
-pub(super) struct Standing(Arc<Stream>);
+pub(super) struct StreamGuard(Arc<Stream>);
 
-impl Drop for Standing {
+impl Drop for StreamGuard {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::AcqRel);
         // If the queue is full, the status is delivered before the next event anyway.

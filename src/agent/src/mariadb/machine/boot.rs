@@ -13,22 +13,22 @@ use quorate_model::legacy::error_number;
 use quorate_model::mariadb::{ExitReason, GtidSet, IoThread, Order, ServerFacts, Task};
 
 use super::server::{Down, PendingStep, Role, Server, Up};
-use super::{Binlog, Effect, Machine, Step, StepResult};
+use super::{BinlogRecovery, Effect, Machine, Step, StepResult};
 
 /// The delay between failed starts doubles up to this many times.
 const FAILED_STARTS_MAX: u32 = 6;
 
 /// How long a former primary's restart waits for an order that states how much of its binlog other nodes have. Its
 /// successor opens meanwhile.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const KEPT_POSITION_WAIT: Duration = Duration::from_secs(1);
 /// Additional wait while the supervisors are in contact but have not determined that position. The nodes that know it
 /// are then unreachable, and this binlog may be the only copy.
-const UNDECIDED_MORE: Duration = Duration::from_secs(4);
+const UNDECIDED_EXTRA_WAIT: Duration = Duration::from_secs(4);
 
 /// The applier's error when it cannot read the next event.
 const RELAY_LOG_UNREADABLE: u32 = 1594;
 /// An observation that was read during a step can arrive this long after the step ended.
-const ANSWERS_LATE: Duration = Duration::from_secs(1);
+const OBSERVATION_DELAY_MAX: Duration = Duration::from_secs(1);
 
 impl Machine {
     /// Starts the server, once its previous binlog has been examined and the new boot number is on disk.
@@ -44,56 +44,61 @@ impl Machine {
         );
         // A failed start may not have truncated the binlog yet, and later orders no longer mention that tail, so repeat
         // the same truncation.
-        let binlog = self.cut.clone().or_else(|| self.binlog());
-        let told_by = self.told_by();
+        let binlog_to_keep = self.pending_truncation.clone().or_else(|| self.binlog_to_keep());
+        let kept_deadline = self.kept_deadline();
         let Server::Down(down) = &mut self.server else {
             return;
         };
         if !down.examined || now < retry_at {
             return;
         }
-        let Some(binlog) = binlog.or_else(|| (now >= told_by).then_some(Binlog::Truncated)) else {
+        let Some(binlog_to_keep) =
+            binlog_to_keep.or_else(|| (now >= kept_deadline).then_some(BinlogRecovery::Truncated))
+        else {
             return;
         };
-        match down.permit {
+        match down.next_boot {
             None => {
-                down.permit = Some(next);
+                down.next_boot = Some(next);
                 self.persist(|durable| durable.boot = next);
             }
             Some(boot) if durable_boot >= boot => {
                 // No node that a failover relies on has the truncated tail, so report `end` as the epoch's final
                 // position.
-                if let Binlog::KeptUpTo(end) = &binlog {
+                if let BinlogRecovery::KeptUpTo(end) = &binlog_to_keep {
                     self.final_binlog = Some(end.clone());
-                    self.cut = Some(binlog.clone());
+                    self.pending_truncation = Some(binlog_to_keep.clone());
                 }
                 self.server = Server::Starting { boot, killed: false };
-                self.out.push(Effect::Start { boot, binlog });
+                self.out.push(Effect::Start {
+                    boot,
+                    binlog: binlog_to_keep,
+                });
             }
             Some(_) => {}
         }
     }
 
     /// When a former primary starts even without a `kept` position from the supervisors.
-    fn told_by(&self) -> Moment {
+    fn kept_deadline(&self) -> Moment {
         let Server::Down(down) = &self.server else {
             return self.now;
         };
         let is_undecided = |order: &Order| order.task == Task::Revoke && order.kept.is_none();
-        match down.led && self.final_binlog.is_some() && self.order.as_ref().is_some_and(is_undecided) {
-            true => down.told_by.after(UNDECIDED_MORE),
-            false => down.told_by,
+        match down.was_primary && self.final_binlog.is_some() && self.order.as_ref().is_some_and(is_undecided) {
+            true => down.kept_deadline.after(UNDECIDED_EXTRA_WAIT),
+            false => down.kept_deadline,
         }
     }
 
     /// How much of the binlog to keep. `None` unless both its final position and the order's `kept` position are known.
-    fn binlog(&self) -> Option<Binlog> {
+    fn binlog_to_keep(&self) -> Option<BinlogRecovery> {
         let end = self.final_binlog.as_ref()?;
         let kept = self.order.as_ref()?.kept.as_ref()?;
         Some(if kept.covers(end) {
-            Binlog::Kept
+            BinlogRecovery::Kept
         } else {
-            Binlog::KeptUpTo(kept.clone())
+            BinlogRecovery::KeptUpTo(kept.clone())
         })
     }
 
@@ -109,7 +114,7 @@ impl Machine {
 
     pub(super) fn boot_deadline(&self) -> Option<Moment> {
         match &self.server {
-            Server::Down(_) if self.told_by() > self.now => Some(self.told_by()),
+            Server::Down(_) if self.kept_deadline() > self.now => Some(self.kept_deadline()),
             Server::Down(down) => Some(down.start_at),
             Server::Starting { .. } | Server::Up(_) => None,
         }
@@ -146,7 +151,7 @@ impl Machine {
         });
     }
 
-    pub(super) fn take_server_up(&mut self, boot: u64, facts: ServerFacts) {
+    pub(super) fn on_server_up(&mut self, boot: u64, facts: ServerFacts) {
         if let Server::Starting { boot: starting, killed } = self.server
             && starting == boot
         {
@@ -158,20 +163,20 @@ impl Machine {
                 at: self.now,
                 role,
             }));
-            self.trouble = None;
+            self.stuck_reason = None;
             self.failed_starts = 0;
-            self.cut = None;
+            self.pending_truncation = None;
         }
     }
 
-    pub(super) fn take_server_exit(&mut self, boot: u64, exit: ExitReason) {
-        let (early, led) = match &self.server {
+    pub(super) fn on_server_exit(&mut self, boot: u64, exit: ExitReason) {
+        let (early, was_primary) = match &self.server {
             Server::Starting { boot: running, killed } if *running == boot => (!killed, false),
             Server::Up(up) if up.boot == boot => (false, matches!(up.role, Role::Primary(_))),
             Server::Starting { .. } | Server::Up(_) | Server::Down(_) => return,
         };
         if early {
-            self.trouble = Some(format!("the server ended while it started ({exit}); see its error log").into());
+            self.stuck_reason = Some(format!("the server ended while it started ({exit}); see its error log").into());
             let pause = self
                 .settings
                 .retry_after
@@ -180,19 +185,19 @@ impl Machine {
             self.retry_at = self.now.after(pause);
         }
         // These findings described the process that has just exited.
-        (self.held_up, self.behind, self.lacks_rows) = (None, None, None);
-        let exit = match self.stop_by {
+        (self.commits_blocked, self.lagging, self.memory_rows_missing) = (None, None, None);
+        let exit = match self.stop_deadline {
             Some(_) => "stopped with its agent".into(),
             None => exit,
         };
         self.server = Server::Down(Down {
             exit: Some(exit),
             boot,
-            led,
+            was_primary,
             examined: false,
-            told_by: self.now,
+            kept_deadline: self.now,
             start_at: self.now.after(self.settings.restart_after),
-            permit: None,
+            next_boot: None,
         });
         self.step = None;
         self.probes.reset();
@@ -200,13 +205,13 @@ impl Machine {
 
     /// Records the end of a dead server's binlog. Only the first death in the primary role proves where an epoch ended;
     /// a later boot may truncate the binlog, so its end must not replace that position.
-    pub(super) fn take_final_binlog(&mut self, boot: u64, position: Option<GtidSet>) {
+    pub(super) fn on_final_binlog(&mut self, boot: u64, position: Option<GtidSet>) {
         if let Server::Down(down) = &mut self.server
             && down.boot == boot
         {
             down.examined = true;
-            if down.led {
-                down.told_by = self.now.after(TOLD_WITHIN);
+            if down.was_primary {
+                down.kept_deadline = self.now.after(KEPT_POSITION_WAIT);
                 if self.final_binlog.is_none() {
                     self.final_binlog = position;
                 }
@@ -214,7 +219,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn take_facts(&mut self, boot: u64, mut facts: ServerFacts) {
+    pub(super) fn on_facts(&mut self, boot: u64, mut facts: ServerFacts) {
         let now = self.now;
         let is_salvaging = matches!(&self.step, Some(pending) if matches!(pending.step, Step::Salvage));
         if let Server::Up(up) = &mut self.server
@@ -228,12 +233,12 @@ impl Machine {
                     .take_if(|error| error_number(error) == Some(RELAY_LOG_UNREADABLE));
             }
             if up.facts.received != facts.received {
-                self.moved = up.at;
+                self.last_received_at = up.at;
             }
             if facts.acknowledged_commits > up.facts.acknowledged_commits {
                 self.probes.acknowledged(now);
             }
-            self.strangers.count(&facts, now);
+            self.unknown_ackers.count(&facts, now);
             // Semi-sync was disabled outside the agent. Record that, so that it is enabled again unless the order
             // allows unprotected commits.
             if let Role::Primary(primary) = &mut up.role
@@ -254,7 +259,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn take_step(&mut self, id: u64, result: StepResult) {
+    pub(super) fn on_step_done(&mut self, id: u64, result: StepResult) {
         if self.step.as_ref().is_none_or(|pending| pending.id != id) {
             return;
         }
@@ -270,19 +275,19 @@ impl Machine {
                 if !pending.cancelled {
                     // A freeze is retried until its limit, and only then reported as stuck.
                     if !matches!(step, Step::Freeze { .. }) {
-                        self.trouble = Some(why);
+                        self.stuck_reason = Some(why);
                     }
                     self.retry_at = now.after(self.settings.retry_after);
                 }
                 return;
             }
             (Step::StopReceiving, StepResult::Done(facts)) if facts.io != IoThread::No => {
-                self.trouble = Some("the replica I/O thread does not stop".into());
+                self.stuck_reason = Some("the replica I/O thread does not stop".into());
                 self.retry_at = now.after(self.settings.retry_after);
                 return;
             }
             (Step::Salvage, StepResult::Done(_)) => {
-                self.salvaged_by = now.after(ANSWERS_LATE);
+                self.salvaged_by = now.after(OBSERVATION_DELAY_MAX);
                 self.set_role(Role::Quiet);
             }
             (Step::StopReceiving, StepResult::Done(_)) => self.set_role(Role::Quiet),
@@ -309,7 +314,7 @@ impl Machine {
             (Step::Freeze { .. }, StepResult::Frozen(at)) => self.edit_primary(|primary| primary.frozen = Some(at)),
             (_, StepResult::Done(_) | StepResult::Written(_) | StepResult::Frozen(_)) => {}
         }
-        self.trouble = None;
+        self.stuck_reason = None;
     }
 
     fn edit_primary(&mut self, change: impl FnOnce(&mut super::server::Primary)) {

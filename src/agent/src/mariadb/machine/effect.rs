@@ -19,7 +19,7 @@ pub enum Effect {
         /// Number of this start; the report's `boot_nonce`.
         boot: u64,
         /// How much of the binlog to keep.
-        binlog: Binlog,
+        binlog: BinlogRecovery,
     },
     /// SIGKILL the server of this boot. [`super::Event::ServerExited`] follows when it is reaped.
     Kill {
@@ -41,13 +41,13 @@ pub enum Effect {
         id: u64,
     },
     /// Set the proxy's admission policy. Connections that it no longer admits are cancelled before any later effect.
-    Door(Door),
+    ProxyPolicy(ProxyPolicy),
     /// Set the relay's target. `None` closes the current stream and refuses new connections.
     Relay(Option<Target>),
     /// Send this to every supervisor.
     Report(Box<AgentReport>),
     /// Request a failsafe lease from every connected ack set member, or release it.
-    AskFailsafe {
+    RequestFailsafe {
         /// Our epoch.
         epoch: Epoch,
         /// The request's sequence number.
@@ -55,8 +55,8 @@ pub enum Effect {
         /// Release the lease instead of requesting it.
         release: bool,
     },
-    /// Reply to a primary's [`super::Event::FailsafeAsked`].
-    AnswerFailsafe {
+    /// Reply to a primary's [`super::Event::FailsafeRequested`].
+    ReplyFailsafe {
         /// The requesting primary.
         to: NodeId,
         /// Its epoch.
@@ -67,9 +67,9 @@ pub enum Effect {
         ttl: Duration,
     },
     /// Replace the data directory with a copy; the server is already dead. `None` cancels the rebuild. Progress arrives
-    /// as [`super::Event::RebuildGoes`], and [`super::Event::RebuildEnded`] follows once the data directory is no
+    /// as [`super::Event::RebuildProgressed`], and [`super::Event::RebuildEnded`] follows once the data directory is no
     /// longer in use.
-    Rebuild(Option<Job>),
+    Rebuild(Option<RebuildJob>),
     /// Run a write probe; [`super::Event::ProbeDone`] or [`super::Event::DiskProbed`] follows.
     Probe(Probe),
     /// Exit the agent; the server is already dead.
@@ -78,7 +78,7 @@ pub enum Effect {
 
 /// How much of its binlog a dead server starts with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Binlog {
+pub enum BinlogRecovery {
     /// The server truncates whatever its engine had not committed: `init-rpl-role=SLAVE`.
     Truncated,
     /// Keep all of it, because other nodes have it too.
@@ -89,7 +89,7 @@ pub enum Binlog {
 
 /// The proxy's admission policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Door {
+pub struct ProxyPolicy {
     /// The kinds of connection that are admitted, and their epoch.
     pub state: DoorState,
     /// Refuses direct clients, because only the route table shows whether this node is fit for reads.
@@ -100,7 +100,7 @@ pub struct Door {
     pub admitted: Admission,
 }
 
-impl Door {
+impl ProxyPolicy {
     /// A policy that admits no connection.
     #[must_use]
     pub const fn closed() -> Self {
@@ -121,7 +121,7 @@ pub struct Target {
     /// The primary.
     pub node: NodeId,
     /// `host:port` of its proxy port.
-    pub door: String,
+    pub address: String,
 }
 
 /// An operation on the running server.
@@ -195,16 +195,16 @@ pub enum Probe {
 
 /// A rebuild to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Job {
+pub struct RebuildJob {
     /// The rebuild operation.
     pub operation: OperationId,
     /// The node to copy from.
     pub source: NodeId,
     /// `host:port` of its proxy port.
-    pub source_door: String,
+    pub source_address: String,
 }
 
-impl Job {
+impl RebuildJob {
     /// The incarnation of the resulting data directory. It is derived from the operation, so a repeated order is
     /// recognised as done, even after a restart of the agent.
     #[must_use]

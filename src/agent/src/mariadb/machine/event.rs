@@ -61,18 +61,18 @@ pub enum Event {
     /// The result of [`Probe::Disk`].
     DiskProbed(Disk),
     /// The disk has free space again, but a server thread is still sleeping in its disk-full wait.
-    Oversleeps {
+    StillWaitingForSpace {
         /// The boot number.
         boot: u64,
     },
     /// The number of replicas connected through the proxy. Sent before each [`Event::Facts`].
-    Fed(u64),
+    ReplicaCount(u64),
     /// The reason why commits are blocked although the disk works and replicas are connected, if they are.
-    HeldUp(Option<Finding>),
+    CommitsBlocked(Option<Finding>),
     /// The reason why this replica lags, if it does.
-    Behind(Option<Finding>),
+    Lagging(Option<Finding>),
     /// Reports MEMORY tables that have lacked rows since the server started, if any do.
-    LacksRows(Option<Finding>),
+    MemoryRowsMissing(Option<Finding>),
     /// A commit probe or nudge from [`super::Effect::Probe`] finished.
     ProbeDone {
         /// The probe.
@@ -84,7 +84,7 @@ pub enum Event {
     /// ends, and before every other event.
     Stream(Option<Moment>),
     /// A primary requests a failsafe lease from this node, or releases it.
-    FailsafeAsked {
+    FailsafeRequested {
         /// The primary.
         from: NodeId,
         /// Its epoch.
@@ -94,7 +94,7 @@ pub enum Event {
         /// Whether it releases the lease instead of requesting it.
         release: bool,
     },
-    /// A replica answered [`super::Effect::AskFailsafe`].
+    /// A replica answered [`super::Effect::RequestFailsafe`].
     FailsafeGranted {
         /// The replica.
         by: NodeId,
@@ -108,7 +108,7 @@ pub enum Event {
     /// The doctor's current findings, which replace the previous ones.
     Findings(Vec<Finding>),
     /// The settings that must be the same on every node, by name.
-    Alike(BTreeMap<String, String>),
+    SharedSettings(BTreeMap<String, String>),
     /// The version of the server program, which may have been replaced since the last start.
     Version(ServerVersion),
     /// Sizes on the disk, in bytes.
@@ -119,7 +119,7 @@ pub enum Event {
         reclaimable: u64,
     },
     /// The rebuild's progress.
-    RebuildGoes(RebuildProgress),
+    RebuildProgressed(RebuildProgress),
     /// The rebuild has stopped using the data directory.
     RebuildEnded {
         /// The identity of the new data directory, or `None` if the old one is still in place.
@@ -135,11 +135,11 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disk {
     /// The write succeeded and there is free space.
-    Writes,
+    Writable,
     /// The disk is full.
     Full(String),
     /// The write failed, for example because the file system was remounted read-only.
-    Refuses(String),
+    Failing(String),
 }
 
 /// How a step ended.

@@ -15,18 +15,18 @@ use super::server::Role;
 use super::{Durable, Effect, Machine, Settings};
 
 /// The number of requests whose send time is remembered.
-const ASKED_MAX: usize = 16;
+const REQUESTS_MAX: usize = 16;
 
 /// The primary's side: its recent requests and the lease that it holds.
 #[derive(Debug, Default)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     seq: u64,
-    asked: VecDeque<(u64, Moment)>,
+    sent: VecDeque<(u64, Moment)>,
     next: Option<Moment>,
     held: Option<(NodeId, Moment)>,
 }
 
-impl Asker {
+impl Requester {
     pub(super) fn holds(&self, now: Moment) -> bool {
         self.held.as_ref().is_some_and(|(_, until)| now < *until)
     }
@@ -71,7 +71,7 @@ impl Grantor {
     }
 
     /// Whether every granted lease has expired.
-    pub(super) fn over(&self, now: Moment) -> bool {
+    pub(super) fn expired(&self, now: Moment) -> bool {
         self.until.is_none_or(|until| now >= until)
     }
 }
@@ -79,18 +79,18 @@ impl Grantor {
 impl Machine {
     /// Requests a lease once the supervisors have been silent for `failsafe_after`, and releases it when the primary
     /// stops serving.
-    pub(super) fn ask_failsafe(&mut self) {
+    pub(super) fn request_failsafe(&mut self) {
         let serving = self.serving_epoch();
         let Some(epoch) = serving else {
-            let epoch = self.asker_epoch;
-            if self.asker.next.take().is_some() {
-                self.asker.held = None;
-                self.asker.asked.clear();
-                self.asker.seq = self.asker.seq.saturating_add(1);
+            let epoch = self.requester_epoch;
+            if self.requester.next.take().is_some() {
+                self.requester.held = None;
+                self.requester.sent.clear();
+                self.requester.seq = self.requester.seq.saturating_add(1);
                 // Close the proxy first, so that the lease is no longer in use when it is released.
                 self.sync_ports();
-                let seq = self.asker.seq;
-                self.out.push(Effect::AskFailsafe {
+                let seq = self.requester.seq;
+                self.out.push(Effect::RequestFailsafe {
                     epoch,
                     seq,
                     release: true,
@@ -98,7 +98,7 @@ impl Machine {
             }
             return;
         };
-        self.asker_epoch = epoch;
+        self.requester_epoch = epoch;
         let waited = self.now.since(self.order_at);
         let silence = self
             .lease
@@ -108,16 +108,16 @@ impl Machine {
         if !silent {
             return;
         }
-        if self.asker.next.is_none_or(|next| self.now >= next) {
-            let asker = &mut self.asker;
-            asker.seq = asker.seq.saturating_add(1);
-            asker.asked.push_back((asker.seq, self.now));
-            if asker.asked.len() > ASKED_MAX {
-                asker.asked.pop_front();
+        if self.requester.next.is_none_or(|next| self.now >= next) {
+            let requester = &mut self.requester;
+            requester.seq = requester.seq.saturating_add(1);
+            requester.sent.push_back((requester.seq, self.now));
+            if requester.sent.len() > REQUESTS_MAX {
+                requester.sent.pop_front();
             }
-            asker.next = Some(self.now.after(self.settings.failsafe_after / 2));
-            let seq = asker.seq;
-            self.out.push(Effect::AskFailsafe {
+            requester.next = Some(self.now.after(self.settings.failsafe_after / 2));
+            let seq = requester.seq;
+            self.out.push(Effect::RequestFailsafe {
                 epoch,
                 seq,
                 release: false,
@@ -134,23 +134,23 @@ impl Machine {
         (open && current).then_some(primary.epoch)
     }
 
-    pub(super) fn take_failsafe(&mut self, by: NodeId, epoch: Epoch, seq: u64, ttl: Duration) {
+    pub(super) fn on_failsafe_granted(&mut self, by: NodeId, epoch: Epoch, seq: u64, ttl: Duration) {
         if self.serving_epoch() != Some(epoch) || ttl.is_zero() {
             return;
         }
         let member = self.primary().is_some_and(|primary| primary.ackable.contains(&by));
-        let Some(&(_, asked)) = self.asker.asked.iter().find(|(number, _)| *number == seq) else {
+        let Some(&(_, sent)) = self.requester.sent.iter().find(|(number, _)| *number == seq) else {
             return;
         };
-        let until = asked.after(ttl);
-        if member && self.asker.until().is_none_or(|present| until > present) {
-            self.asker.held = Some((by, until));
+        let until = sent.after(ttl);
+        if member && self.requester.until().is_none_or(|present| until > present) {
+            self.requester.held = Some((by, until));
         }
     }
 
     /// Handles a primary's request. A lease is granted only to the primary that this node follows in its promised
     /// epoch, and only once `Durable::failsafe` records that epoch on disk.
-    pub(super) fn answer_failsafe(&mut self, from: NodeId, epoch: Epoch, seq: u64, release: bool) {
+    pub(super) fn on_failsafe_requested(&mut self, from: NodeId, epoch: Epoch, seq: u64, release: bool) {
         let late = self.grantor.epoch == epoch && seq <= self.grantor.seen;
         if late || epoch < self.grantor.epoch {
             return;
@@ -163,7 +163,7 @@ impl Machine {
             if self.grantor.epoch == epoch {
                 self.grantor.seen = seq;
                 self.grantor.until = None;
-                self.reports.hurry();
+                self.reports.send_now();
             }
             return;
         }
@@ -176,7 +176,7 @@ impl Machine {
         } else if follows {
             self.persist_failsafe(epoch);
         }
-        self.out.push(Effect::AnswerFailsafe {
+        self.out.push(Effect::ReplyFailsafe {
             to: from,
             epoch,
             seq,
@@ -198,6 +198,6 @@ impl Machine {
 
     /// Whether a granted lease currently forbids confirming a revocation.
     pub(super) fn promised_failsafe(&self) -> bool {
-        !self.grantor.over(self.now)
+        !self.grantor.expired(self.now)
     }
 }

@@ -16,15 +16,15 @@ const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// Detects semi-sync clients that can acknowledge commits but are not replicas connected through the proxy.
 #[derive(Debug, Default)]
-pub(super) struct Strangers {
+pub(super) struct UnknownAckers {
     /// The number of replicas connected through the proxy.
-    pub(super) fed: u64,
+    pub(super) proxied_replicas: u64,
     since: Option<Moment>,
 }
 
-impl Strangers {
+impl UnknownAckers {
     pub(super) fn count(&mut self, facts: &ServerFacts, now: Moment) {
-        let more = facts.semi_sync_armed && facts.acknowledgers > self.fed;
+        let more = facts.semi_sync_armed && facts.acknowledgers > self.proxied_replicas;
         self.since = more.then(|| self.since.unwrap_or(now));
     }
 
@@ -56,13 +56,13 @@ impl Machine {
             self.disk_finding(),
             self.rebuild_space(),
             // A server that is about to be killed still counts replicas that have disconnected.
-            self.strangers
+            self.unknown_ackers
                 .finding(self.now)
                 .filter(|_| !deposed && matches!(self.role(), Some(Role::Primary(_)))),
-            self.probes.is_asleep(self.now).then(asleep),
-            self.held_up.clone(),
-            self.behind.clone(),
-            self.lacks_rows.clone(),
+            self.probes.is_asleep(self.now).then(disk_wait_finding),
+            self.commits_blocked.clone(),
+            self.lagging.clone(),
+            self.memory_rows_missing.clone(),
             self.alarm.clone(),
         ];
         own.into_iter().flatten().chain(doctors.cloned()).collect()
@@ -70,19 +70,19 @@ impl Machine {
 
     fn disk_finding(&self) -> Option<Finding> {
         let stalled = self.probes.facts(self.now).disk_stalled;
-        let (code, problem, remedy) = match self.probes.trouble() {
+        let (code, problem, remedy) = match self.probes.disk_fault() {
             Some(Disk::Full(why)) => ("disk.full", why.clone(), "free space there, or enlarge the file system"),
-            Some(Disk::Refuses(why)) => (
+            Some(Disk::Failing(why)) => (
                 "disk.refuses",
                 why.clone(),
                 "see the kernel's log; repair or replace the disk",
             ),
-            Some(Disk::Writes) | None if stalled >= STALLED_AFTER => (
+            Some(Disk::Writable) | None if stalled >= STALLED_AFTER => (
                 "disk.stalled",
                 "the disk's write probe timed out".to_owned(),
                 "see the kernel's log and what else writes to the disk",
             ),
-            Some(Disk::Writes) | None => return self.filling(),
+            Some(Disk::Writable) | None => return self.filling(),
         };
         Some(Finding {
             code: code.to_owned(),
@@ -122,7 +122,7 @@ impl Machine {
     }
 }
 
-fn asleep() -> Finding {
+fn disk_wait_finding() -> Finding {
     Finding {
         code: Finding::COMMITS_ASLEEP.to_owned(),
         severity: Severity::Warning,

@@ -51,7 +51,7 @@ impl Lease {
 }
 
 impl Machine {
-    pub(super) fn take_lease(&mut self, grant: &LeaseGrant) {
+    pub(super) fn on_lease(&mut self, grant: &LeaseGrant) {
         let lease = &mut self.lease;
         let Some(&(_, sent)) = lease.sent.iter().find(|(seq, _)| *seq == grant.seq) else {
             return;
@@ -72,7 +72,7 @@ impl Machine {
     pub(super) fn authority(&self, epoch: Epoch) -> LeaseKind {
         if self.lease.holds(epoch, self.now) {
             LeaseKind::Supervisors
-        } else if self.asker.holds(self.now) {
+        } else if self.requester.holds(self.now) {
             LeaseKind::Failsafe
         } else {
             LeaseKind::None

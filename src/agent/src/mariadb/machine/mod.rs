@@ -18,7 +18,6 @@
 //! - `probe`, `stop`, `findings`, `report`: write probes, the planned stop, and reports to the supervisors.
 
 mod boot;
-mod door;
 mod durable;
 mod effect;
 mod event;
@@ -28,6 +27,7 @@ mod lease;
 mod orders;
 mod primary;
 mod probe;
+mod proxy;
 mod rebuild;
 mod replica;
 mod report;
@@ -45,12 +45,12 @@ use quorate_model::mariadb::{GtidSet, Order, ServerVersion, StuckReason, Task};
 use quorate_model::{Epoch, Finding, Incarnation, Moment, NodeId};
 
 pub use durable::Durable;
-pub use effect::{Binlog, Door, Effect, Job, Probe, Step, Target};
+pub use effect::{BinlogRecovery, Effect, Probe, ProxyPolicy, RebuildJob, Step, Target};
 pub use event::{Disk, Event, StepResult};
 pub use settings::Settings;
 
-use failsafe::{Asker, Grantor};
-use findings::Strangers;
+use failsafe::{Grantor, Requester};
+use findings::UnknownAckers;
 use lease::Lease;
 use probe::Probes;
 use rebuild::Rebuilding;
@@ -87,23 +87,23 @@ pub struct Machine {
     retry_at: Moment,
     failed_starts: u32,
     /// The pending binlog truncation, kept until the server has started with it.
-    cut: Option<Binlog>,
+    pending_truncation: Option<BinlogRecovery>,
     /// The number of observations since the order's task changed. The first may have started before the change.
     observed: u32,
     /// Why the order cannot be executed. Cleared by the next success.
-    trouble: Option<StuckReason>,
+    stuck_reason: Option<StuckReason>,
     /// The epoch and boot in which the promotion began. Another boot cannot continue it.
     leading: Option<(Epoch, u64)>,
     lease: Lease,
-    asker: Asker,
+    requester: Requester,
     /// The epoch of the last failsafe request.
-    asker_epoch: Epoch,
+    requester_epoch: Epoch,
     grantor: Grantor,
     probes: Probes,
     stream: Option<Moment>,
     /// A lower bound on when the server last received a transaction. More data may be buffered between the relay and
     /// the server.
-    moved: Moment,
+    last_received_at: Moment,
     final_binlog: Option<GtidSet>,
     findings: Vec<Finding>,
     /// Why the agent itself ended this server's last term as primary.
@@ -114,25 +114,25 @@ pub struct Machine {
     /// Until this time, an observation may have been read during the last salvage.
     salvaged_by: Moment,
     /// Since when the applier has been stopped without an error.
-    halted: Option<Moment>,
+    applier_stopped_at: Option<Moment>,
     /// The earliest time of the next relay log replay.
     replay_at: Moment,
     /// The reason why commits are blocked.
-    held_up: Option<Finding>,
+    commits_blocked: Option<Finding>,
     /// The reason why the replica lags.
-    behind: Option<Finding>,
+    lagging: Option<Finding>,
     /// The MEMORY tables that lack rows.
-    lacks_rows: Option<Finding>,
-    strangers: Strangers,
-    alike: BTreeMap<String, String>,
+    memory_rows_missing: Option<Finding>,
+    unknown_ackers: UnknownAckers,
+    shared_settings: BTreeMap<String, String>,
     data_bytes: u64,
     reclaimable_bytes: u64,
     version: Option<ServerVersion>,
     /// The deadline for the handover during a planned stop.
-    stop_by: Option<Moment>,
+    stop_deadline: Option<Moment>,
     exited: bool,
     /// The policy last sent to the proxy. `relay` is the same for the relay.
-    door: Door,
+    proxy: ProxyPolicy,
     /// The last epoch in which the running server was an attached replica.
     followed: Option<Epoch>,
     /// Nodes that were just cut off, and how many more observations must arrive before reports omit them.
@@ -162,35 +162,35 @@ impl Machine {
             steps: 0,
             retry_at: now,
             failed_starts: 0,
-            cut: None,
+            pending_truncation: None,
             observed: 0,
-            trouble: None,
+            stuck_reason: None,
             leading: None,
             lease: Lease::default(),
-            asker: Asker::default(),
-            asker_epoch: Epoch::ZERO,
+            requester: Requester::default(),
+            requester_epoch: Epoch::ZERO,
             grantor,
             probes: Probes::default(),
             stream: None,
-            moved: Moment::ZERO,
+            last_received_at: Moment::ZERO,
             final_binlog: None,
             findings: Vec::new(),
             alarm: None,
             salvaged_again: None,
             salvaged_by: Moment::ZERO,
-            halted: None,
+            applier_stopped_at: None,
             replay_at: now,
-            held_up: None,
-            behind: None,
-            lacks_rows: None,
-            strangers: Strangers::default(),
-            alike: BTreeMap::new(),
+            commits_blocked: None,
+            lagging: None,
+            memory_rows_missing: None,
+            unknown_ackers: UnknownAckers::default(),
+            shared_settings: BTreeMap::new(),
             data_bytes: 0,
             reclaimable_bytes: 0,
             version: None,
-            stop_by: None,
+            stop_deadline: None,
             exited: false,
-            door: Door::closed(),
+            proxy: ProxyPolicy::closed(),
             followed: None,
             leaving: None,
             relay: None,
@@ -204,52 +204,52 @@ impl Machine {
     /// Processes one event and returns the effects to execute. A `now` earlier than a previous one is ignored.
     pub fn handle(&mut self, now: Moment, event: Event) -> Vec<Effect> {
         self.now = self.now.max(now);
-        self.take_in(event);
-        self.guard_history();
+        self.apply_event(event);
+        self.kill_on_local_write();
         // Apply restrictions to the proxy and the relay before taking the next action.
         self.sync_ports();
         self.advance();
-        self.ask_failsafe();
-        self.ask_probes();
+        self.request_failsafe();
+        self.start_probes();
         self.sync_ports();
         self.report_if_due();
         self.finish_stop();
         std::mem::take(&mut self.out)
     }
 
-    fn take_in(&mut self, event: Event) {
+    fn apply_event(&mut self, event: Event) {
         match event {
-            Event::Order(order) => self.take_order(order),
-            Event::Lease(grant) => self.take_lease(&grant),
-            Event::Persisted(durable) => self.take_persisted(durable),
-            Event::ServerUp { boot, facts } => self.take_server_up(boot, facts),
-            Event::ServerExited { boot, exit } => self.take_server_exit(boot, exit),
-            Event::FinalBinlog { boot, position } => self.take_final_binlog(boot, position),
-            Event::Facts { boot, facts } => self.take_facts(boot, facts),
-            Event::StepDone { id, result } => self.take_step(id, result),
+            Event::Order(order) => self.on_order(order),
+            Event::Lease(grant) => self.on_lease(&grant),
+            Event::Persisted(durable) => self.on_persisted(durable),
+            Event::ServerUp { boot, facts } => self.on_server_up(boot, facts),
+            Event::ServerExited { boot, exit } => self.on_server_exit(boot, exit),
+            Event::FinalBinlog { boot, position } => self.on_final_binlog(boot, position),
+            Event::Facts { boot, facts } => self.on_facts(boot, facts),
+            Event::StepDone { id, result } => self.on_step_done(id, result),
             Event::DiskSpace(space) => self.probes.space = Some(space),
-            Event::DiskProbed(disk) => self.take_disk(disk),
-            Event::Oversleeps { boot } => self.wake_server(boot),
-            Event::Fed(replicas) => self.strangers.fed = replicas,
-            Event::HeldUp(finding) => self.held_up = finding,
-            Event::Behind(finding) => self.behind = finding,
-            Event::LacksRows(finding) => self.lacks_rows = finding,
+            Event::DiskProbed(disk) => self.on_disk_probed(disk),
+            Event::StillWaitingForSpace { boot } => self.restart_sleeping_server(boot),
+            Event::ReplicaCount(replicas) => self.unknown_ackers.proxied_replicas = replicas,
+            Event::CommitsBlocked(finding) => self.commits_blocked = finding,
+            Event::Lagging(finding) => self.lagging = finding,
+            Event::MemoryRowsMissing(finding) => self.memory_rows_missing = finding,
             Event::ProbeDone { probe, ok } => self.probes.take(probe, ok),
             Event::Stream(last_byte) => self.stream = last_byte,
-            Event::FailsafeAsked {
+            Event::FailsafeRequested {
                 from,
                 epoch,
                 seq,
                 release,
-            } => self.answer_failsafe(from, epoch, seq, release),
-            Event::FailsafeGranted { by, epoch, seq, ttl } => self.take_failsafe(by, epoch, seq, ttl),
+            } => self.on_failsafe_requested(from, epoch, seq, release),
+            Event::FailsafeGranted { by, epoch, seq, ttl } => self.on_failsafe_granted(by, epoch, seq, ttl),
             Event::Findings(findings) => self.findings = findings,
-            Event::Alike(alike) => self.alike = alike,
+            Event::SharedSettings(shared_settings) => self.shared_settings = shared_settings,
             Event::Sizes { data, reclaimable } => (self.data_bytes, self.reclaimable_bytes) = (data, reclaimable),
             Event::Version(version) => self.version = Some(version),
-            Event::RebuildGoes(progress) => self.take_rebuild_progress(progress),
-            Event::RebuildEnded { placed } => self.take_rebuild_end(placed),
-            Event::Terminate => self.take_terminate(),
+            Event::RebuildProgressed(progress) => self.on_rebuild_progress(progress),
+            Event::RebuildEnded { placed } => self.on_rebuild_ended(placed),
+            Event::Terminate => self.on_terminate(),
             Event::Tick => {}
         }
     }
@@ -273,30 +273,30 @@ impl Machine {
             return;
         }
         if !matches!(order.task, Task::Rebuild { .. }) {
-            self.call_off_rebuild();
+            self.cancel_rebuild();
         }
         match order.task {
-            Task::Revoke => self.be_revoked(),
+            Task::Revoke => self.revoke(),
             Task::Rebuild {
                 operation,
                 source,
-                source_door,
-            } => self.be_rebuilt(Job {
+                source_door: source_address,
+            } => self.run_rebuild(RebuildJob {
                 operation,
                 source,
-                source_door,
+                source_address,
             }),
             Task::Follow {
                 source,
                 source_local,
                 source_holds,
                 ..
-            } => self.be_replica(order.epoch, source, source_local, source_holds),
-            Task::Freeze { limit } => self.be_frozen(limit),
+            } => self.follow(order.epoch, source, source_local, source_holds),
+            Task::Freeze { limit } => self.freeze(limit),
             Task::Promote {
                 operation, required, ..
-            } => self.be_primary(order.epoch, operation, &required),
-            Task::Serve { .. } => self.be_open(order.epoch),
+            } => self.promote(order.epoch, operation, &required),
+            Task::Serve { .. } => self.open_for_writes(order.epoch),
         }
     }
 
@@ -308,10 +308,10 @@ impl Machine {
             Some(self.retry_at),
             self.boot_deadline(),
             self.task_deadline(),
-            self.stop_by,
+            self.stop_deadline,
             self.lease.until(),
-            self.asker.until(),
-            self.asker.due(),
+            self.requester.until(),
+            self.requester.due(),
             self.grantor.until(),
             self.probes.due(&self.settings),
         ]

@@ -17,8 +17,8 @@ impl Machine {
     }
 
     /// Accepts an order unless it is stale: of a lower epoch, or derived from an older state of the same epoch.
-    pub(super) fn take_order(&mut self, order: Order) {
-        self.reports.hurry();
+    pub(super) fn on_order(&mut self, order: Order) {
+        self.reports.send_now();
         if order.epoch < self.top_epoch() {
             return;
         }
@@ -35,7 +35,7 @@ impl Machine {
         if task_changed {
             self.order_at = self.now;
             self.observed = 0;
-            self.trouble = None;
+            self.stuck_reason = None;
             self.retry_at = self.now;
             self.cancel_step();
         }
@@ -44,7 +44,7 @@ impl Machine {
             && primary.epoch == order.epoch
         {
             primary.ackable.clone_from(ack_set);
-            self.asker.keep_only(ack_set);
+            self.requester.keep_only(ack_set);
         }
         self.order = Some(order);
     }
@@ -75,14 +75,14 @@ impl Machine {
         if wanted == latest {
             return;
         }
-        if self.grantor.over(self.now) {
+        if self.grantor.expired(self.now) {
             wanted.failsafe = None;
         }
         self.writing = Some(wanted);
         self.out.push(Effect::Persist(wanted));
     }
 
-    pub(super) fn take_persisted(&mut self, durable: Durable) {
+    pub(super) fn on_persisted(&mut self, durable: Durable) {
         self.durable = durable;
         if self.writing == Some(durable) {
             self.writing = None;

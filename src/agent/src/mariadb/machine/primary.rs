@@ -22,20 +22,20 @@ const REFUSED_MAX: Duration = Duration::from_secs(1);
 impl Machine {
     /// Executes a `Promote` order: drains the relay log, arms semi-sync and writes the epoch row. Clients are not
     /// admitted yet.
-    pub(super) fn be_primary(&mut self, epoch: Epoch, operation: OperationId, required: &GtidSet) {
+    pub(super) fn promote(&mut self, epoch: Epoch, operation: OperationId, required: &GtidSet) {
         match self.role() {
             None => {
-                self.trouble = Some("the server has stopped since its election, and needs a new one".into());
+                self.stuck_reason = Some("the server has stopped since its election, and needs a new one".into());
                 self.boot_when_due();
             }
             Some(Role::Gated) => self.start_step(Step::Salvage),
             Some(Role::Replica { .. }) => self.start_step(Step::StopReceiving),
-            Some(Role::Quiet) => self.take_the_role(epoch, required),
+            Some(Role::Quiet) => self.begin_promotion(epoch, required),
             Some(Role::Primary(primary)) if primary.epoch < epoch => self.stay_primary(epoch, required),
             Some(Role::Primary(primary)) if !primary.armed => self.start_step(Step::Arm),
             Some(Role::Primary(_)) if self.must_protect().is_some() => self.protect(),
             Some(Role::Primary(primary)) if primary.barrier.is_none() => {
-                if self.lets_no_replica_in() {
+                if self.replication_account_missing() {
                     self.restart_for_accounts(epoch);
                 // `led` must be on disk before the epoch's first row, so that a restarted server cannot resume the
                 // epoch.
@@ -49,7 +49,7 @@ impl Machine {
 
     /// Whether the replication account is missing, so that no replica can acknowledge the epoch row. An operator cannot
     /// recreate it, because every server is read-only until there is a primary.
-    fn lets_no_replica_in(&self) -> bool {
+    fn replication_account_missing(&self) -> bool {
         let is_gone = |finding: &Finding| finding.code == REPLICAS_ACCOUNT;
         self.now >= self.order_at.after(REFUSED_MAX) && self.findings.iter().any(is_gone)
     }
@@ -58,22 +58,22 @@ impl Machine {
     fn restart_for_accounts(&mut self, epoch: Epoch) {
         self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
         self.kill("a restart recreates the replication account");
-        self.trouble = Some(format!(
+        self.stuck_reason = Some(format!(
             "the replicas' account is missing, so no replica could acknowledge epoch {epoch}; the server recreates it at startup"
         ).into());
     }
 
-    fn take_the_role(&mut self, epoch: Epoch, required: &GtidSet) {
+    fn begin_promotion(&mut self, epoch: Epoch, required: &GtidSet) {
         let Some(up) = self.up() else { return };
         let received = &up.facts.received;
         if !received.covers(required) {
-            self.trouble =
+            self.stuck_reason =
                 Some(format!("holds {received}, but the primary of epoch {epoch} must hold {required}").into());
             return;
         }
         let began = self.leading == Some((epoch, up.boot));
         if self.durable.led >= epoch && !began {
-            self.trouble = Some(
+            self.stuck_reason = Some(
                 format!(
                     "the server was restarted since it was made primary of epoch {epoch}; that requires a new epoch"
                 )
@@ -107,7 +107,7 @@ impl Machine {
 
     /// Kills a primary that has logged a transaction in the local GTID domain. Replicas acknowledge such transactions
     /// but ignore them, so a write that no other node has was confirmed, and more could follow.
-    pub(super) fn guard_history(&mut self) {
+    pub(super) fn kill_on_local_write(&mut self) {
         let Some((up, primary)) = self.up().zip(self.primary()) else {
             return;
         };
@@ -137,7 +137,7 @@ impl Machine {
         let holds = frozen.is_some_and(|position| position.covers(required))
             || self.up().is_some_and(|up| up.facts.applied.covers(required));
         if !holds {
-            self.trouble =
+            self.stuck_reason =
                 Some(format!("does not hold {required}, which the primary of epoch {epoch} must hold").into());
             return;
         }
@@ -163,7 +163,7 @@ impl Machine {
             primary.barrier = None;
             primary.ackable = ack_set;
         }
-        self.reports.hurry();
+        self.reports.send_now();
         let order = self.order.clone();
         if let Some(Task::Promote { operation, .. }) = order.map(|order| order.task) {
             self.start_step(Step::WriteEpoch { epoch, operation });
@@ -181,7 +181,7 @@ impl Machine {
     fn protect(&mut self) {
         let Some(on) = self.must_protect() else { return };
         if !on {
-            self.give_up_the_epoch_row();
+            self.cancel_epoch_row();
         }
         if self.step.is_some() || self.now < self.retry_at {
             return;
@@ -195,7 +195,7 @@ impl Machine {
 
     /// Cancels a pending epoch row, which waits for an acknowledgement that no replica can give. It is written again
     /// once protection is off.
-    fn give_up_the_epoch_row(&mut self) {
+    fn cancel_epoch_row(&mut self) {
         if let Some(pending) = &mut self.step
             && matches!(pending.step, Step::WriteEpoch { .. })
             && !pending.cancelled
@@ -215,10 +215,10 @@ impl Machine {
     }
 
     /// Executes a `Serve` order by allowing writes. The epoch row must have been acknowledged in this boot.
-    pub(super) fn be_open(&mut self, epoch: Epoch) {
+    pub(super) fn open_for_writes(&mut self, epoch: Epoch) {
         match self.role() {
             None => {
-                self.trouble = Some("the server is down".into());
+                self.stuck_reason = Some("the server is down".into());
                 self.boot_when_due();
             }
             Some(Role::Primary(primary)) if primary.epoch == epoch && primary.barrier.is_some() => {
@@ -231,14 +231,14 @@ impl Machine {
                 }
             }
             Some(Role::Gated) => {
-                self.trouble = Some(StuckReason::new(
+                self.stuck_reason = Some(StuckReason::new(
                     StuckCode::NotPromoted,
                     format!("not ready under epoch {epoch}: the server was restarted"),
                 ));
                 self.boot_when_due();
             }
             Some(Role::Quiet | Role::Replica { .. } | Role::Primary(_)) => {
-                self.trouble = Some(StuckReason::new(
+                self.stuck_reason = Some(StuckReason::new(
                     StuckCode::NotPromoted,
                     format!("not ready under epoch {epoch} in this run of the server"),
                 ));
@@ -248,7 +248,7 @@ impl Machine {
 
     /// Executes a `Freeze` order. A freeze that does not succeed within `limit` is abandoned. A successful one is kept,
     /// because the promise already excludes clients from the old epoch.
-    pub(super) fn be_frozen(&mut self, limit: Duration) {
+    pub(super) fn freeze(&mut self, limit: Duration) {
         let left = self.now.until(self.order_at.after(limit));
         match self.role() {
             Some(Role::Primary(primary)) if primary.frozen.is_some() => {}
@@ -265,11 +265,12 @@ impl Machine {
                 } else if self.observed > 1 {
                     // Wait for the second observation. The report then carries positions that were read after clients
                     // were disconnected, and so bound every acknowledged write.
-                    self.trouble = Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
+                    self.stuck_reason =
+                        Some(format!("commits could not be frozen within {} ms", limit.as_millis()).into());
                 }
             }
             Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => {
-                self.trouble = Some("only an open primary can be frozen".into());
+                self.stuck_reason = Some("only an open primary can be frozen".into());
                 self.boot_when_due();
             }
         }

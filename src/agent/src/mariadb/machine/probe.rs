@@ -16,9 +16,9 @@ use super::{Disk, Effect, Machine, Probe, Settings};
 const HANGING_AFTER: Duration = Duration::from_millis(300);
 
 /// A server thread that was about to retry its write does so within this time.
-const GETS_UP_WITHIN: Duration = Duration::from_millis(500);
+const RETRY_GRACE: Duration = Duration::from_millis(500);
 /// Slightly more than the minute that the server sleeps before it checks a full disk again.
-const SLEEPS_MAX: Duration = Duration::from_secs(70);
+const DISK_FULL_SLEEP_MAX: Duration = Duration::from_secs(70);
 /// How long an observation of a sleeping server stays valid. It is repeated several times in this interval.
 const ASLEEP_FRESH: Duration = Duration::from_secs(2);
 
@@ -35,9 +35,9 @@ struct Nudges {
 
 /// The state of one kind of probe.
 #[derive(Debug, Default)]
-struct Track {
+struct ProbeState {
     /// When the pending probe started, if there is one.
-    asked: Option<Moment>,
+    pending_since: Option<Moment>,
     /// When the first of the consecutive failed probes started.
     failing: Option<Moment>,
     last: Moment,
@@ -45,62 +45,65 @@ struct Track {
     works: Option<Moment>,
 }
 
-impl Track {
+impl ProbeState {
     fn stuck(&self, now: Moment) -> Duration {
         let since = |begun: Moment| now.since(self.works.map_or(begun, |works| works.max(begun)));
-        let hanging = self.asked.map(since).filter(|hanging| *hanging >= HANGING_AFTER);
+        let hanging = self
+            .pending_since
+            .map(since)
+            .filter(|hanging| *hanging >= HANGING_AFTER);
         let failing = self.failing.map(since);
         hanging.max(failing).unwrap_or_default()
     }
 
     fn due(&self, now: Moment, every: Duration) -> bool {
-        self.asked.is_none() && now >= self.last.after(every)
+        self.pending_since.is_none() && now >= self.last.after(every)
     }
 
-    fn ask(&mut self, now: Moment) {
-        self.asked = Some(now);
+    fn start(&mut self, now: Moment) {
+        self.pending_since = Some(now);
         self.last = now;
     }
 
     fn take(&mut self, ok: bool) {
-        let asked = self.asked.take();
-        self.failing = if ok { None } else { self.failing.or(asked) };
+        let pending_since = self.pending_since.take();
+        self.failing = if ok { None } else { self.failing.or(pending_since) };
     }
 }
 
 /// All probes.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
-    disk: Track,
+    disk: ProbeState,
     pub(super) space: Option<DiskSpace>,
     /// The last result of the disk probe, if it was a failure.
-    trouble: Option<Disk>,
+    disk_fault: Option<Disk>,
     /// When a full disk last became writable again.
-    room_again: Option<Moment>,
+    space_freed_at: Option<Moment>,
     /// When the server was last seen in its disk-full wait and was not killed.
     asleep: Option<Moment>,
-    commit: Track,
+    commit: ProbeState,
     nudges: Nudges,
 }
 
 impl Probes {
     pub(super) fn take(&mut self, probe: Probe, ok: bool) {
         match probe {
-            // The disk probe has a more detailed result; see `take_disk`.
+            // The disk probe has a more detailed result; see `on_disk_probed`.
             Probe::Disk => {}
             Probe::Commit { .. } => self.commit.take(ok),
             Probe::Nudge { number, .. } => self.nudges.hanging.retain(|other| *other != number),
         }
     }
 
-    fn take_disk(&mut self, disk: Disk, now: Moment) {
-        self.disk.take(disk == Disk::Writes);
-        match (&self.trouble, &disk) {
-            (Some(Disk::Full(_)), Disk::Writes) => self.room_again = Some(now),
-            (_, Disk::Writes) => {}
-            (_, Disk::Full(_) | Disk::Refuses(_)) => self.room_again = None,
+    fn on_disk_probed(&mut self, disk: Disk, now: Moment) {
+        self.disk.take(disk == Disk::Writable);
+        match (&self.disk_fault, &disk) {
+            (Some(Disk::Full(_)), Disk::Writable) => self.space_freed_at = Some(now),
+            (_, Disk::Writable) => {}
+            (_, Disk::Full(_) | Disk::Failing(_)) => self.space_freed_at = None,
         }
-        self.trouble = Some(disk).filter(|disk| *disk != Disk::Writes);
+        self.disk_fault = Some(disk).filter(|disk| *disk != Disk::Writable);
     }
 
     /// Records that some commit was acknowledged. If the probe still hangs, a lock on its own table is the cause.
@@ -109,15 +112,15 @@ impl Probes {
     }
 
     /// The disk's last failure. A write that hangs is not reported here.
-    pub(super) const fn trouble(&self) -> Option<&Disk> {
-        self.trouble.as_ref()
+    pub(super) const fn disk_fault(&self) -> Option<&Disk> {
+        self.disk_fault.as_ref()
     }
 
     /// Resets the state that belongs to a server process, and keeps the disk's.
     pub(super) fn reset(&mut self) {
-        self.commit = Track::default();
+        self.commit = ProbeState::default();
         self.nudges = Nudges::default();
-        self.room_again = None;
+        self.space_freed_at = None;
         self.asleep = None;
     }
 
@@ -128,8 +131,8 @@ impl Probes {
     }
 
     pub(super) fn due(&self, settings: &Settings) -> Option<Moment> {
-        let next = |track: &Track| match track.asked {
-            Some(asked) => asked.after(HANGING_AFTER),
+        let next = |track: &ProbeState| match track.pending_since {
+            Some(pending_since) => pending_since.after(HANGING_AFTER),
             None => track.last.after(settings.probe_every),
         };
         Some(next(&self.disk).min(next(&self.commit)))
@@ -145,16 +148,16 @@ impl Probes {
 }
 
 impl Machine {
-    pub(super) fn take_disk(&mut self, disk: Disk) {
-        let is_mended = self.probes.trouble.is_some() && disk == Disk::Writes;
-        let was_full = matches!(self.probes.trouble, Some(Disk::Full(_)));
-        self.probes.take_disk(disk, self.now);
+    pub(super) fn on_disk_probed(&mut self, disk: Disk) {
+        let has_recovered = self.probes.disk_fault.is_some() && disk == Disk::Writable;
+        let was_full = matches!(self.probes.disk_fault, Some(Disk::Full(_)));
+        self.probes.on_disk_probed(disk, self.now);
         // A starting server may be in its one-minute disk-full wait, and cannot be queried to find out.
-        if is_mended && was_full && matches!(self.server, Server::Starting { .. }) {
+        if has_recovered && was_full && matches!(self.server, Server::Starting { .. }) {
             self.kill("the disk may have been full during its startup");
         }
         // Reset the start backoff, because its cause is gone.
-        if is_mended && self.failed_starts > 0 {
+        if has_recovered && self.failed_starts > 0 {
             (self.failed_starts, self.retry_at) = (0, self.now);
         }
     }
@@ -162,26 +165,26 @@ impl Machine {
     /// Whether server threads may still be sleeping although the disk has space again. The disk can fill and recover
     /// between two probes, in which case stuck commits are the only sign.
     #[must_use]
-    pub fn has_room_again(&self) -> bool {
-        let since = self.probes.room_again.map(|since| self.now.since(since));
+    pub fn may_be_waiting_for_space(&self) -> bool {
+        let since = self.probes.space_freed_at.map(|since| self.now.since(since));
         let probes = self.probes.facts(self.now);
         let is_acknowledged = self.up().is_some_and(|up| up.facts.waiting_commits == 0);
-        let writes = self.probes.trouble.is_none() && probes.disk_stalled.is_zero();
-        match since.filter(|since| *since < SLEEPS_MAX) {
-            Some(since) => since >= GETS_UP_WITHIN,
-            None => writes && is_acknowledged && probes.commit_stuck >= GETS_UP_WITHIN,
+        let writes = self.probes.disk_fault.is_none() && probes.disk_stalled.is_zero();
+        match since.filter(|since| *since < DISK_FULL_SLEEP_MAX) {
+            Some(since) => since >= RETRY_GRACE,
+            None => writes && is_acknowledged && probes.commit_stuck >= RETRY_GRACE,
         }
     }
 
     /// Kills a server that is still in its disk-full wait, which lasts a minute and which no statement can interrupt. A
     /// primary is spared while it commits, since then only a query is sleeping. It is also spared without a lease from
     /// the supervisors, because only they could reopen it.
-    pub(super) fn wake_server(&mut self, boot: u64) {
+    pub(super) fn restart_sleeping_server(&mut self, boot: u64) {
         let commits = self.probes.facts(self.now).commit_stuck.is_zero();
         let stays = self
             .primary()
             .is_some_and(|primary| commits || !self.lease.holds(primary.epoch, self.now));
-        let sleeps = self.up().is_some_and(|up| up.boot == boot) && self.has_room_again();
+        let sleeps = self.up().is_some_and(|up| up.boot == boot) && self.may_be_waiting_for_space();
         if sleeps && !stays {
             self.kill("it was still waiting for disk space after space was freed");
         } else if sleeps {
@@ -189,32 +192,32 @@ impl Machine {
         }
     }
 
-    pub(super) fn ask_probes(&mut self) {
+    pub(super) fn start_probes(&mut self) {
         let now = self.now;
         let every = self.settings.probe_every;
         if self.probes.disk.due(now, every) {
-            self.probes.disk.ask(now);
+            self.probes.disk.start(now);
             self.out.push(Effect::Probe(Probe::Disk));
         }
         match self.serving_epoch() {
             Some(epoch) if self.probes.commit.due(now, every) => {
-                self.probes.commit.ask(now);
+                self.probes.commit.start(now);
                 self.out.push(Effect::Probe(Probe::Commit { epoch }));
             }
             Some(_) => {}
             None => {
-                self.probes.commit = Track {
+                self.probes.commit = ProbeState {
                     last: self.probes.commit.last,
-                    ..Track::default()
+                    ..ProbeState::default()
                 }
             }
         }
-        self.ask_nudge();
+        self.start_nudge();
     }
 
     /// Writes another row when commits are waiting and the binlog does not advance. A replica that reconnects does not
     /// acknowledge again what it already received, so a commit such as the epoch row could otherwise wait forever.
-    fn ask_nudge(&mut self) {
+    fn start_nudge(&mut self) {
         let now = self.now;
         let freezing = matches!(self.order.as_ref().map(|order| &order.task), Some(Task::Freeze { .. }));
         let armed = self

@@ -11,20 +11,20 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{Progress, RebuildProgress, RebuildStep};
 
 use super::server::{Down, Server};
-use super::{Effect, Identity, Job, Machine};
+use super::{Effect, Identity, Machine, RebuildJob};
 
 /// A rebuild that may be under way.
 #[derive(Debug)]
 pub(super) struct Rebuilding {
     /// The requested job, or `None` if it was cancelled and has not ended yet.
-    wanted: Option<Job>,
+    wanted: Option<RebuildJob>,
     progress: RebuildProgress,
 }
 
 impl Machine {
-    pub(super) fn be_rebuilt(&mut self, job: Job) {
+    pub(super) fn run_rebuild(&mut self, job: RebuildJob) {
         if self.identity.incarnation == job.incarnation(&self.identity.node) {
-            self.be_revoked();
+            self.revoke();
             return;
         }
         match &self.server {
@@ -35,7 +35,7 @@ impl Machine {
         }
     }
 
-    fn want_rebuild(&mut self, job: Job) {
+    fn want_rebuild(&mut self, job: RebuildJob) {
         if self
             .rebuild
             .as_ref()
@@ -59,7 +59,7 @@ impl Machine {
         });
     }
 
-    pub(super) fn call_off_rebuild(&mut self) {
+    pub(super) fn cancel_rebuild(&mut self) {
         if let Some(rebuild) = &mut self.rebuild
             && rebuild.wanted.take().is_some()
         {
@@ -67,7 +67,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn take_rebuild_progress(&mut self, progress: RebuildProgress) {
+    pub(super) fn on_rebuild_progress(&mut self, progress: RebuildProgress) {
         if let Some(rebuild) = &mut self.rebuild
             && rebuild.progress.operation == progress.operation
         {
@@ -77,7 +77,7 @@ impl Machine {
 
     /// Handles the end of a rebuild. A cancelled rebuild may already have installed its directory, whose identity then
     /// applies.
-    pub(super) fn take_rebuild_end(&mut self, placed: Option<Identity>) {
+    pub(super) fn on_rebuild_ended(&mut self, placed: Option<Identity>) {
         let Some(rebuild) = &self.rebuild else { return };
         let open = rebuild.wanted.clone();
         let Some(identity) = placed else {
@@ -87,25 +87,25 @@ impl Machine {
             return;
         };
         if open.is_none_or(|job| job.incarnation(&identity.node) == identity.incarnation) {
-            self.call_off_rebuild();
+            self.cancel_rebuild();
             self.rebuild = None;
         }
         self.identity = identity;
         // All state about the server described the old directory.
         self.final_binlog = None;
-        self.trouble = None;
+        self.stuck_reason = None;
         self.failed_starts = 0;
-        self.cut = None;
+        self.pending_truncation = None;
         self.retry_at = self.now;
         if let Server::Down(down) = &self.server {
             self.server = Server::Down(Down {
                 exit: None,
                 boot: down.boot,
-                led: false,
+                was_primary: false,
                 examined: true,
-                told_by: self.now,
+                kept_deadline: self.now,
                 start_at: self.now,
-                permit: None,
+                next_boot: None,
             });
         }
     }

@@ -33,7 +33,7 @@ const DEPOSED: &str = "its epoch as the primary was over";
 
 impl Machine {
     /// Brings the server into a state in which it receives nothing from an earlier epoch's primary.
-    pub(super) fn be_revoked(&mut self) {
+    pub(super) fn revoke(&mut self) {
         match self.role() {
             None => self.start_server(),
             Some(Role::Primary(_)) => self.kill(DEPOSED),
@@ -53,9 +53,9 @@ impl Machine {
     }
 
     /// Replicates from `source` in `epoch`, skipping the source's transactions in the local GTID domain.
-    pub(super) fn be_replica(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_holds: GtidSet) {
+    pub(super) fn follow(&mut self, epoch: Epoch, source: NodeId, source_local: GtidSet, source_holds: GtidSet) {
         if source == self.identity.node {
-            self.trouble = Some("a node cannot replicate from itself".into());
+            self.stuck_reason = Some("a node cannot replicate from itself".into());
             return;
         }
         match self.role() {
@@ -64,15 +64,22 @@ impl Machine {
             Some(Role::Gated) => self.start_step(Step::Salvage),
             // Attaching truncates `mysql.gtid_slave_pos`. If that fails on a full disk, InnoDB cannot recover from its
             // next crash ("Missing FILE_CREATE", seen on 10.11.19).
-            Some(Role::Quiet) if matches!(self.probes.trouble(), Some(Disk::Full(_))) => {}
+            Some(Role::Quiet) if matches!(self.probes.disk_fault(), Some(Disk::Full(_))) => {}
             Some(Role::Quiet) => {
                 // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
                 // were in this state, none could acknowledge the epoch row.
-                let hopeless = self.up().is_some_and(|up| {
+                let discard_relay_log = self.up().is_some_and(|up| {
                     up.facts.unappliable.is_some() && !up.facts.applier && source_holds.covers(&up.facts.received)
                 });
-                let expendable = if hopeless { source_holds } else { GtidSet::new() };
-                if (hopeless || self.goes_on() || !self.drain()) && self.step.is_none() && self.now >= self.retry_at {
+                let expendable = if discard_relay_log {
+                    source_holds
+                } else {
+                    GtidSet::new()
+                };
+                if (discard_relay_log || self.applier_has_backlog() || !self.drain())
+                    && self.step.is_none()
+                    && self.now >= self.retry_at
+                {
                     self.set_role(Role::Replica {
                         epoch,
                         source,
@@ -102,7 +109,7 @@ impl Machine {
 
     /// Whether the applier is running and has a backlog. The I/O thread can then restart without discarding the relay
     /// log, so this node can acknowledge its new primary even while one transaction takes minutes to apply.
-    fn goes_on(&self) -> bool {
+    fn applier_has_backlog(&self) -> bool {
         self.up()
             .is_some_and(|up| up.facts.applier && !up.facts.applied.covers(&up.facts.received))
     }
@@ -138,7 +145,7 @@ impl Machine {
         let now = self.now;
         if let Some(Role::Replica { attached, .. }) = self.up_mut().map(|up| &mut up.role) {
             *attached = Some(now);
-            (self.final_binlog, self.halted) = (None, None);
+            (self.final_binlog, self.applier_stopped_at) = (None, None);
         }
     }
 
@@ -147,13 +154,13 @@ impl Machine {
         let Some(up) = self.up() else { return };
         let facts = &up.facts;
         if up.at < since.after(ATTACH_GRACE) || (facts.applier && facts.io != IoThread::No) {
-            let well = facts.applier && facts.io == IoThread::Yes;
-            let in_vain = well && facts.confirms_nothing && up.at >= since.after(REATTACH_AFTER);
-            if well {
-                (self.trouble, self.halted) = (None, None);
+            let healthy = facts.applier && facts.io == IoThread::Yes;
+            let not_acknowledging = healthy && facts.confirms_nothing && up.at >= since.after(REATTACH_AFTER);
+            if healthy {
+                (self.stuck_reason, self.applier_stopped_at) = (None, None);
             }
             // This replica sends no acknowledgements, so losing the other one would stop all writes.
-            if in_vain {
+            if not_acknowledging {
                 self.attach_again();
             }
             return;
@@ -171,15 +178,15 @@ impl Machine {
                 self.kill("its applier needs a restart to skip a transaction that is already applied");
                 return;
             }
-            self.trouble = Some(format!("{why}; received transactions wait to be applied").into());
+            self.stuck_reason = Some(format!("{why}; received transactions wait to be applied").into());
             return;
         }
-        if self.trouble.is_none() {
+        if self.stuck_reason.is_none() {
             self.retry_at = self.now.after(REATTACH_AFTER);
         } else if self.now >= self.retry_at {
             self.attach_again();
         }
-        self.trouble = Some(why.into());
+        self.stuck_reason = Some(why.into());
     }
 
     fn attach_again(&mut self) {
@@ -191,17 +198,17 @@ impl Machine {
 
     /// Handles a manually stopped applier. After `HALTED_MAX` the relay log is replayed and replication restarts.
     fn wait_for_the_applier(&mut self) {
-        let since = *self.halted.get_or_insert(self.now);
+        let since = *self.applier_stopped_at.get_or_insert(self.now);
         if self.now < since.after(HALTED_MAX) {
             let text = format!(
                 "its applier was stopped manually, with transactions in the relay log: run START SLAVE there; \
                  after {} min the agent does",
                 HALTED_MAX.as_secs() / 60
             );
-            self.trouble = Some(StuckReason::new(StuckCode::ApplierStopped, text));
+            self.stuck_reason = Some(StuckReason::new(StuckCode::ApplierStopped, text));
             return;
         }
-        self.halted = None;
+        self.applier_stopped_at = None;
         self.attach_again();
     }
 

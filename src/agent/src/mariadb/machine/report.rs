@@ -17,15 +17,15 @@ pub(super) struct Reports {
     at: Moment,
     last: Option<Box<AgentReport>>,
     /// The next report is sent immediately, even if nothing changed.
-    hurry: bool,
+    send_now: bool,
     /// Positions changed within `report_apart` of the last report and have not been sent yet.
     moved: bool,
 }
 
 impl Reports {
     /// The next report goes out at once.
-    pub(super) const fn hurry(&mut self) {
-        self.hurry = true;
+    pub(super) const fn send_now(&mut self) {
+        self.send_now = true;
     }
 
     pub(super) fn due(&self, settings: &Settings) -> Moment {
@@ -46,16 +46,16 @@ impl Machine {
         let last = self.reports.last.as_ref();
         let moved = last.is_some_and(|last| positions(last) != positions(&report));
         let due = last.is_none_or(|last| {
-            self.reports.hurry
+            self.reports.send_now
                 || since >= self.settings.report_every
-                || frame(last) != frame(&report)
+                || stable_fields(last) != stable_fields(&report)
                 || (moved && since >= self.settings.report_apart)
         });
         self.reports.moved = moved && !due;
         if !due {
             return;
         }
-        self.reports.hurry = false;
+        self.reports.send_now = false;
         self.reports.seq = self.reports.seq.saturating_add(1);
         self.reports.at = self.now;
         report.seq = self.reports.seq;
@@ -67,7 +67,7 @@ impl Machine {
 
     fn report(&self) -> AgentReport {
         let up = self.up();
-        let door = self.door();
+        let door = self.proxy();
         let lease = self
             .serving_epoch()
             .map_or(LeaseKind::None, |epoch| self.authority(epoch));
@@ -87,14 +87,16 @@ impl Machine {
             progress: self.progress(),
             vouch: up.is_some_and(|up| !matches!(up.role, Role::Gated)),
             pristine: up.is_some_and(|up| pristine(&up.facts)),
-            source_silence: self.stream.map(|last_byte| self.now.since(last_byte.max(self.moved))),
+            source_silence: self
+                .stream
+                .map(|last_byte| self.now.since(last_byte.max(self.last_received_at))),
             probes: self.probes.facts(self.now),
             lease,
             final_binlog: self.final_binlog.clone(),
-            wants_handover: self.stop_by.is_some(),
+            wants_handover: self.stop_deadline.is_some(),
             findings: self.all_findings(),
             version: self.version,
-            alike: self.alike.clone(),
+            alike: self.shared_settings.clone(),
             data_bytes: self.data_bytes,
             reclaimable_bytes: self.reclaimable_bytes,
             // The shell fills this in; the state machine does not use it.
@@ -157,7 +159,7 @@ impl Machine {
                     source: from,
                     attached: Some(_),
                 }),
-            ) if *of == epoch && from == source && self.trouble.is_none() => {
+            ) if *of == epoch && from == source && self.stuck_reason.is_none() => {
                 let source = source.clone();
                 return Progress::Following { epoch, source };
             }
@@ -178,7 +180,7 @@ impl Machine {
             }
             _ => {}
         }
-        match &self.trouble {
+        match &self.stuck_reason {
             Some(why) => Progress::Stuck {
                 epoch,
                 why: why.clone(),
@@ -219,7 +221,7 @@ fn pristine(facts: &ServerFacts) -> bool {
 }
 
 /// The report without its continuously changing fields, for detecting state changes.
-fn frame(report: &AgentReport) -> AgentReport {
+fn stable_fields(report: &AgentReport) -> AgentReport {
     let flag = |span: Duration| if span.is_zero() { Duration::ZERO } else { Duration::MAX };
     AgentReport {
         seq: 0,

@@ -31,15 +31,15 @@ pub(super) struct Down {
     /// The number of the boot that ended; 0 if none.
     pub(super) boot: u64,
     /// Whether it died in the primary role.
-    pub(super) led: bool,
+    pub(super) was_primary: bool,
     /// Whether its binlog has been examined. A start may truncate the binlog, so it waits for this.
     pub(super) examined: bool,
     /// Until when a former primary waits for an order that states how much of its binlog other nodes have.
-    pub(super) told_by: Moment,
+    pub(super) kept_deadline: Moment,
     /// When the server is restarted even if no order requires it.
     pub(super) start_at: Moment,
     /// The number of the next boot, while it is being persisted.
-    pub(super) permit: Option<u64>,
+    pub(super) next_boot: Option<u64>,
 }
 
 /// A server that answers.
@@ -110,11 +110,11 @@ impl Server {
         Self::Down(Down {
             exit: None,
             boot: 0,
-            led: false,
+            was_primary: false,
             examined: true,
-            told_by: now,
+            kept_deadline: now,
             start_at: now,
-            permit: None,
+            next_boot: None,
         })
     }
 }

@@ -6,18 +6,18 @@ use super::server::{Role, Server};
 use super::{Effect, Machine};
 
 impl Machine {
-    pub(super) fn take_terminate(&mut self) {
-        let leads = matches!(self.role(), Some(Role::Primary(_)));
-        self.stop_by = match self.stop_by {
-            None if leads => Some(self.now.after(self.settings.handover_wait)),
+    pub(super) fn on_terminate(&mut self) {
+        let is_primary = matches!(self.role(), Some(Role::Primary(_)));
+        self.stop_deadline = match self.stop_deadline {
+            None if is_primary => Some(self.now.after(self.settings.handover_wait)),
             None | Some(_) => Some(self.now),
         };
-        self.reports.hurry();
+        self.reports.send_now();
     }
 
     /// Whether a planned stop has nothing left to wait for: the role was handed over, or the time is up.
     pub(super) fn stopping_now(&self) -> bool {
-        self.stop_by
+        self.stop_deadline
             .is_some_and(|by| self.now >= by || !matches!(self.role(), Some(Role::Primary(_))))
     }
 

@@ -18,11 +18,11 @@ use tokio::time::timeout;
 
 use super::error::RebuildError;
 use super::pack::{Packed, unpack};
-use super::place::workplace;
-use super::quarantine::make_room;
-use super::wire::{Message, Said, receive};
+use super::place::work_dir;
+use super::quarantine::free_up_space;
+use super::wire::{Control, Message, receive};
 use crate::mariadb::feed::{Caller, dial};
-use crate::mariadb::machine::{Job, Target};
+use crate::mariadb::machine::{RebuildJob, Target};
 
 /// Timeout between messages. The donor sends a keep-alive every 5 s.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -40,7 +40,7 @@ pub(super) struct Counts {
 /// Copies the source's data into an empty work directory. Returns the copy's binlog state.
 pub(super) async fn copy(
     caller: &Caller,
-    job: &Job,
+    job: &RebuildJob,
     home: &Path,
     counts: &Arc<Counts>,
 ) -> Result<GtidSet, RebuildError> {
@@ -53,7 +53,7 @@ pub(super) async fn copy(
     let target = Target {
         epoch: Epoch::ZERO,
         node: job.source.clone(),
-        door: job.source_door.clone(),
+        address: job.source_address.clone(),
     };
     let purpose = Purpose::Backup {
         node: caller.node.clone(),
@@ -65,22 +65,22 @@ pub(super) async fn copy(
             source,
         })?;
     let total = match next(&mut donor, &job.source).await? {
-        Message::Said(Said::Size { bytes }) => bytes,
+        Message::Control(Control::Size { bytes }) => bytes,
         other => return Err(unexpected(&job.source, other)),
     };
     counts.total.store(total, Ordering::Relaxed);
     let copy = blocking({
         let home = home.to_owned();
-        move || empty_place(&home, total)
+        move || prepare_copy_dir(&home, total)
     })
     .await?;
     let (unpacking, stream) = Unpack::start(&tools, &copy)?;
     donor.write_u8(1).await.map_err(lost)?;
     donor.flush().await.map_err(lost)?;
 
-    let (pieces, came) = mpsc::channel(PIECES);
-    let writing = tokio::task::spawn_blocking(move || unpack(came, stream));
-    let state = take_all(&mut donor, &job.source, pieces, counts).await?;
+    let (pieces, received) = mpsc::channel(PIECES);
+    let writing = tokio::task::spawn_blocking(move || unpack(received, stream));
+    let state = receive_all(&mut donor, &job.source, pieces, counts).await?;
     let written = writing.await.map_err(io::Error::other).and_then(|written| written);
     // Check the unpacker first: if it stopped reading, its error is the real cause.
     unpacking.finish().await?;
@@ -89,7 +89,7 @@ pub(super) async fn copy(
 }
 
 /// Receives all chunks and returns the binlog state, or `None` if the writer stopped accepting chunks.
-async fn take_all(
+async fn receive_all(
     donor: &mut (impl AsyncRead + Unpin),
     source: &NodeId,
     pieces: mpsc::Sender<Packed>,
@@ -103,9 +103,9 @@ async fn take_all(
                     return Ok(None);
                 }
             }
-            Message::Said(Said::Alive) => {}
-            Message::Said(Said::End { state }) => return Ok(Some(state)),
-            other @ Message::Said(_) => return Err(unexpected(source, other)),
+            Message::Control(Control::Alive) => {}
+            Message::Control(Control::End { state }) => return Ok(Some(state)),
+            other @ Message::Control(_) => return Err(unexpected(source, other)),
         }
     }
 }
@@ -117,7 +117,7 @@ async fn next(donor: &mut (impl AsyncRead + Unpin), source: &NodeId) -> Result<M
             source_node: source.clone(),
             source: error,
         }),
-        Err(_) => Err(RebuildError::Silent {
+        Err(_) => Err(RebuildError::Timeout {
             source_node: source.clone(),
             after: SILENCE_MAX,
         }),
@@ -126,8 +126,8 @@ async fn next(donor: &mut (impl AsyncRead + Unpin), source: &NodeId) -> Result<M
 
 fn unexpected(source: &NodeId, message: Message) -> RebuildError {
     let why = match message {
-        Message::Said(Said::Failed { why }) => why,
-        Message::Said(_) | Message::Piece(_) => {
+        Message::Control(Control::Failed { why }) => why,
+        Message::Control(_) | Message::Piece(_) => {
             "it answers in the wrong order; are the agents of one version?".to_owned()
         }
     };
@@ -138,13 +138,13 @@ fn unexpected(source: &NodeId, message: Message) -> RebuildError {
 }
 
 /// Creates an empty directory for the copy, if it fits beside the current data directory.
-fn empty_place(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildError> {
-    let work = workplace(home);
+fn prepare_copy_dir(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildError> {
+    let work = work_dir(home);
     clear(&work).map_err(RebuildError::files(&work))?;
     let needed = room_for_copy(total);
-    let free = make_room(home, needed).map_err(RebuildError::files(home))?;
+    let free = free_up_space(home, needed).map_err(RebuildError::files(home))?;
     if free < needed {
-        return Err(RebuildError::NoRoom {
+        return Err(RebuildError::NoSpace {
             home: home.to_owned(),
             needed_mib: needed.div_ceil(MIB),
             free_mib: free / MIB,
@@ -170,7 +170,7 @@ pub(super) async fn blocking<T: Send + 'static>(
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
         Err(error) => Err(RebuildError::Files {
-            path: workplace(Path::new("")),
+            path: work_dir(Path::new("")),
             source: io::Error::other(error),
         }),
     }

@@ -25,20 +25,20 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::server::TlsStream;
 
-use super::pack::{Leaving, Packed, pack};
-use super::wire::{Said, say, send};
+use super::pack::{OutgoingChunk, Packed, pack};
+use super::wire::{Control, send, send_control};
 use quorate_api::chain;
 
 /// The number of chunks buffered while the backup holds no locks.
-const ROOM: usize = 4;
+const BUFFER_CHUNKS: usize = 4;
 /// The number of chunks buffered while the backup holds locks and must not wait for the recipient: 64 MiB at most.
-const ROOM_LOCKED: usize = 64;
+const BUFFER_CHUNKS_LOCKED: usize = 64;
 /// How long a backup of the primary may block commits. The supervisors would take a longer pause for a dead disk.
 const PRIMARY_HELD_MAX: Duration = Duration::from_millis(1500);
 /// The same on a replica, where only the applier waits.
 const REPLICA_HELD_MAX: Duration = Duration::from_secs(30);
 /// How often the lock timeouts are checked.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_EVERY: Duration = Duration::from_millis(50);
 /// Timeout for the recipient's go-ahead. It first checks its free space, and may have to delete quarantined data.
 const CONSENT_MAX: Duration = Duration::from_secs(60);
 /// A keep-alive is sent after this long without data.
@@ -65,7 +65,7 @@ impl Recipient {
     async fn send(self, to: &mut (impl AsyncWrite + Unpin), piece: Option<&Packed>) -> io::Result<()> {
         match (self, piece) {
             (Self::Agent, Some(piece)) => send(to, piece).await,
-            (Self::Agent, None) => say(to, &Said::Alive).await,
+            (Self::Agent, None) => send_control(to, &Control::Alive).await,
             (Self::Worker, piece) => {
                 let data = piece.map(|piece| piece.bytes.as_slice()).unwrap_or_default();
                 reply(to, &Reply::Data { bytes: data.len() }).await?;
@@ -86,41 +86,41 @@ pub(crate) struct Donor {
     layout: Layout,
     account: Account,
     /// The rate limit, in bytes per second after compression.
-    pace: Option<u64>,
-    one: Arc<Semaphore>,
+    rate_limit: Option<u64>,
+    exclusive: Arc<Semaphore>,
     sent: AtomicU64,
     /// Notified to abort the current copy.
-    way: Notify,
+    abort: Notify,
     /// Ends a base backup, but not a rebuild.
     preempt: Notify,
 }
 
 /// The permit to receive a copy, which one recipient holds at a time.
-pub(crate) type Turn = OwnedSemaphorePermit;
+pub(crate) type DonorPermit = OwnedSemaphorePermit;
 
 impl Donor {
     pub(crate) fn new(layout: Layout, account: Account, bandwidth_mib: u32) -> Arc<Self> {
         Arc::new(Self {
             layout,
             account,
-            pace: (bandwidth_mib > 0).then(|| u64::from(bandwidth_mib) * 1024 * 1024),
-            one: Arc::new(Semaphore::new(1)),
+            rate_limit: (bandwidth_mib > 0).then(|| u64::from(bandwidth_mib) * 1024 * 1024),
+            exclusive: Arc::new(Semaphore::new(1)),
             sent: AtomicU64::new(0),
-            way: Notify::new(),
+            abort: Notify::new(),
             preempt: Notify::new(),
         })
     }
 
     /// Aborts the current copy. The server grants the backup lock to only one session, and a switchover needs it to
     /// freeze commits.
-    pub(crate) fn give_way(&self) {
-        self.way.notify_waiters();
+    pub(crate) fn abort_copy(&self) {
+        self.abort.notify_waiters();
     }
 
     /// `None` while another node is rebuilt from this one. A base backup is aborted instead, and the worker repeats it.
-    pub(crate) async fn turn_for_rebuild(&self) -> Option<Turn> {
+    pub(crate) async fn permit_for_rebuild(&self) -> Option<DonorPermit> {
         self.preempt.notify_waiters();
-        timeout(PREEMPT_TIMEOUT, self.one.clone().acquire_owned())
+        timeout(PREEMPT_TIMEOUT, self.exclusive.clone().acquire_owned())
             .await
             .ok()?
             .ok()
@@ -136,26 +136,26 @@ impl Donor {
         &self,
         tls: TlsStream<TcpStream>,
         node: &NodeId,
-        leads: impl Fn() -> bool,
-        _turn: Turn,
+        is_primary: impl Fn() -> bool,
+        _turn: DonorPermit,
     ) -> io::Result<()> {
         let _best_effort = set_tcp_user_timeout(tls.get_ref().0, STALLED_MS);
         let (mut from, mut to) = tokio::io::split(tls);
         let datadir = self.layout.datadir();
         let bytes = tokio::task::spawn_blocking(move || data_bytes(&datadir)).await??;
-        say(&mut to, &Said::Size { bytes }).await?;
+        send_control(&mut to, &Control::Size { bytes }).await?;
         timeout(CONSENT_MAX, from.read_u8()).await??;
         tracing::info!(%node, bytes, "copying this node's data for another one");
-        let given = async {
-            let last = match self.give(&mut to, Recipient::Agent, &leads).await? {
-                Ok(state) => Said::End { state },
-                Err(error) => Said::Failed { why: chain(&error) },
+        let transfer = async {
+            let last = match self.send_backup(&mut to, Recipient::Agent, &is_primary).await? {
+                Ok(state) => Control::End { state },
+                Err(error) => Control::Failed { why: chain(&error) },
             };
             tracing::info!(%node, ?last, "the copy for another node ended");
-            say(&mut to, &last).await
+            send_control(&mut to, &last).await
         };
         tokio::select! {
-            given = given => given,
+            transfer = transfer => transfer,
             // The recipient sends nothing after its go-ahead, so a completed read means that it disconnected.
             _gone = from.read_u8() => {
                 tracing::warn!(%node, "the recipient of a copy is gone; the backup was ended");
@@ -165,21 +165,25 @@ impl Donor {
     }
 
     /// Streams a base backup to the backup worker.
-    pub(crate) async fn serve_worker(&self, mut tls: TlsStream<TcpStream>, leads: impl Fn() -> bool) -> io::Result<()> {
+    pub(crate) async fn serve_worker(
+        &self,
+        mut tls: TlsStream<TcpStream>,
+        is_primary: impl Fn() -> bool,
+    ) -> io::Result<()> {
         let preempted = self.preempt.notified();
-        let Ok(_turn) = self.one.try_acquire() else {
+        let Ok(_turn) = self.exclusive.try_acquire() else {
             let why = "the node is the source of a rebuild or of another backup".to_owned();
             return reply(&mut tls, &Reply::Failed { why }).await;
         };
         let (mut from, mut to) = tokio::io::split(tls);
-        let given = async {
+        let transfer = async {
             let layout = self.layout.clone();
             let started = tokio::task::spawn_blocking(move || Reply::Started {
                 bytes: data_bytes(&layout.datadir()).unwrap_or_default(),
                 version: server_version(&layout.binlog_index()),
             });
             reply(&mut to, &started.await?).await?;
-            let last = match self.give(&mut to, Recipient::Worker, &leads).await? {
+            let last = match self.send_backup(&mut to, Recipient::Worker, &is_primary).await? {
                 Ok(state) => Reply::Finished {
                     state,
                     time: Clock.unix(),
@@ -190,7 +194,7 @@ impl Donor {
             reply(&mut to, &last).await
         };
         let ended = tokio::select! {
-            given = given => given,
+            transfer = transfer => transfer,
             _closed = from.read_u8() => Err(io::Error::other("the backup worker disconnected")),
             () = preempted => Err(io::Error::other("a rebuild needs this node")),
         };
@@ -201,11 +205,11 @@ impl Donor {
     }
 
     /// The outer error is the connection's, the inner one the backup's.
-    async fn give(
+    async fn send_backup(
         &self,
         to: &mut (impl AsyncWrite + Unpin),
         recipient: Recipient,
-        leads: &impl Fn() -> bool,
+        is_primary: &impl Fn() -> bool,
     ) -> io::Result<Result<GtidSet, BackupError>> {
         let started = Tools::discover()
             .map_err(BackupError::from)
@@ -215,20 +219,20 @@ impl Donor {
             Err(error) => return Ok(Err(error)),
         };
         let stage = backup.stage();
-        let room = Arc::new(Semaphore::new(ROOM));
-        let pieces = packing(stream, recipient, room.clone());
-        let stalled = stalled_while_locked(stage.clone(), &room, leads);
-        let held = held_too_long(stage.clone(), leads);
+        let buffer = Arc::new(Semaphore::new(BUFFER_CHUNKS));
+        let pieces = packing(stream, recipient, buffer.clone());
+        let stalled = stalled_while_locked(stage.clone(), &buffer, is_primary);
+        let held = held_too_long(stage.clone(), is_primary);
         let watched = async {
             Ok(tokio::select! {
                 ended = backup.attend() => ended,
                 // Dropping the backup releases its locks. Buffered chunks are still sent.
                 error = held => Err(error),
                 error = stalled, if recipient == Recipient::Worker => Err(error),
-                () = self.way.notified() => Err(BackupError::GaveWay),
+                () = self.abort.notified() => Err(BackupError::GaveWay),
             })
         };
-        let widened = widen(stage.clone(), &room);
+        let widened = widen(stage.clone(), &buffer);
         tokio::select! {
             done = async { tokio::try_join!(watched, self.send_all(to, recipient, pieces, stage)) } => done.map(|(ended, ())| ended),
             never = widened => match never {},
@@ -239,7 +243,7 @@ impl Donor {
         &self,
         to: &mut (impl AsyncWrite + Unpin),
         recipient: Recipient,
-        mut pieces: mpsc::Receiver<Leaving>,
+        mut pieces: mpsc::Receiver<OutgoingChunk>,
         mut stage: watch::Receiver<Stage>,
     ) -> io::Result<()> {
         let mut free_at = Instant::now();
@@ -255,8 +259,8 @@ impl Donor {
             }
             let bytes = u64::try_from(piece.bytes.len()).unwrap_or(u64::MAX);
             self.sent.fetch_add(bytes, Ordering::Relaxed);
-            let Some(pace) = self.pace else { continue };
-            let took = Duration::from_micros(bytes.saturating_mul(1_000_000) / pace);
+            let Some(rate_limit) = self.rate_limit else { continue };
+            let took = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate_limit);
             free_at = free_at.max(Instant::now()) + took;
             tokio::select! {
                 () = sleep_until(free_at) => {}
@@ -268,10 +272,10 @@ impl Donor {
 }
 
 /// Reads and compresses the stream on a blocking thread, until the stream or the receiver closes.
-fn packing(stream: OwnedFd, recipient: Recipient, room: Arc<Semaphore>) -> mpsc::Receiver<Leaving> {
-    let (leaving, pieces) = mpsc::channel(ROOM_LOCKED);
+fn packing(stream: OwnedFd, recipient: Recipient, buffer: Arc<Semaphore>) -> mpsc::Receiver<OutgoingChunk> {
+    let (leaving, pieces) = mpsc::channel(BUFFER_CHUNKS_LOCKED);
     tokio::task::spawn_blocking(move || {
-        if let Err(error) = pack(stream, recipient == Recipient::Agent, &room, &leaving) {
+        if let Err(error) = pack(stream, recipient == Recipient::Agent, &buffer, &leaving) {
             tracing::warn!(%error, "the backup's stream cannot be read");
         }
     });
@@ -283,9 +287,9 @@ const fn is_locked(stage: Stage) -> bool {
 }
 
 /// Enlarges the buffer when the backup takes locks. Never returns.
-async fn widen(mut stage: watch::Receiver<Stage>, room: &Semaphore) -> Infallible {
+async fn widen(mut stage: watch::Receiver<Stage>, buffer: &Semaphore) -> Infallible {
     if stage.wait_for(|stage| is_locked(*stage)).await.is_ok() {
-        room.add_permits(ROOM_LOCKED - ROOM);
+        buffer.add_permits(BUFFER_CHUNKS_LOCKED - BUFFER_CHUNKS);
     }
     std::future::pending().await
 }
@@ -293,14 +297,14 @@ async fn widen(mut stage: watch::Receiver<Stage>, room: &Semaphore) -> Infallibl
 /// Ends when a backup of the primary has spent too long holding locks with its buffer full.
 async fn stalled_while_locked(
     stage: watch::Receiver<Stage>,
-    room: &Semaphore,
-    leads: &impl Fn() -> bool,
+    buffer: &Semaphore,
+    is_primary: &impl Fn() -> bool,
 ) -> BackupError {
     let mut stalled = Duration::ZERO;
     while stalled < LOCKED_STALL_MAX {
-        sleep(LOOK_EVERY).await;
-        if is_locked(*stage.borrow()) && room.available_permits() == 0 && leads() {
-            stalled += LOOK_EVERY;
+        sleep(POLL_EVERY).await;
+        if is_locked(*stage.borrow()) && buffer.available_permits() == 0 && is_primary() {
+            stalled += POLL_EVERY;
         }
     }
     BackupError::HeldUp {
@@ -309,15 +313,19 @@ async fn stalled_while_locked(
 }
 
 /// Ends when commits have been held up for too long. A replica may become the primary meanwhile.
-async fn held_too_long(mut stage: watch::Receiver<Stage>, leads: &impl Fn() -> bool) -> BackupError {
+async fn held_too_long(mut stage: watch::Receiver<Stage>, is_primary: &impl Fn() -> bool) -> BackupError {
     if stage.wait_for(|stage| *stage == Stage::CommitsWait).await.is_ok() {
         let since = Instant::now();
         while *stage.borrow() == Stage::CommitsWait {
-            let limit = if leads() { PRIMARY_HELD_MAX } else { REPLICA_HELD_MAX };
+            let limit = if is_primary() {
+                PRIMARY_HELD_MAX
+            } else {
+                REPLICA_HELD_MAX
+            };
             if since.elapsed() > limit {
                 return BackupError::HeldUp { after: limit };
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_EVERY).await;
         }
     }
     std::future::pending().await

@@ -29,7 +29,7 @@ pub(crate) enum RebuildError {
     },
     /// The donor timed out.
     #[error("{source_node} has sent nothing for {after:?}")]
-    Silent { source_node: NodeId, after: Duration },
+    Timeout { source_node: NodeId, after: Duration },
     /// The donor reported a failure.
     #[error("{source_node} could not copy its data: {why}")]
     Donor { source_node: NodeId, why: String },
@@ -38,7 +38,7 @@ pub(crate) enum RebuildError {
         "no room for a second copy: {needed_mib} MiB are needed in {}, {free_mib} MiB are free; free some, or enlarge the volume",
         home.display()
     )]
-    NoRoom {
+    NoSpace {
         home: PathBuf,
         needed_mib: u64,
         free_mib: u64,

@@ -22,5 +22,5 @@ mod work;
 
 pub(crate) use donor::Donor;
 pub(crate) use place::recover;
-pub(crate) use quarantine::{reclaimable, unclaimed};
+pub(crate) use quarantine::{lost_transactions_finding, reclaimable};
 pub(crate) use work::Worker;

@@ -23,14 +23,19 @@ pub(super) struct Packed {
 }
 
 /// An outgoing chunk, and the buffer permit that it holds until it is sent.
-pub(super) type Leaving = (Packed, OwnedSemaphorePermit);
+pub(super) type OutgoingChunk = (Packed, OwnedSemaphorePermit);
 
 /// Reads the stream to its end and sends it in chunks, taking a buffer permit for each.
-pub(super) fn pack(from: OwnedFd, compress: bool, room: &Arc<Semaphore>, to: &mpsc::Sender<Leaving>) -> io::Result<()> {
+pub(super) fn pack(
+    from: OwnedFd,
+    compress: bool,
+    buffer: &Arc<Semaphore>,
+    to: &mpsc::Sender<OutgoingChunk>,
+) -> io::Result<()> {
     let mut from = File::from(from);
     let mut piece = vec![0; PIECE];
     loop {
-        let Ok(place) = Handle::current().block_on(room.clone().acquire_owned()) else {
+        let Ok(permit) = Handle::current().block_on(buffer.clone().acquire_owned()) else {
             return Ok(());
         };
         let filled = fill(&mut from, &mut piece)?;
@@ -46,7 +51,7 @@ pub(super) fn pack(from: OwnedFd, compress: bool, room: &Arc<Semaphore>, to: &mp
             filled.to_vec()
         };
         let len = u32::try_from(filled.len()).map_err(io::Error::other)?;
-        if to.blocking_send((Packed { len, bytes }, place)).is_err() {
+        if to.blocking_send((Packed { len, bytes }, permit)).is_err() {
             return Ok(());
         }
     }
@@ -94,7 +99,7 @@ mod tests {
         let (out, into) = io::pipe().unwrap();
         let sent = data.clone();
         let feeding = std::thread::spawn(move || writer.write_all(&sent).unwrap());
-        let (leaving, mut left) = mpsc::channel::<Leaving>(4);
+        let (leaving, mut left) = mpsc::channel::<OutgoingChunk>(4);
         let (pieces, received) = mpsc::channel(4);
         let packing =
             tokio::task::spawn_blocking(move || pack(reader.into(), true, &Arc::new(Semaphore::new(2)), &leaving));

@@ -18,16 +18,16 @@ use super::quarantine::{self, Note, sync};
 /// The work directory in the node's home.
 pub(super) const WORK: &str = "rebuild";
 /// The temporary name of the replaced directory, on a file system without `RENAME_EXCHANGE`.
-const ASIDE: &str = "replaced";
+const REPLACED: &str = "replaced";
 
 /// The folder in which a copy is made; its layout is that of a home, so that a server can be started in it.
-pub(super) fn workplace(home: &Path) -> PathBuf {
+pub(super) fn work_dir(home: &Path) -> PathBuf {
     home.join(WORK)
 }
 
 /// Exchanges the copy and the data directory, then moves the old one into quarantine.
 pub(super) fn place(home: &Path) -> io::Result<()> {
-    let (data, work) = (Layout::below(home).datadir(), workplace(home));
+    let (data, work) = (Layout::below(home).datadir(), work_dir(home));
     let copy = Layout::below(&work).datadir();
     // The data directory may have been deleted, which is one reason for a rebuild.
     if !data.exists() {
@@ -36,7 +36,7 @@ pub(super) fn place(home: &Path) -> io::Result<()> {
     match renameat_with(CWD, &copy, CWD, &data, RenameFlags::EXCHANGE) {
         Ok(()) => {}
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {
-            fs::rename(&data, work.join(ASIDE))?;
+            fs::rename(&data, work.join(REPLACED))?;
             sync(&work)?;
             fs::rename(&copy, &data)?;
         }
@@ -56,22 +56,22 @@ pub(super) fn place(home: &Path) -> io::Result<()> {
 /// | none | `replaced`, `data` | interrupted between the two renames | restore the old one |
 /// | new | `replaced` | both renamed | quarantine the old one |
 pub(crate) fn recover(home: &Path) -> io::Result<()> {
-    let (data, work) = (Layout::below(home).datadir(), workplace(home));
-    let aside = work.join(ASIDE);
-    if aside.exists() {
+    let (data, work) = (Layout::below(home).datadir(), work_dir(home));
+    let replaced = work.join(REPLACED);
+    if replaced.exists() {
         let back = if data.exists() {
             Layout::below(&work).datadir()
         } else {
             data.clone()
         };
-        fs::rename(&aside, back)?;
+        fs::rename(&replaced, back)?;
         sync(home)?;
         sync(&work)?;
     }
     let Some(note) = Note::read(&work)? else { return Ok(()) };
     let present = Identity::read(&data).map_err(io::Error::other)?;
     if present.is_some_and(|present| present.incarnation == note.replaced_by) {
-        quarantine::take_in(home, &work, &note)?;
+        quarantine::move_to_quarantine(home, &work, &note)?;
     }
     Ok(())
 }
@@ -151,11 +151,11 @@ mod tests {
     fn killed_between_two_renames_the_old_directory_comes_back() {
         let home = ready();
         let (data, work) = (home.path().join("data"), home.path().join("rebuild"));
-        fs::rename(&data, work.join(ASIDE)).unwrap();
+        fs::rename(&data, work.join(REPLACED)).unwrap();
         recover(home.path()).unwrap();
         assert_eq!(incarnation(&data).as_deref(), Some("old"));
         // And once more, one rename later.
-        fs::rename(&data, work.join(ASIDE)).unwrap();
+        fs::rename(&data, work.join(REPLACED)).unwrap();
         fs::rename(work.join("data"), &data).unwrap();
         recover(home.path()).unwrap();
         assert_placed(home.path());

@@ -65,7 +65,7 @@ impl Note {
 }
 
 /// Moves `folder`, which contains a replaced directory and its note, into quarantine.
-pub(super) fn take_in(home: &Path, folder: &Path, note: &Note) -> io::Result<()> {
+pub(super) fn move_to_quarantine(home: &Path, folder: &Path, note: &Note) -> io::Result<()> {
     let quarantine = home.join(QUARANTINE);
     fs::create_dir_all(&quarantine)?;
     let name = |nth: u32| match nth {
@@ -97,13 +97,13 @@ impl Limits {
     }
 }
 
-struct Kept {
+struct Quarantined {
     path: PathBuf,
     note: Note,
 }
 
 /// Deletes expendable directories that are too old or exceed the size limit, oldest first.
-pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
+pub(super) fn enforce_retention(home: &Path, limits: Limits) -> io::Result<()> {
     let kept = expendable(home)?;
     let sizes = kept.iter().map(|kept| tree_bytes(&kept.path));
     let sizes = sizes.collect::<io::Result<Vec<_>>>()?;
@@ -120,7 +120,7 @@ pub(super) fn tidy(home: &Path, limits: Limits) -> io::Result<()> {
 }
 
 /// Deletes expendable directories, oldest first, until `needed` bytes are free. Returns the free space.
-pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
+pub(super) fn free_up_space(home: &Path, needed: u64) -> io::Result<u64> {
     for old in expendable(home)? {
         if free(home)? >= needed {
             break;
@@ -131,7 +131,7 @@ pub(super) fn make_room(home: &Path, needed: u64) -> io::Result<u64> {
     free(home)
 }
 
-/// The directories that [`make_room`] could delete; none if that cannot be read.
+/// The directories that [`free_up_space`] could delete; none if that cannot be read.
 pub(crate) fn reclaimable(home: &Path) -> Vec<PathBuf> {
     expendable(home).into_iter().flatten().map(|kept| kept.path).collect()
 }
@@ -143,11 +143,11 @@ fn free(home: &Path) -> io::Result<u64> {
 
 /// A finding about the newest directory that has or may have unique transactions. Only an operator can decide whether
 /// they are needed.
-pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
+pub(crate) fn lost_transactions_finding(home: &Path) -> Option<Finding> {
     let mut kept = all(home).ok()?;
     kept.retain(|kept| !kept.note.expendable());
-    let Kept { path, note } = kept.pop()?;
-    let (what, look) = match note.lost {
+    let Quarantined { path, note } = kept.pop()?;
+    let (what, advice) = match note.lost {
         Some(lost) => (
             format!("has transactions that the primary lacked then ({lost})"),
             format!(
@@ -172,21 +172,21 @@ pub(crate) fn unclaimed(home: &Path) -> Option<Finding> {
             "none, unless `--accept-loss` or a write that bypassed Quorate left data here that is still needed"
                 .to_owned(),
         remedy: format!(
-            "{look}. Then move or delete {}, which is kept until you do",
+            "{advice}. Then move or delete {}, which is kept until you do",
             path.display()
         ),
     })
 }
 
 /// The directories that may be deleted, oldest first.
-fn expendable(home: &Path) -> io::Result<Vec<Kept>> {
+fn expendable(home: &Path) -> io::Result<Vec<Quarantined>> {
     let mut kept = all(home)?;
     kept.retain(|kept| kept.note.expendable());
     Ok(kept)
 }
 
 /// All quarantined directories, oldest first.
-fn all(home: &Path) -> io::Result<Vec<Kept>> {
+fn all(home: &Path) -> io::Result<Vec<Quarantined>> {
     let entries = match fs::read_dir(home.join(QUARANTINE)) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -197,7 +197,7 @@ fn all(home: &Path) -> io::Result<Vec<Kept>> {
         let path = entry?.path();
         // A directory without a readable note is not managed by the agent.
         let Ok(Some(note)) = Note::read(&path) else { continue };
-        kept.push(Kept { path, note });
+        kept.push(Quarantined { path, note });
     }
     kept.sort_by_key(|kept| kept.note.at);
     Ok(kept)
@@ -254,9 +254,9 @@ mod tests {
         keep(home.path(), "unknown", UnixMillis(1), None, 10);
         keep(home.path(), "recent", now, Some(0), 10);
         fs::create_dir(home.path().join("quarantine/somebody-elses")).unwrap();
-        tidy(home.path(), Limits::new(1, 1)).unwrap();
+        enforce_retention(home.path(), Limits::new(1, 1)).unwrap();
         assert_eq!(left(home.path()), ["only-copy", "recent", "somebody-elses", "unknown"]);
-        make_room(home.path(), u64::MAX).unwrap();
+        free_up_space(home.path(), u64::MAX).unwrap();
         assert_eq!(left(home.path()), ["only-copy", "somebody-elses", "unknown"]);
     }
 
@@ -264,15 +264,15 @@ mod tests {
     fn what_nobody_else_has_is_told_until_it_is_taken_away() {
         let home = tempfile::tempdir().unwrap();
         keep(home.path(), "same", UnixMillis(3), Some(0), 10);
-        assert_eq!(unclaimed(home.path()), None);
+        assert_eq!(lost_transactions_finding(home.path()), None);
         keep(home.path(), "unknown", UnixMillis(1), None, 10);
         keep(home.path(), "only-copy", UnixMillis(2), Some(3), 10);
-        let found = unclaimed(home.path()).unwrap();
+        let found = lost_transactions_finding(home.path()).unwrap();
         assert!(found.problem.contains("(3); older ones"), "{found:?}");
         assert!(found.remedy.contains("only-copy/lost.sql"), "{found:?}");
         fs::remove_dir_all(home.path().join("quarantine/only-copy")).unwrap();
         assert!(
-            unclaimed(home.path())
+            lost_transactions_finding(home.path())
                 .unwrap()
                 .problem
                 .contains("could not be compared")
@@ -289,7 +289,7 @@ mod tests {
             age: Duration::from_secs(60),
             bytes: 12_000,
         };
-        tidy(home.path(), limits).unwrap();
+        enforce_retention(home.path(), limits).unwrap();
         assert_eq!(left(home.path()), ["b"]);
     }
 }

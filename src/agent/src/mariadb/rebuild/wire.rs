@@ -15,7 +15,7 @@ use super::pack::{PACKED_MAX, Packed};
 /// A control message from the donor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Said {
+pub(super) enum Control {
     /// The first message: the estimated size. The copy starts when the recipient replies with one byte.
     Size { bytes: u64 },
     /// A keep-alive.
@@ -30,11 +30,11 @@ pub(super) enum Said {
 #[derive(Debug)]
 pub(super) enum Message {
     Piece(Packed),
-    Said(Said),
+    Control(Control),
 }
 
-pub(super) async fn say(to: &mut (impl AsyncWrite + Unpin), said: &Said) -> io::Result<()> {
-    let text = serde_json::to_vec(said)?;
+pub(super) async fn send_control(to: &mut (impl AsyncWrite + Unpin), message: &Control) -> io::Result<()> {
+    let text = serde_json::to_vec(message)?;
     write(to, 0, &text).await
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn receive(from: &mut (impl AsyncRead + Unpin)) -> io::Result<M
     let mut bytes = vec![0; len];
     from.read_exact(&mut bytes).await?;
     if first == 0 {
-        return Ok(Message::Said(serde_json::from_slice(&bytes)?));
+        return Ok(Message::Control(serde_json::from_slice(&bytes)?));
     }
     Ok(Message::Piece(Packed { len: first, bytes }))
 }
@@ -76,11 +76,11 @@ mod tests {
     #[tokio::test]
     async fn what_is_said_arrives_and_nonsense_is_refused() {
         let (mut a, mut b) = tokio::io::duplex(256);
-        let end = Said::End {
+        let end = Control::End {
             state: "0-1-5".parse().unwrap(),
         };
-        say(&mut a, &end).await.unwrap();
-        assert!(matches!(receive(&mut b).await.unwrap(), Message::Said(said) if said == end));
+        send_control(&mut a, &end).await.unwrap();
+        assert!(matches!(receive(&mut b).await.unwrap(), Message::Control(message) if message == end));
         a.write_all(&[0, 0, 0, 1, 255, 255, 255, 255]).await.unwrap();
         assert!(receive(&mut b).await.is_err());
     }

@@ -25,18 +25,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::copy::{Counts, blocking, clear, copy};
 use super::error::RebuildError;
-use super::place::{place, workplace};
-use super::quarantine::{LOST_SQL, Limits, Note, tidy};
+use super::place::{place, work_dir};
+use super::quarantine::{LOST_SQL, Limits, Note, enforce_retention};
 use crate::mariadb::feed::Caller;
-use crate::mariadb::machine::{self, Event, Job};
-use crate::mariadb::server::Site;
+use crate::mariadb::machine::{self, Event, RebuildJob};
+use crate::mariadb::server::ServerContext;
 use quorate_api::chain;
 
 /// The initial delay between attempts, and below it the maximum.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 /// How often progress is reported.
-const TELL_EVERY: Duration = Duration::from_millis(500);
+const REPORT_EVERY: Duration = Duration::from_millis(500);
 /// How often the quarantine's retention limits are applied.
 const TIDY_EVERY: Duration = Duration::from_secs(3600);
 /// Timeout for starting a server on the prepared copy. It takes seconds, or longer with a large buffer pool or slow
@@ -45,10 +45,10 @@ const START_MAX: Duration = Duration::from_secs(600);
 
 /// The task that rebuilds. Dropping its future ends every program that it has started.
 pub(crate) struct Worker {
-    pub(crate) site: Arc<Site>,
+    pub(crate) context: Arc<ServerContext>,
     pub(crate) caller: Caller,
     pub(crate) events: mpsc::Sender<Event>,
-    pub(crate) wanted: watch::Receiver<Option<Job>>,
+    pub(crate) wanted: watch::Receiver<Option<RebuildJob>>,
     pub(crate) config: crate::mariadb::config::Rebuild,
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Worker {
 enum Outcome {
     Placed(Identity),
     /// The job was cancelled or changed.
-    GivenUp,
+    Cancelled,
 }
 
 impl Worker {
@@ -81,7 +81,7 @@ impl Worker {
             };
             let placed = match self.rebuild(job).await {
                 Outcome::Placed(identity) => Some(identity),
-                Outcome::GivenUp => None,
+                Outcome::Cancelled => None,
             };
             let done = placed.is_some();
             let placed = placed.map(|identity| machine::Identity {
@@ -99,21 +99,21 @@ impl Worker {
     }
 
     /// Retries until the rebuild succeeds or is cancelled.
-    async fn rebuild(&mut self, mut job: Job) -> Outcome {
+    async fn rebuild(&mut self, mut job: RebuildJob) -> Outcome {
         let mut pause = RETRY_AFTER;
-        let mut trouble = None;
+        let mut last_error = None;
         loop {
             tracing::info!(operation = %job.operation, source = %job.source, "rebuilding the data directory");
-            let mut meter = Meter::new(&job, trouble.take(), self.events.clone());
-            let (copied, changes) = (meter.counts.clone(), self.wanted.clone());
-            match self.attempt(&job, &mut meter).await {
+            let mut reporter = ProgressReporter::new(&job, last_error.take(), self.events.clone());
+            let (copied, changes) = (reporter.counts.clone(), self.wanted.clone());
+            match self.attempt(&job, &mut reporter).await {
                 Ok(outcome @ Outcome::Placed(_)) => return outcome,
-                Ok(Outcome::GivenUp) => {}
+                Ok(Outcome::Cancelled) => {}
                 Err(error) => {
                     let why = chain(&error);
                     tracing::warn!(operation = %job.operation, why, "the rebuild did not succeed; trying again");
-                    meter.wait(why.clone()).await;
-                    trouble = Some(why);
+                    reporter.wait(why.clone()).await;
+                    last_error = Some(why);
                     // Keep backing off after a failure on the donor, because each aborted backup has blocked its
                     // commits.
                     let refused = matches!(error, RebuildError::Donor { .. });
@@ -127,104 +127,109 @@ impl Worker {
             }
             match self.wanted.borrow_and_update().clone() {
                 Some(next) if next.operation == job.operation => job = next,
-                Some(_) | None => return Outcome::GivenUp,
+                Some(_) | None => return Outcome::Cancelled,
             }
         }
     }
 
-    async fn attempt(&self, job: &Job, meter: &mut Meter) -> Result<Outcome, RebuildError> {
+    async fn attempt(&self, job: &RebuildJob, reporter: &mut ProgressReporter) -> Result<Outcome, RebuildError> {
         let home = self.home();
-        let incarnation = job.incarnation(&self.site.node);
+        let incarnation = job.incarnation(&self.context.node);
         let present = Identity::read(&Layout::below(&home).datadir()).map_err(BackupError::from)?;
         if let Some(present) = present.filter(|present| present.incarnation == incarnation) {
             return Ok(Outcome::Placed(present));
         }
-        let complete = Layout::below(workplace(&home)).datadir();
+        let complete = Layout::below(work_dir(&home)).datadir();
         let ready = Identity::read(&complete).map_err(BackupError::from)?;
         let identity = match ready.filter(|identity| identity.incarnation == incarnation) {
             Some(identity) => identity,
             None => {
-                let counts = meter.counts.clone();
+                let counts = reporter.counts.clone();
                 let copying = copy(&self.caller, job, &home, &counts);
                 let state = tokio::select! {
-                    state = meter.during(RebuildStep::Copying, copying) => state?,
-                    () = self.changed_from(|wanted| wanted == job) => return Ok(Outcome::GivenUp),
+                    state = reporter.during(RebuildStep::Copying, copying) => state?,
+                    () = self.changed_from(|wanted| wanted == job) => return Ok(Outcome::Cancelled),
                 };
                 // The data has been copied, so a change of source no longer cancels the attempt.
                 tokio::select! {
-                    made = self.complete(job, &state, meter) => made?,
-                    () = self.changed_from(|wanted| wanted.operation == job.operation) => return Ok(Outcome::GivenUp),
+                    made = self.complete(job, &state, reporter) => made?,
+                    () = self.changed_from(|wanted| wanted.operation == job.operation) => return Ok(Outcome::Cancelled),
                 }
             }
         };
         // This cannot be cancelled, because the state machine must learn which directory is in place.
-        meter.step = RebuildStep::Placing;
-        meter.tell().await;
+        reporter.step = RebuildStep::Placing;
+        reporter.report().await;
         blocking(move || place(&home).map_err(RebuildError::files(&home))).await?;
-        self.site.connector.forget_data().await;
+        self.context.connector.forget_data().await;
         tracing::info!(%incarnation, "the new data directory is in place");
         Ok(Outcome::Placed(identity))
     }
 
     /// Turns a raw copy into a usable data directory. Its identity file is written last.
-    async fn complete(&self, job: &Job, state: &GtidSet, meter: &mut Meter) -> Result<Identity, RebuildError> {
+    async fn complete(
+        &self,
+        job: &RebuildJob,
+        state: &GtidSet,
+        reporter: &mut ProgressReporter,
+    ) -> Result<Identity, RebuildError> {
         let tools = Tools::discover().map_err(BackupError::from)?;
-        let work = Layout::below(workplace(&self.home())).with_socket(self.site.launch.layout.socket());
+        let work = Layout::below(work_dir(&self.home())).with_socket(self.context.launch.layout.socket());
         let datadir = work.datadir();
-        let memory = self.site.config.tuning.buffer_pool_mib;
-        meter
+        let memory = self.context.config.tuning.buffer_pool_mib;
+        reporter
             .during(RebuildStep::Preparing, prepare(&tools, &datadir, memory))
             .await?;
 
-        let old = self.site.launch.layout.datadir();
+        let old = self.context.launch.layout.datadir();
         let replaced = Identity::read(&old).map_err(BackupError::from)?;
         let identity = Identity {
             cluster: self.caller.cluster.clone(),
-            node: self.site.node.clone(),
-            incarnation: job.incarnation(&self.site.node),
+            node: self.context.node.clone(),
+            incarnation: job.incarnation(&self.context.node),
             server_id: unused_server_id(state, replaced.as_ref()),
         };
         let adoption = Adoption {
             launch: &Launch {
                 layout: work.clone(),
-                ..self.site.launch.clone()
+                ..self.context.launch.clone()
             },
             config: &ServerConfig {
                 layout: work.clone(),
                 server_id: identity.server_id,
-                ..self.site.config.clone()
+                ..self.context.config.clone()
             },
-            account: &self.site.secrets.agent,
+            account: &self.context.secrets.agent,
             state,
             limit: START_MAX,
         };
-        meter.during(RebuildStep::Placing, adopt(adoption)).await?;
+        reporter.during(RebuildStep::Placing, adopt(adoption)).await?;
 
-        let keeping = self.keep_what_only_the_old_has(job, &tools, state, replaced.as_ref(), &identity);
-        meter.during(RebuildStep::Placing, keeping).await?;
-        let (run_as, sealed) = (self.site.launch.run_as.clone(), identity.clone());
+        let keeping = self.record_errant_transactions(job, &tools, state, replaced.as_ref(), &identity);
+        reporter.during(RebuildStep::Placing, keeping).await?;
+        let (run_as, sealed) = (self.context.launch.run_as.clone(), identity.clone());
         let sealing = blocking(move || Ok(seal(&datadir, &sealed, run_as.as_deref())?));
-        meter.during(RebuildStep::Placing, sealing).await?;
+        reporter.during(RebuildStep::Placing, sealing).await?;
         Ok(identity)
     }
 
     /// Writes the old directory's quarantine note, and exports its errant transactions as SQL. An unreadable old
     /// directory does not stop the rebuild; it is then never deleted automatically.
-    async fn keep_what_only_the_old_has(
+    async fn record_errant_transactions(
         &self,
-        job: &Job,
+        job: &RebuildJob,
         tools: &Tools,
         state: &GtidSet,
         replaced: Option<&Identity>,
         identity: &Identity,
     ) -> Result<(), RebuildError> {
-        let work = workplace(&self.home());
-        let (old, agreed) = (self.site.launch.layout.datadir(), state.clone());
+        let work = work_dir(&self.home());
+        let (old, agreed) = (self.context.launch.layout.datadir(), state.clone());
         let found = tokio::task::spawn_blocking(move || find_lost(&old, &agreed)).await;
         // The comparison reads only the binlog, so check for marks of changes that the binlog lacks.
-        let strayed = self.site.connector.local_log().strayed().await;
+        let strayed = self.context.connector.local_log().strayed().await;
         let mark = strayed.ok().flatten().as_deref().and_then(DataMark::decode);
-        let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.site.durability.unlogged.occurred();
+        let is_unlogged = mark == Some(DataMark::UnloggedCommits) || self.context.durability.unlogged.occurred();
         let was_cut = mark == Some(DataMark::UnverifiedTruncation);
         let lost = match found {
             Ok(Ok(lost)) => Some(lost),
@@ -260,13 +265,13 @@ impl Worker {
     }
 
     /// Completes when the requested job no longer satisfies `same`.
-    async fn changed_from(&self, same: impl Fn(&Job) -> bool) {
+    async fn changed_from(&self, same: impl Fn(&RebuildJob) -> bool) {
         let mut wanted = self.wanted.clone();
         let _agent_is_stopping = wanted.wait_for(|wanted| !wanted.as_ref().is_some_and(&same)).await;
     }
 
     fn home(&self) -> PathBuf {
-        self.site.launch.layout.home().to_owned()
+        self.context.launch.layout.home().to_owned()
     }
 
     /// Cleans up while no rebuild is requested: removes an unfinished copy and applies the quarantine limits. A
@@ -276,11 +281,11 @@ impl Worker {
         let (home, config) = (self.home(), self.config);
         let limits = Limits::new(config.quarantine_days, config.quarantine_gib);
         let tidied = blocking(move || {
-            let work = workplace(&home);
+            let work = work_dir(&home);
             if idle || !Layout::below(&work).datadir().join(IDENTITY_FILE).exists() {
                 clear(&work).map_err(RebuildError::files(&work))?;
             }
-            tidy(&home, limits).map_err(RebuildError::files(&home))
+            enforce_retention(&home, limits).map_err(RebuildError::files(&home))
         });
         if let Err(error) = tidied.await {
             tracing::warn!(error = %chain(&error), "cannot clean up after earlier rebuilds");
@@ -288,7 +293,7 @@ impl Worker {
     }
 }
 
-fn why(job: &Job, lost: Option<&Lost>) -> String {
+fn why(job: &RebuildJob, lost: Option<&Lost>) -> String {
     let holds = match lost {
         None => "It may hold errant transactions, so it is never deleted automatically.".to_owned(),
         Some(lost) if lost.is_empty() => {
@@ -318,28 +323,28 @@ fn unused_server_id(state: &GtidSet, replaced: Option<&Identity>) -> u32 {
 }
 
 /// Reports a rebuild's progress to the state machine.
-struct Meter {
-    job: Job,
+struct ProgressReporter {
+    job: RebuildJob,
     step: RebuildStep,
     counts: Arc<Counts>,
     began: Instant,
-    trouble: Option<String>,
+    last_error: Option<String>,
     events: mpsc::Sender<Event>,
 }
 
-impl Meter {
-    fn new(job: &Job, trouble: Option<String>, events: mpsc::Sender<Event>) -> Self {
+impl ProgressReporter {
+    fn new(job: &RebuildJob, last_error: Option<String>, events: mpsc::Sender<Event>) -> Self {
         Self {
             job: job.clone(),
             step: RebuildStep::Waiting,
             counts: Arc::default(),
             began: Instant::now(),
-            trouble,
+            last_error,
             events,
         }
     }
 
-    async fn tell(&self) {
+    async fn report(&self) {
         let progress = RebuildProgress {
             operation: self.job.operation.clone(),
             source: self.job.source.clone(),
@@ -347,15 +352,15 @@ impl Meter {
             copied: self.counts.copied.load(Ordering::Relaxed),
             total: self.counts.total.load(Ordering::Relaxed),
             elapsed: self.began.elapsed(),
-            trouble: self.trouble.clone(),
+            trouble: self.last_error.clone(),
         };
-        let _agent_is_stopping = self.events.send(Event::RebuildGoes(progress)).await;
+        let _agent_is_stopping = self.events.send(Event::RebuildProgressed(progress)).await;
     }
 
     async fn wait(&mut self, why: String) {
         self.step = RebuildStep::Waiting;
-        self.trouble = Some(why);
-        self.tell().await;
+        self.last_error = Some(why);
+        self.report().await;
     }
 
     /// Runs `work` and reports progress periodically meanwhile.
@@ -363,10 +368,10 @@ impl Meter {
         self.step = step;
         let mut work = std::pin::pin!(work);
         loop {
-            self.tell().await;
+            self.report().await;
             tokio::select! {
                 done = &mut work => return done,
-                () = sleep(TELL_EVERY) => {}
+                () = sleep(REPORT_EVERY) => {}
             }
         }
     }

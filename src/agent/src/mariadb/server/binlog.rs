@@ -18,20 +18,20 @@ use rustix::fs::fstat;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use super::Site;
+use super::ServerContext;
 use super::kill::Kill;
 use super::start::has_data;
 use quorate_api::chain;
 
 /// The text before and after the file name in the server's error. A statement quoted in a warning has a different
 /// prefix.
-const GIVEN_UP: [&str; 2] = ["[ERROR] Could not use ", " for logging"];
+const BINLOG_DISABLED: [&str; 2] = ["[ERROR] Could not use ", " for logging"];
 /// Logged when `sql_slave_skip_counter` takes effect. No replication position shows such a skip.
 const SKIPPED: &str = "[Note] 'SQL_SLAVE_SKIP_COUNTER=";
 /// The reason recorded for rebuilding such a server.
-const LEFT_OUT: &str = "skipped transactions: an administrator set sql_slave_skip_counter";
+const SKIPPED_REASON: &str = "skipped transactions: an administrator set sql_slave_skip_counter";
 /// Interval of the background check, which covers the times when no client traffic triggers one.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 /// Each read overlaps the previous one by this much, so that a line split between reads is found.
 const LINE_MAX: u64 = 4096;
 
@@ -39,7 +39,7 @@ const LINE_MAX: u64 = 4096;
 #[derive(Debug, Default)]
 pub(crate) struct BinlogWatch {
     log: RwLock<Option<Log>>,
-    is_given_up: AtomicBool,
+    is_disabled: AtomicBool,
     has_skipped: AtomicBool,
     found: Notify,
 }
@@ -65,14 +65,14 @@ impl BinlogWatch {
             seen: AtomicU64::new(from),
         };
         *self.log.write().unwrap_or_else(PoisonError::into_inner) = Some(log);
-        self.is_given_up.store(false, Ordering::Release);
+        self.is_disabled.store(false, Ordering::Release);
         self.has_skipped.store(false, Ordering::Release);
         Ok(())
     }
 
     /// Whether the server still writes its binlog, according to its error log.
-    pub(crate) fn goes_on(&self) -> bool {
-        if self.is_given_up.load(Ordering::Acquire) {
+    pub(crate) fn is_enabled(&self) -> bool {
+        if self.is_disabled.load(Ordering::Acquire) {
             return false;
         }
         let log = self.log.read().unwrap_or_else(PoisonError::into_inner);
@@ -84,30 +84,32 @@ impl BinlogWatch {
         }
         // Concurrent callers may read the same range, which is harmless.
         let from = seen.saturating_sub(LINE_MAX).max(log.from);
-        let words = log.words(from, len);
-        let is_given_up = String::from_utf8_lossy(&words).lines().any(|line| log.gives_up(line));
-        if is_given_up {
-            self.is_given_up.store(true, Ordering::Release);
+        let read_range = log.read_range(from, len);
+        let is_disabled = String::from_utf8_lossy(&read_range)
+            .lines()
+            .any(|line| log.is_disable_message(line));
+        if is_disabled {
+            self.is_disabled.store(true, Ordering::Release);
         }
         // Count only new skip messages: a term as primary may have cleared the mark for an earlier one.
         let known = usize::try_from(seen.saturating_sub(from)).unwrap_or_default();
-        let mut places = words.windows(SKIPPED.len());
+        let mut places = read_range.windows(SKIPPED.len());
         let last = places.rposition(|place| place == SKIPPED.as_bytes());
         let has_skipped = last.is_some_and(|at| at + SKIPPED.len() > known);
         if has_skipped {
             self.has_skipped.store(true, Ordering::Release);
         }
-        if is_given_up || has_skipped {
+        if is_disabled || has_skipped {
             self.found.notify_one();
         }
         log.seen.store(len, Ordering::Release);
-        !is_given_up
+        !is_disabled
     }
 }
 
 impl Log {
     /// Reads a range of the log. Returns no bytes if it is unreadable or was truncated.
-    fn words(&self, from: u64, to: u64) -> Vec<u8> {
+    fn read_range(&self, from: u64, to: u64) -> Vec<u8> {
         let mut bytes = vec![0; usize::try_from(to.saturating_sub(from)).unwrap_or_default()];
         match self.file.read_exact_at(&mut bytes, from) {
             Ok(()) => bytes,
@@ -115,8 +117,8 @@ impl Log {
         }
     }
 
-    fn gives_up(&self, line: &str) -> bool {
-        let [before, after] = GIVEN_UP;
+    fn is_disable_message(&self, line: &str) -> bool {
+        let [before, after] = BINLOG_DISABLED;
         let name = line.split_once(before).and_then(|(_, rest)| rest.split_once(after));
         name.is_some_and(|(name, _)| {
             name.rsplit('/')
@@ -128,13 +130,13 @@ impl Log {
 
 /// Kills a server that has disabled its binlog, or whose data files were deleted while it has them open. Marks the data
 /// as diverged if the applier skipped transactions.
-pub(super) async fn work(site: Arc<Site>, kill: Kill) {
+pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
     let mut missing = 0;
     let why = loop {
-        let _early = timeout(LOOK_EVERY, site.binlog.found.notified()).await;
-        if !site.binlog.goes_on() {
+        let _early = timeout(POLL_EVERY, context.binlog.found.notified()).await;
+        if !context.binlog.is_enabled() {
             tracing::error!("the server disabled its binlog; killing it");
-            let marked = site
+            let marked = context
                 .connector
                 .local_log()
                 .suspect(DataMark::UnloggedCommits.encode())
@@ -144,14 +146,14 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
             }
             break "it had given up its binlog";
         }
-        if site.binlog.has_skipped.swap(false, Ordering::AcqRel) {
+        if context.binlog.has_skipped.swap(false, Ordering::AcqRel) {
             tracing::error!("the applier skipped transactions: the data has diverged");
-            if let Err(error) = site.connector.local_log().suspect(LEFT_OUT).await {
+            if let Err(error) = context.connector.local_log().suspect(SKIPPED_REASON).await {
                 tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
-                site.binlog.has_skipped.store(true, Ordering::Release);
+                context.binlog.has_skipped.store(true, Ordering::Release);
             }
         }
-        let datadir = site.config.layout.datadir();
+        let datadir = context.config.layout.datadir();
         let gone = matches!(has_data(&datadir), Ok(false));
         missing = if gone { missing + 1 } else { 0 };
         if missing >= 2 {
@@ -179,7 +181,7 @@ mod tests {
         let path = folder.path().join("error.log");
         std::fs::write(&path, WORDS).unwrap();
         let watch = BinlogWatch::default();
-        assert!(watch.goes_on(), "no server runs");
+        assert!(watch.is_enabled(), "no server runs");
         let index = Path::new("/data/binlog.index");
         watch.follow(&path, u64::try_from(WORDS.len()).unwrap(), index).unwrap();
         let mut log = std::fs::OpenOptions::new().append(true).open(&path).unwrap();
@@ -187,28 +189,28 @@ mod tests {
             .unwrap();
         log.write_all(WORDS.replace("binlog.000003", "slow.log").as_bytes())
             .unwrap();
-        assert!(watch.goes_on());
+        assert!(watch.is_enabled());
         let (half, rest) = WORDS.split_at(50);
         log.write_all(half.as_bytes()).unwrap();
-        assert!(watch.goes_on());
+        assert!(watch.is_enabled());
         log.write_all(rest.as_bytes()).unwrap();
-        assert!(!watch.goes_on());
-        assert!(!watch.goes_on());
+        assert!(!watch.is_enabled());
+        assert!(!watch.is_enabled());
         watch
             .follow(&path, std::fs::metadata(&path).unwrap().len(), index)
             .unwrap();
-        assert!(watch.goes_on(), "another server");
+        assert!(watch.is_enabled(), "another server");
         assert!(!watch.has_skipped.load(Ordering::Acquire));
         log.write_all(
             b"2026-12-24 12:13:43 39 [Note] 'SQL_SLAVE_SKIP_COUNTER=3' executed at relay_log_file='./relay.000002'\n",
         )
         .unwrap();
-        assert!(watch.goes_on(), "it still writes its binlog");
+        assert!(watch.is_enabled(), "it still writes its binlog");
         assert!(watch.has_skipped.load(Ordering::Acquire));
         watch.has_skipped.store(false, Ordering::Release);
         log.write_all(b"2026-12-24 12:13:44 40 [Note] something else\n")
             .unwrap();
-        assert!(watch.goes_on());
+        assert!(watch.is_enabled());
         assert!(!watch.has_skipped.load(Ordering::Acquire), "the same words count once");
     }
 }

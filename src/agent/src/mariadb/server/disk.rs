@@ -14,24 +14,24 @@ use crate::mariadb::machine::{Disk, Event};
 /// The probe file, on the same file system as the data.
 const FILE: &str = "quorate-disk-probe";
 /// With less free space than this, the disk counts as full, because the server's writes may already block.
-const ROOM_MIN: u64 = 1024 * 1024;
+const FREE_MIN: u64 = 1024 * 1024;
 /// A full disk counts as full until this much space is free.
-const ROOM_AGAIN: u64 = 16 * 1024 * 1024;
+const FREE_RECOVERED: u64 = 16 * 1024 * 1024;
 /// The probe's data, the size of the server's smallest write.
 const PIECE: [u8; 4096] = [b'\n'; 4096];
 
 /// Runs a probe for each request and reports the result. It uses its own thread, so that a hung disk blocks nothing
 /// else, including the agent's exit.
-pub(crate) fn watch(folder: PathBuf, mut asked: mpsc::Receiver<()>, events: mpsc::Sender<Event>) -> io::Result<()> {
+pub(crate) fn watch(folder: PathBuf, mut requests: mpsc::Receiver<()>, events: mpsc::Sender<Event>) -> io::Result<()> {
     let work = move || {
         let mut full = false;
-        while asked.blocking_recv().is_some() {
+        while requests.blocking_recv().is_some() {
             if let Ok(space) = disk_space(&folder)
                 && events.blocking_send(Event::DiskSpace(space)).is_err()
             {
                 return;
             }
-            let disk = look(&folder, if full { ROOM_AGAIN } else { ROOM_MIN });
+            let disk = probe(&folder, if full { FREE_RECOVERED } else { FREE_MIN });
             full = matches!(disk, Disk::Full(_));
             if events.blocking_send(Event::DiskProbed(disk)).is_err() {
                 return;
@@ -42,7 +42,7 @@ pub(crate) fn watch(folder: PathBuf, mut asked: mpsc::Receiver<()>, events: mpsc
     Ok(())
 }
 
-fn look(folder: &Path, least: u64) -> Disk {
+fn probe(folder: &Path, least: u64) -> Disk {
     let full = || {
         // `df -h` shows free space in this case, so name the cause.
         let lacks_inodes = statvfs(folder).is_ok_and(|found| lacks_inodes(&found));
@@ -53,16 +53,16 @@ fn look(folder: &Path, least: u64) -> Disk {
         };
         Disk::Full(format!("disk full: {}{inodes}", folder.display()))
     };
-    match room(folder).and_then(|room| write(folder).map(|()| room)) {
+    match free_bytes(folder).and_then(|room| write(folder).map(|()| room)) {
         Ok(room) if room < least => full(),
-        Ok(_) => Disk::Writes,
+        Ok(_) => Disk::Writable,
         Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => full(),
-        Err(error) => Disk::Refuses(format!("the disk refuses writes: {}: {error}", folder.display())),
+        Err(error) => Disk::Failing(format!("the disk refuses writes: {}: {error}", folder.display())),
     }
 }
 
 /// Bytes that an ordinary user may still write.
-fn room(folder: &Path) -> io::Result<u64> {
+fn free_bytes(folder: &Path) -> io::Result<u64> {
     let found = statvfs(folder)?;
     Ok(if lacks_inodes(&found) {
         0
@@ -95,12 +95,12 @@ mod tests {
     #[test]
     fn a_disk_that_writes_one_that_is_full_and_one_that_refuses_are_told_apart() {
         let home = tempfile::TempDir::new().unwrap();
-        assert_eq!(look(home.path(), 1), Disk::Writes);
-        let Disk::Full(why) = look(home.path(), u64::MAX) else {
+        assert_eq!(probe(home.path(), 1), Disk::Writable);
+        let Disk::Full(why) = probe(home.path(), u64::MAX) else {
             panic!("no disk has so much room");
         };
         assert_eq!(why, format!("disk full: {}", home.path().display()));
         let gone = home.path().join("gone");
-        assert!(matches!(look(&gone, 1), Disk::Refuses(_)));
+        assert!(matches!(probe(&gone, 1), Disk::Failing(_)));
     }
 }

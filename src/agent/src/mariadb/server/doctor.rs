@@ -13,58 +13,58 @@ use quorate_model::{Finding, Severity};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::Site;
-use super::crowd::{self, Crowd};
-use super::sizes::{judge, memory_mib};
+use super::ServerContext;
+use super::connection_exhaustion::{self, ConnectionExhaustion};
+use super::sizes::{memory_mib, sizes_finding};
 use crate::mariadb::machine::Event;
-use crate::mariadb::rebuild::unclaimed;
+use crate::mariadb::rebuild::lost_transactions_finding;
 
 /// First check after a start.
 const FIRST_AFTER: Duration = Duration::from_secs(2);
 /// Interval between checks.
 const EVERY: Duration = Duration::from_secs(10);
 /// Delay before the next check after a repair, so that the finding clears quickly.
-const AFTER_MENDING: Duration = Duration::from_millis(500);
+const AFTER_REPAIR: Duration = Duration::from_millis(500);
 /// How long clients may wait for a table lock before it is reported.
 const LOCKED_MAX: Duration = Duration::from_secs(5);
 /// Timeout of one check.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// Runs the checks and reports the findings whenever they change.
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     // Always report the first result, because the findings of an earlier boot may no longer apply.
-    let (mut told, mut alike) = (None, BTreeMap::new());
+    let (mut reported, mut shared_settings) = (None, BTreeMap::new());
     let (mut session, mut prepared): (Option<Session>, _) = (None, None);
-    let filter = read_filter(&site).await;
+    let filter = read_filter(&context).await;
     sleep(FIRST_AFTER).await;
     loop {
-        let role = site.mood.role();
+        let role = context.snapshot.role();
         let mut open = match session.take() {
             Some(open) => Some(open),
-            None => site.connector.connect(LIMIT).await.ok(),
+            None => context.connector.connect(LIMIT).await.ok(),
         };
-        let mut news = Vec::new();
-        let mut mended = false;
+        let mut events = Vec::new();
+        let mut repaired = false;
         if let Some(open) = &mut open {
-            if let Ok(mut found) = examine(open, role, &site.secrets, LIMIT).await
+            if let Ok(mut found) = examine(open, role, &context.secrets, LIMIT).await
                 // If the role changed during the check, correct values would look wrong.
-                && role == site.mood.role()
+                && role == context.snapshot.role()
             {
                 match restore(open, role, &found, LIMIT).await {
                     Ok(restored) if restored.is_empty() => {}
                     Ok(restored) => {
                         tracing::warn!(?restored, "changed variables were restored");
-                        mended = true;
+                        repaired = true;
                     }
                     Err(error) => tracing::warn!(%error, "a changed variable cannot be restored"),
                 }
-                give_back_own(&site, open, role).await;
+                repair_system_objects(&context, open, role).await;
                 if role.is_open() {
-                    found.extend(kept_waiting(open, &site.secrets.agent.user).await);
+                    found.extend(lock_finding(open, &context.secrets.agent.user).await);
                 }
-                found.extend(unreachable(&site));
-                found.extend(site.durability.unlogged.finding().into_iter().chain(filter.clone()));
-                found.extend(given_up(&site).await);
+                found.extend(socket_finding(&context));
+                found.extend(context.durability.unlogged.finding().into_iter().chain(filter.clone()));
+                found.extend(quarantine_finding(&context).await);
                 // Transactions are normally prepared for a short time, so report only those seen in two consecutive
                 // checks.
                 let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
@@ -73,38 +73,38 @@ pub(super) async fn work(site: Arc<Site>) {
                     prepared = now;
                 }
                 let connections = Connections::read(open, LIMIT).await;
-                if let Ok(Crowd::Full(finding)) =
-                    connections.map(|now| crowd::judge(now, site.config.tuning.connections_max))
+                if let Ok(ConnectionExhaustion::Full(finding)) =
+                    connections.map(|now| connection_exhaustion::classify(now, context.config.tuning.connections_max))
                 {
                     found.push(finding);
                 }
-                let memory = memory_mib().filter(|_| !site.laboratory);
-                found.extend(memory.and_then(|memory| judge(&site.config.tuning, memory)));
-                if told.as_ref() != Some(&found) {
+                let memory = memory_mib().filter(|_| !context.is_lab);
+                found.extend(memory.and_then(|memory| sizes_finding(&context.config.tuning, memory)));
+                if reported.as_ref() != Some(&found) {
                     found.iter().for_each(log);
-                    told = Some(found.clone());
-                    news.push(Event::Findings(found));
+                    reported = Some(found.clone());
+                    events.push(Event::Findings(found));
                 }
             }
             if let Ok(read) = settings(open, LIMIT).await
-                && read != alike
+                && read != shared_settings
             {
-                alike.clone_from(&read);
-                news.push(Event::Alike(read));
+                shared_settings.clone_from(&read);
+                events.push(Event::SharedSettings(read));
             }
         }
-        for event in news {
-            if site.events.send(event).await.is_err() {
+        for event in events {
+            if context.events.send(event).await.is_err() {
                 return;
             }
         }
         session = open.filter(|open| !open.is_broken());
-        rest(&site, role, if mended { AFTER_MENDING } else { EVERY }).await;
+        wait_for_next_check(&context, role, if repaired { AFTER_REPAIR } else { EVERY }).await;
     }
 }
 
-async fn read_filter(site: &Site) -> Option<Finding> {
-    let mut session = site.connector.connect(LIMIT).await.ok()?;
+async fn read_filter(context: &ServerContext) -> Option<Finding> {
+    let mut session = context.connector.connect(LIMIT).await.ok()?;
     let found = binlog_filter(&mut session, LIMIT).await;
     session.close(LIMIT).await;
     found
@@ -113,8 +113,8 @@ async fn read_filter(site: &Site) -> Option<Finding> {
 }
 
 /// Restores settings and system objects that failover needs and that a client changed or dropped.
-async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
-    let identity = Identity::read(&site.config.layout.datadir()).ok().flatten();
+async fn repair_system_objects(context: &ServerContext, session: &mut Session, role: Role) {
+    let identity = Identity::read(&context.config.layout.datadir()).ok().flatten();
     let Some(Identity { server_id, .. }) = identity else {
         return;
     };
@@ -126,8 +126,8 @@ async fn give_back_own(site: &Site, session: &mut Session, role: Role) {
 }
 
 /// A finding if the server's socket file was deleted. Open sessions keep working, but no new one can connect.
-fn unreachable(site: &Site) -> Option<Finding> {
-    let socket = site.config.layout.socket();
+fn socket_finding(context: &ServerContext) -> Option<Finding> {
+    let socket = context.config.layout.socket();
     (!socket.exists()).then(|| Finding {
         code: "server.socket".to_owned(),
         severity: Severity::Critical,
@@ -139,16 +139,16 @@ fn unreachable(site: &Site) -> Option<Finding> {
 }
 
 /// A finding about transactions that exist only in quarantine. It has a timeout because the disk may stall.
-async fn given_up(site: &Site) -> Option<Finding> {
-    let home = site.config.layout.home().to_owned();
-    timeout(LIMIT, spawn_blocking(move || unclaimed(&home)))
+async fn quarantine_finding(context: &ServerContext) -> Option<Finding> {
+    let home = context.config.layout.home().to_owned();
+    timeout(LIMIT, spawn_blocking(move || lost_transactions_finding(&home)))
         .await
         .ok()?
         .ok()?
 }
 
 /// A finding about statements blocked by a table lock, which otherwise pile up without an error.
-async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
+async fn lock_finding(session: &mut Session, own: &str) -> Option<Finding> {
     let found = blocker(session, own, LOCKED_MAX, LIMIT).await;
     let found = found.inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"));
     let Culprit {
@@ -165,10 +165,10 @@ async fn kept_waiting(session: &mut Session, own: &str) -> Option<Finding> {
 
 /// Waits for the next check. Returns early if the role changes, since other values then apply, or on the first unlogged
 /// write.
-async fn rest(site: &Site, role: Role, span: Duration) {
+async fn wait_for_next_check(context: &ServerContext, role: Role, span: Duration) {
     let until = Instant::now() + span;
-    while Instant::now() < until && site.mood.role() == role {
-        if timeout(AFTER_MENDING, site.durability.unlogged.recorded.notified())
+    while Instant::now() < until && context.snapshot.role() == role {
+        if timeout(AFTER_REPAIR, context.durability.unlogged.recorded.notified())
             .await
             .is_ok()
         {

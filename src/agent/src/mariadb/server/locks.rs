@@ -10,7 +10,7 @@ use quorate_mariadb::locks::{Culprit, culprit, end};
 use quorate_model::{Finding, Moment, Severity};
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
@@ -25,33 +25,33 @@ const SUSPECTED_MAX: Duration = Duration::from_secs(4);
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Finds the lock holder while commits are blocked, and reports each change of holder.
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
-    let mut told: Option<u64> = None;
+    let mut reported: Option<u64> = None;
     let mut waits_since: Option<Moment> = None;
     loop {
         sleep(EVERY).await;
         let now = Clock.now();
-        waits_since = site.mood.must_apply().then(|| waits_since.unwrap_or(now));
+        waits_since = context.snapshot.must_apply().then(|| waits_since.unwrap_or(now));
         let waited = waits_since.map(|since| now.since(since)).unwrap_or_default();
         if waited > LOCKED_MAX {
-            unlock(&site, &mut session, waited).await;
+            unlock(&context, &mut session, waited).await;
         }
-        let found = if site.mood.held_up() {
-            look(&site, &mut session).await
+        let found = if context.snapshot.commits_blocked() {
+            find_holder(&context, &mut session).await
         } else {
             None
         };
         let connection = found.as_ref().map(|culprit| culprit.connection);
-        if connection == told {
+        if connection == reported {
             continue;
         }
-        told = connection;
+        reported = connection;
         let finding = found.map(|culprit| finding(&culprit));
         if let Some(finding) = &finding {
             tracing::warn!(problem = finding.problem, "commits are held up");
         }
-        if site.events.send(Event::HeldUp(finding)).await.is_err() {
+        if context.events.send(Event::CommitsBlocked(finding)).await.is_err() {
             return;
         }
     }
@@ -59,11 +59,11 @@ pub(super) async fn work(site: Arc<Site>) {
 
 /// Kills the session whose lock the applier waits for, if any, such as a backup or a long query on a table that is to
 /// be altered.
-async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
-    let Some(open) = opened(site, session).await else {
+async fn unlock(context: &ServerContext, session: &mut Option<Session>, waited: Duration) {
+    let Some(open) = ensure_session(context, session).await else {
         return;
     };
-    let obstacle = match applier_work(open, &site.secrets.agent.user, LIMIT).await {
+    let obstacle = match applier_work(open, &context.secrets.agent.user, LIMIT).await {
         Ok(work) => work.and_then(|work| work.obstacle),
         Err(error) => return tracing::debug!(%error, "cannot determine what the applier waits for"),
     };
@@ -84,15 +84,23 @@ async fn unlock(site: &Site, session: &mut Option<Session>, waited: Duration) {
 }
 
 /// Returns the cached session, reconnecting if it is missing or broken.
-pub(super) async fn opened<'a>(site: &Site, session: &'a mut Option<Session>) -> Option<&'a mut Session> {
+pub(super) async fn ensure_session<'a>(
+    context: &ServerContext,
+    session: &'a mut Option<Session>,
+) -> Option<&'a mut Session> {
     if session.as_ref().is_none_or(Session::is_broken) {
-        *session = site.connector.connect(LIMIT).await.ok();
+        *session = context.connector.connect(LIMIT).await.ok();
     }
     session.as_mut()
 }
 
-async fn look(site: &Site, session: &mut Option<Session>) -> Option<Culprit> {
-    let found = culprit(opened(site, session).await?, &site.secrets.agent.user, LIMIT).await;
+async fn find_holder(context: &ServerContext, session: &mut Option<Session>) -> Option<Culprit> {
+    let found = culprit(
+        ensure_session(context, session).await?,
+        &context.secrets.agent.user,
+        LIMIT,
+    )
+    .await;
     found
         .inspect_err(|error| tracing::debug!(%error, "the locks cannot be read"))
         .ok()?

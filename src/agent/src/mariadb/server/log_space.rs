@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::start::ERROR_LOG_MAX;
-use super::{Site, retention};
+use super::{ServerContext, retention};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// With less free space, a gap in the archive is better than a full disk.
@@ -28,13 +28,13 @@ const KEPT_PERCENT_MIN: u64 = 5;
 const FILES_PER_PURGE: usize = 32;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     let mut has_failed = false;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let log = site.config.layout.error_log();
+        let log = context.config.layout.error_log();
         let _not_on_every_file_system = spawn_blocking(move || trim_error_log(&log)).await;
-        let error = purge(&site).await.err();
+        let error = purge(&context).await.err();
         if let Some(error) = error.as_ref().filter(|_| !has_failed) {
             tracing::warn!(error = %chain(error), "cannot limit the size of the binlogs");
         }
@@ -52,16 +52,20 @@ fn trim_error_log(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-async fn purge(site: &Site) -> io::Result<()> {
+async fn purge(context: &ServerContext) -> io::Result<()> {
     // The operator has turned the expiry off.
-    if site.config.tuning.binlog_kept.is_zero() {
+    if context.config.tuning.binlog_kept.is_zero() {
         return Ok(());
     }
-    let layout = site.config.layout.clone();
+    let layout = context.config.layout.clone();
     let Some(file) = spawn_blocking(move || first_kept(&layout)).await?? else {
         return Ok(());
     };
-    let mut session = site.connector.connect(QUERY_TIMEOUT).await.map_err(io::Error::other)?;
+    let mut session = context
+        .connector
+        .connect(QUERY_TIMEOUT)
+        .await
+        .map_err(io::Error::other)?;
     tracing::info!(before = %file.display(), "purging binlogs that exceed their share of the disk");
     let purged = purge_before(&mut session, &file, QUERY_TIMEOUT).await;
     session.close(QUERY_TIMEOUT).await;
@@ -87,13 +91,13 @@ fn first_kept(layout: &Layout) -> io::Result<Option<PathBuf>> {
 /// How many of the oldest files to purge. The archive needs those from `unarchived` on.
 fn surplus(sizes: &[u64], unarchived: Option<usize>, disk: DiskSpace) -> usize {
     let (mut total, mut free) = (sizes.iter().sum::<u64>(), disk.free);
-    let goes = |(place, size): &(usize, &u64)| {
+    let should_purge = |(place, size): &(usize, &u64)| {
         let is_surplus = total > room_for_binlogs(disk.size) && unarchived.is_none_or(|first| *place < first);
         let is_urgent = free < disk.size / 100 * FREE_PERCENT_MIN;
         (total, free) = (total - **size, free + **size);
         (is_surplus || is_urgent) && total > disk.size / 100 * KEPT_PERCENT_MIN
     };
-    sizes.iter().enumerate().take_while(goes).count()
+    sizes.iter().enumerate().take_while(should_purge).count()
 }
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
 //! Runs the server process. Each boot has its own set of background tasks.
 
-mod behind;
+mod applier_lag;
 mod binlog;
-mod crowd;
+mod connection_exhaustion;
 mod disk;
+mod disk_wait;
 mod doctor;
 mod kill;
-mod life;
+mod lifecycle;
 mod locks;
 mod log_space;
 mod observe;
 mod probes;
 mod refill;
 pub(crate) mod retention;
-mod room;
 mod schedule;
 mod size;
 pub(crate) mod sizes;
@@ -39,7 +39,7 @@ use tokio_util::task::TaskTracker;
 use self::kill::Kill;
 use crate::mariadb::durability::Durability;
 use crate::mariadb::feed::{Caller, OwnServer};
-use crate::mariadb::machine::{Binlog, Event, Probe, Step, Target};
+use crate::mariadb::machine::{BinlogRecovery, Event, Probe, Step, Target};
 
 pub(crate) use binlog::BinlogWatch;
 pub(crate) use disk::watch as watch_disk;
@@ -49,7 +49,7 @@ const LAG_FRESH: Duration = Duration::from_millis(1500);
 
 /// The configuration and handles that all boots and their tasks share.
 #[derive(Debug)]
-pub(crate) struct Site {
+pub(crate) struct ServerContext {
     pub(crate) node: NodeId,
     pub(crate) launch: Launch,
     pub(crate) config: ServerConfig,
@@ -61,12 +61,12 @@ pub(crate) struct Site {
     pub(crate) tasks: TaskTracker,
     /// Triggers an early observation, when the replication stream becomes idle.
     pub(crate) nudge: Arc<Notify>,
-    pub(crate) mood: Mood,
+    pub(crate) snapshot: StateSnapshot,
     /// Whether the server still writes its binlog.
     pub(crate) binlog: Arc<BinlogWatch>,
     pub(crate) durability: Durability,
     /// Whether the proxy listens only on loopback, as in a lab, where small sizes are intentional.
-    pub(crate) laboratory: bool,
+    pub(crate) is_lab: bool,
     pub(crate) caller: Caller,
     /// The primary from which this node replicates.
     pub(crate) primary: watch::Receiver<Option<Target>>,
@@ -76,16 +76,16 @@ pub(crate) struct Site {
 
 /// State shared with the background tasks. The shell updates the state machine's part with each report.
 #[derive(Debug, Default)]
-pub(crate) struct Mood {
+pub(crate) struct StateSnapshot {
     observe_every_ms: AtomicU64,
     role: AtomicU8,
     lag: Mutex<Option<Lag>>,
-    answered: Mutex<Option<Moment>>,
-    held_up: AtomicBool,
+    responded_at: Mutex<Option<Moment>>,
+    commits_blocked: AtomicBool,
     must_apply: AtomicBool,
-    room_again: AtomicBool,
+    space_freed: AtomicBool,
     lacks_rows: AtomicBool,
-    forgives: AtomicBool,
+    idempotent_mode: AtomicBool,
 }
 
 /// A lag reading and when it was taken.
@@ -108,11 +108,11 @@ impl Lag {
     }
 }
 
-impl Mood {
+impl StateSnapshot {
     pub(crate) fn new() -> Self {
-        let mood = Self::default();
-        mood.set(Duration::from_millis(100), Role::Replica);
-        mood
+        let snapshot = Self::default();
+        snapshot.set(Duration::from_millis(100), Role::Replica);
+        snapshot
     }
 
     pub(crate) fn set(&self, observe_every: Duration, role: Role) {
@@ -147,12 +147,12 @@ impl Mood {
     }
 
     /// Sets whether commits are blocked by something other than a missing acknowledgement.
-    pub(crate) fn set_held_up(&self, held_up: bool) {
-        self.held_up.store(held_up, Ordering::Relaxed);
+    pub(crate) fn set_commits_blocked(&self, commits_blocked: bool) {
+        self.commits_blocked.store(commits_blocked, Ordering::Relaxed);
     }
 
-    fn held_up(&self) -> bool {
-        self.held_up.load(Ordering::Relaxed)
+    fn commits_blocked(&self) -> bool {
+        self.commits_blocked.load(Ordering::Relaxed)
     }
 
     /// Sets whether a failover may be waiting for this server to apply its relay log.
@@ -165,12 +165,12 @@ impl Mood {
     }
 
     /// Sets whether server threads may still be waiting for disk space that is available again.
-    pub(crate) fn set_room_again(&self, again: bool) {
-        self.room_again.store(again, Ordering::Relaxed);
+    pub(crate) fn set_space_freed(&self, again: bool) {
+        self.space_freed.store(again, Ordering::Relaxed);
     }
 
-    fn room_again(&self) -> bool {
-        self.room_again.load(Ordering::Relaxed)
+    fn space_freed(&self) -> bool {
+        self.space_freed.load(Ordering::Relaxed)
     }
 
     /// Sets whether MEMORY tables lost their rows in the restart and have not been refilled.
@@ -183,22 +183,22 @@ impl Mood {
     }
 
     /// Sets whether the agent itself has enabled `slave_exec_mode=IDEMPOTENT`.
-    fn set_forgives(&self, forgives: bool) {
-        self.forgives.store(forgives, Ordering::Release);
+    fn set_idempotent_mode(&self, idempotent_mode: bool) {
+        self.idempotent_mode.store(idempotent_mode, Ordering::Release);
     }
 
-    fn forgives(&self) -> bool {
-        self.forgives.load(Ordering::Acquire)
+    fn idempotent_mode(&self) -> bool {
+        self.idempotent_mode.load(Ordering::Acquire)
     }
 
-    fn set_answered(&self) {
-        *self.answered.lock().unwrap_or_else(PoisonError::into_inner) = Some(Clock.now());
+    fn record_response(&self) {
+        *self.responded_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Clock.now());
     }
 
     /// Whether an observation on an existing session succeeded within this time.
-    fn answers(&self, within: Duration) -> bool {
-        let answered = *self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        answered.is_some_and(|at| Clock.now().since(at) < within)
+    fn responded_within(&self, within: Duration) -> bool {
+        let responded_at = *self.responded_at.lock().unwrap_or_else(PoisonError::into_inner);
+        responded_at.is_some_and(|at| Clock.now().since(at) < within)
     }
 
     fn set_lag(&self, was: Option<Duration>) {
@@ -227,17 +227,17 @@ pub(crate) struct Boot {
 
 impl Boot {
     /// Starts the server. The outcome is reported in events.
-    pub(crate) fn start(site: &Arc<Site>, boot: u64, binlog: Binlog) -> Self {
+    pub(crate) fn start(context: &Arc<ServerContext>, boot: u64, binlog: BinlogRecovery) -> Self {
         let kill = Kill::default();
         let (steps, jobs) = mpsc::channel(4);
-        let (probes, asked) = mpsc::channel(4);
-        let life = life::Life {
-            site: site.clone(),
+        let (probes, probe_requests) = mpsc::channel(4);
+        let life = lifecycle::Lifecycle {
+            context: context.clone(),
             boot,
             binlog,
             kill: kill.clone(),
         };
-        site.tasks.spawn(life.run(jobs, asked));
+        context.tasks.spawn(life.run(jobs, probe_requests));
         Self {
             boot,
             kill,

@@ -10,14 +10,14 @@ use quorate_mariadb::probe::newest_heartbeat;
 use quorate_mariadb::{Session, observe};
 use tokio::time::{sleep, timeout};
 
-use super::Site;
-use super::refill::end_forgiving;
+use super::ServerContext;
+use super::refill::end_idempotent_mode;
 use crate::mariadb::machine::Event;
 
 /// Timeout of an observation, after which it is retried on a new session.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout after a failed observation. It is long because each abandoned session occupies a server thread.
-const ANSWER_MAX_HANGING: Duration = Duration::from_secs(60);
+const HUNG_QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Delay after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How often the newest heartbeat is read on a replica.
@@ -25,15 +25,15 @@ const LAG_EVERY: Duration = Duration::from_millis(500);
 
 /// Reports the server's facts at the interval that the state machine sets, and soon after the replication stream
 /// becomes idle.
-pub(super) async fn facts(site: Arc<Site>, boot: u64) {
+pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
-    let mut limit = ANSWER_MAX;
+    let mut limit = QUERY_TIMEOUT;
     loop {
-        let pace = site.mood.observe_every();
-        let _early = timeout(pace, site.nudge.notified()).await;
+        let pace = context.snapshot.observe_every();
+        let _early = timeout(pace, context.nudge.notified()).await;
         let mut open = match session.take() {
             Some(open) => open,
-            None => match site.connector.connect(limit).await {
+            None => match context.connector.connect(limit).await {
                 Ok(open) => open,
                 Err(_) => {
                     sleep(PAUSE).await;
@@ -43,28 +43,28 @@ pub(super) async fn facts(site: Arc<Site>, boot: u64) {
         };
         match observe(&mut open, limit).await {
             Ok(found) => {
-                limit = ANSWER_MAX;
-                site.mood.set_answered();
-                let facts = found.report(site.mood.lag());
+                limit = QUERY_TIMEOUT;
+                context.snapshot.record_response();
+                let facts = found.report(context.snapshot.lag());
                 let filter = found.replication.as_ref().filter(|replication| replication.applier);
                 if filter.is_some_and(|replication| replication.filter.is_some())
-                    && let Err(error) = lift(&mut open, ANSWER_MAX).await
+                    && let Err(error) = lift(&mut open, QUERY_TIMEOUT).await
                 {
                     tracing::warn!(%error, "cannot remove a replication filter");
                 }
                 if found.forgives
-                    && let Err(error) = end_forgiving(&site, &mut open, found.replication.is_some()).await
+                    && let Err(error) = end_idempotent_mode(&context, &mut open, found.replication.is_some()).await
                 {
                     tracing::warn!(error = %chain(&error), "the applier still skips conflicting changes");
                 }
                 session = Some(open);
-                if site.events.send(Event::Facts { boot, facts }).await.is_err() {
+                if context.events.send(Event::Facts { boot, facts }).await.is_err() {
                     return;
                 }
             }
             Err(error) => {
                 tracing::debug!(%error, "the server does not answer");
-                limit = ANSWER_MAX_HANGING;
+                limit = HUNG_QUERY_TIMEOUT;
                 sleep(PAUSE).await;
             }
         }
@@ -72,21 +72,21 @@ pub(super) async fn facts(site: Arc<Site>, boot: u64) {
 }
 
 /// Reads the age of the newest heartbeat. It uses its own session, because the table may be locked.
-pub(super) async fn lag(site: Arc<Site>) {
+pub(super) async fn lag(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
     loop {
         sleep(LAG_EVERY).await;
         let mut open = match session.take() {
             Some(open) => open,
-            None => match site.connector.connect(ANSWER_MAX).await {
+            None => match context.connector.connect(QUERY_TIMEOUT).await {
                 Ok(open) => open,
                 Err(_) => continue,
             },
         };
-        match newest_heartbeat(&mut open, ANSWER_MAX_HANGING).await {
+        match newest_heartbeat(&mut open, HUNG_QUERY_TIMEOUT).await {
             Ok(found) => {
                 let age = found.map(|(_, beat)| Clock.unix().0.saturating_sub(beat));
-                site.mood.set_lag(age.map(Duration::from_millis));
+                context.snapshot.set_lag(age.map(Duration::from_millis));
                 session = Some(open);
             }
             Err(error) => {

@@ -8,56 +8,56 @@ use quorate_mariadb::SqlError;
 use quorate_mariadb::probe::{Beat, Target, WriteProbe};
 use tokio::sync::mpsc;
 
-use super::Site;
+use super::ServerContext;
 use crate::mariadb::machine::{Event, Probe};
 
 /// How long one poll of a pending write waits. The write itself continues.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the server's probes until the boot ends. The disk probe is in [`super::disk`].
-pub(super) async fn work(site: Arc<Site>, mut asked: mpsc::Receiver<Probe>) {
+pub(super) async fn work(context: Arc<ServerContext>, mut requests: mpsc::Receiver<Probe>) {
     let (commit, commit_jobs) = mpsc::channel(1);
-    let deal = async {
-        while let Some(probe) = asked.recv().await {
+    let dispatch = async {
+        while let Some(probe) = requests.recv().await {
             match target(probe) {
                 Some(target @ Target::CommitPath { .. }) => {
                     // If the queue is full, an earlier probe is still pending, and its result also serves for this one.
                     let _hanging = commit.try_send((probe, target));
                 }
                 Some(target @ Target::Nudge { .. }) => {
-                    site.tasks.spawn(nudge(site.clone(), probe, target));
+                    context.tasks.spawn(nudge(context.clone(), probe, target));
                 }
                 None => {}
             }
         }
     };
-    tokio::join!(deal, write(&site, commit_jobs));
+    tokio::join!(dispatch, write(&context, commit_jobs));
 }
 
-async fn write(site: &Arc<Site>, mut jobs: mpsc::Receiver<(Probe, Target)>) {
+async fn write(context: &Arc<ServerContext>, mut jobs: mpsc::Receiver<(Probe, Target)>) {
     let mut writer: Option<(Probe, WriteProbe)> = None;
     while let Some((probe, target)) = jobs.recv().await {
         let mut current = match writer.take() {
             Some((of, writer)) if of == probe => writer,
-            Some(_) | None => WriteProbe::new(site.connector.clone(), target),
+            Some(_) | None => WriteProbe::new(context.connector.clone(), target),
         };
         let ok = finish(&mut current, probe).await;
         writer = Some((probe, current));
-        if site.events.send(Event::ProbeDone { probe, ok }).await.is_err() {
+        if context.events.send(Event::ProbeDone { probe, ok }).await.is_err() {
             return;
         }
     }
 }
 
 /// Writes one nudge. It has no timeout, and ends at the latest when the server dies.
-async fn nudge(site: Arc<Site>, probe: Probe, target: Target) {
-    let ok = finish(&mut WriteProbe::new(site.connector.clone(), target), probe).await;
-    let _stopping = site.events.send(Event::ProbeDone { probe, ok }).await;
+async fn nudge(context: Arc<ServerContext>, probe: Probe, target: Target) {
+    let ok = finish(&mut WriteProbe::new(context.connector.clone(), target), probe).await;
+    let _stopping = context.events.send(Event::ProbeDone { probe, ok }).await;
 }
 
 async fn finish(writer: &mut WriteProbe, probe: Probe) -> bool {
     loop {
-        match writer.beat(Clock.unix().0, LOOK).await {
+        match writer.beat(Clock.unix().0, POLL_TIMEOUT).await {
             Beat::Written => return true,
             Beat::Hanging => {}
             Beat::Failed(error) => {

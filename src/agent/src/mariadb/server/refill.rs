@@ -13,29 +13,29 @@ use quorate_mariadb::{Session, SqlError};
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 use crate::mariadb::machine::Event;
-use crate::mariadb::memory_tables::{FillError, take};
+use crate::mariadb::memory_tables::{FillError, fetch_rows};
 
 /// Interval between checks for work.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 /// The copy starts only below this lag, because the primary's tables stay locked until the replica has caught up.
 const LAG_MAX: Duration = Duration::from_secs(1);
 /// Delay after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(5);
 /// The reason recorded for rebuilding a server whose applier was in `IDEMPOTENT` mode, which skips conflicts silently.
-const FORGAVE: &str = "may have skipped conflicting changes: slave_exec_mode=IDEMPOTENT was set";
+const IDEMPOTENT_REASON: &str = "may have skipped conflicting changes: slave_exec_mode=IDEMPOTENT was set";
 
 /// Runs before anything is applied, so that missing MEMORY rows do not stop the applier.
-pub(super) async fn begin(site: &Site, session: &mut Session) {
-    let lost = listed(&site.config.layout).await.unwrap_or_else(|error| {
+pub(super) async fn begin(context: &ServerContext, session: &mut Session) {
+    let lost = listed(&context.config.layout).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot check for MEMORY tables");
         None
     });
-    site.mood.set_lacks_rows(lost.is_some());
+    context.snapshot.set_lacks_rows(lost.is_some());
     let Some(lost) = lost else {
-        if let Err(error) = allow(site, session, false).await {
+        if let Err(error) = switch_idempotent_mode(context, session, false).await {
             tracing::warn!(error = %chain(&error), "the applier may skip conflicting changes");
         }
         return;
@@ -46,43 +46,47 @@ pub(super) async fn begin(site: &Site, session: &mut Session) {
         "reads on this node miss these rows; promoting it would delete them everywhere",
         "wait: it gets them from the primary once it has caught up",
     );
-    tell(site, Some(finding)).await;
-    if let Err(error) = allow(site, session, true).await {
+    report(context, Some(finding)).await;
+    if let Err(error) = switch_idempotent_mode(context, session, true).await {
         tracing::warn!(error = %chain(&error), "replication may stop at a MEMORY table");
     }
 }
 
 /// Enables or disables `IDEMPOTENT` mode, and records that the agent did so.
-async fn allow(site: &Site, session: &mut Session, on: bool) -> Result<(), SqlError> {
+async fn switch_idempotent_mode(context: &ServerContext, session: &mut Session, on: bool) -> Result<(), SqlError> {
     if on {
-        site.mood.set_forgives(true);
+        context.snapshot.set_idempotent_mode(true);
     }
     tolerate(session, on, LIMIT).await?;
-    site.mood.set_forgives(on);
+    context.snapshot.set_idempotent_mode(on);
     Ok(())
 }
 
 /// Handles an applier that was observed in `IDEMPOTENT` mode. Unless the agent enabled it, the mode is turned off, and
 /// a replica is marked as diverged even if its applier is stopped by now.
-pub(super) async fn end_forgiving(site: &Site, session: &mut Session, replicates: bool) -> Result<(), SqlError> {
+pub(super) async fn end_idempotent_mode(
+    context: &ServerContext,
+    session: &mut Session,
+    replicates: bool,
+) -> Result<(), SqlError> {
     // Check again, because the agent may have changed the mode since the observation.
-    if site.mood.forgives() || !tolerates(session, LIMIT).await? || site.mood.forgives() {
+    if context.snapshot.idempotent_mode() || !tolerates(session, LIMIT).await? || context.snapshot.idempotent_mode() {
         return Ok(());
     }
     if replicates {
         tracing::error!("the applier was set to skip conflicting changes: this node may have diverged");
-        let log = site.connector.local_log();
-        log.suspect(FORGAVE).await.map_err(SqlError::LocalLog)?;
+        let log = context.connector.local_log();
+        log.suspect(IDEMPOTENT_REASON).await.map_err(SqlError::LocalLog)?;
     }
     tolerate(session, false, LIMIT).await
 }
 
 /// Before a new primary opens, empties its unfilled MEMORY tables on all servers so that they agree.
-pub(super) async fn settle(site: &Site, session: &mut Session) {
-    if !site.mood.lacks_rows() {
+pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Session) {
+    if !context.snapshot.lacks_rows() {
         return;
     }
-    let lost = listed(&site.config.layout).await.ok().flatten().unwrap_or_default();
+    let lost = listed(&context.config.layout).await.ok().flatten().unwrap_or_default();
     tracing::warn!(
         lost,
         "this server became primary after a restart: its MEMORY tables are empty"
@@ -93,29 +97,29 @@ pub(super) async fn settle(site: &Site, session: &mut Session) {
         "their rows: they live in memory only, and no server that could become primary had them",
         "let the application fill them again; then ALTER TABLE ... ENGINE=InnoDB. This finding remains until the server restarts",
     );
-    tell(site, Some(finding)).await;
+    report(context, Some(finding)).await;
     let settled = async {
-        empty_everywhere(session, &site.config.layout, LIMIT).await?;
-        allow(site, session, false).await
+        empty_everywhere(session, &context.config.layout, LIMIT).await?;
+        switch_idempotent_mode(context, session, false).await
     };
     if let Err(error) = settled.await {
         tracing::warn!(error = %chain(&error), "MEMORY tables differ between the servers");
     }
-    site.mood.set_lacks_rows(false);
+    context.snapshot.set_lacks_rows(false);
 }
 
 /// Refills the tables once the replica has caught up. Runs until the boot ends.
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     loop {
-        sleep(LOOK_EVERY).await;
-        let is_near = site.mood.lag().is_some_and(|lag| lag < LAG_MAX);
-        if !site.mood.lacks_rows() || !is_near {
+        sleep(POLL_EVERY).await;
+        let is_near = context.snapshot.lag().is_some_and(|lag| lag < LAG_MAX);
+        if !context.snapshot.lacks_rows() || !is_near {
             continue;
         }
-        match fill(&site).await {
+        match fill(&context).await {
             Ok(Some(left_out)) => {
-                site.mood.set_lacks_rows(false);
-                tell(&site, without_rows(&left_out)).await;
+                context.snapshot.set_lacks_rows(false);
+                report(&context, without_rows(&left_out)).await;
                 tracing::info!(?left_out, "MEMORY tables were reloaded");
             }
             Ok(None) => {}
@@ -153,20 +157,20 @@ fn finding(code: &str, problem: String, lost_guarantee: &str, remedy: &str) -> F
     }
 }
 
-async fn tell(site: &Site, finding: Option<Finding>) {
-    let _agent_is_stopping = site.events.send(Event::LacksRows(finding)).await;
+async fn report(context: &ServerContext, finding: Option<Finding>) {
+    let _agent_is_stopping = context.events.send(Event::MemoryRowsMissing(finding)).await;
 }
 
 /// Copies the rows and returns the tables that were left out. `None` if there is no primary or it changed meanwhile.
-async fn fill(site: &Site) -> Result<Option<Vec<String>>, FillError> {
-    let mut primary = site.primary.clone();
+async fn fill(context: &ServerContext) -> Result<Option<Vec<String>>, FillError> {
+    let mut primary = context.primary.clone();
     let Some(target) = primary.borrow_and_update().clone() else {
         return Ok(None);
     };
     let filled = async {
-        let left_out = take(&site.connector, &site.caller, &target).await?;
-        let mut session = site.connector.connect(LIMIT).await?;
-        allow(site, &mut session, !left_out.is_empty()).await?;
+        let left_out = fetch_rows(&context.connector, &context.caller, &target).await?;
+        let mut session = context.connector.connect(LIMIT).await?;
+        switch_idempotent_mode(context, &mut session, !left_out.is_empty()).await?;
         Ok(Some(left_out))
     };
     tokio::select! {

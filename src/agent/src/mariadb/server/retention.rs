@@ -13,7 +13,7 @@ use quorate_model::DiskSpace;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 
 /// The end of the archive. It is stored because the server also expires binlogs at startup.
 const FILE: &str = "quorate-archived.json";
@@ -41,9 +41,9 @@ pub(super) fn load(layout: &Layout) -> io::Result<GtidPosition> {
 }
 
 /// The binlog expiry that the server should have now. Blocks on file IO.
-pub(super) fn expiry(site: &Site) -> Duration {
-    let configured = site.config.tuning.binlog_kept;
-    let layout = &site.config.layout;
+pub(super) fn expiry(context: &ServerContext) -> Duration {
+    let configured = context.config.tuning.binlog_kept;
+    let layout = &context.config.layout;
     match unarchived_age(layout).and_then(|age| Ok((age, disk_space(&layout.datadir())?))) {
         Ok((Some(age), disk)) => extend(configured, age, &disk),
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -69,16 +69,16 @@ fn extend(configured: Duration, unarchived_age: Duration, disk: &DiskSpace) -> D
 }
 
 /// Adjusts the running server. It leaves the variable alone on a node that is not backed up.
-pub(super) async fn work(site: Arc<Site>) {
-    let configured = site.config.tuning.binlog_kept;
-    let may_be_extended = site.config.layout.home().join(FILE).exists();
+pub(super) async fn work(context: Arc<ServerContext>) {
+    let configured = context.config.tuning.binlog_kept;
+    let may_be_extended = context.config.layout.home().join(FILE).exists();
     let mut applied = (!may_be_extended).then_some(configured);
     loop {
         sleep(CHECK_INTERVAL).await;
-        let shared = site.clone();
+        let shared = context.clone();
         let wanted = spawn_blocking(move || expiry(&shared)).await.unwrap_or(configured);
         if applied != Some(wanted) {
-            match apply(&site, wanted).await {
+            match apply(&context, wanted).await {
                 Ok(()) => applied = Some(wanted),
                 Err(error) => tracing::warn!(error = %chain(&error), "cannot change the binlog expiry"),
             }
@@ -86,8 +86,8 @@ pub(super) async fn work(site: Arc<Site>) {
     }
 }
 
-async fn apply(site: &Site, expiry: Duration) -> Result<(), SqlError> {
-    let mut session = site.connector.connect(QUERY_TIMEOUT).await?;
+async fn apply(context: &ServerContext, expiry: Duration) -> Result<(), SqlError> {
+    let mut session = context.connector.connect(QUERY_TIMEOUT).await?;
     set_expiry(&mut session, expiry, QUERY_TIMEOUT).await?;
     session.close(QUERY_TIMEOUT).await;
     Ok(())

@@ -7,10 +7,10 @@ use quorate_mariadb::Session;
 use quorate_mariadb::schedule::{keep, resume_events};
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 
 /// How often the role is polled until this server is an open primary.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 /// How often a primary records its enabled events. Changes in between are in the binlog.
 const KEEP_EVERY: Duration = Duration::from_secs(2);
 /// Reading the binlog of a busy primary takes a while. Nothing waits for it.
@@ -20,13 +20,13 @@ const KEEP_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Runs until the boot ends. A server takes the primary role at most once per boot.
-pub(super) async fn work(site: Arc<Site>) {
-    while !site.mood.role().is_open() {
-        sleep(LOOK_EVERY).await;
+pub(super) async fn work(context: Arc<ServerContext>) {
+    while !context.snapshot.role().is_open() {
+        sleep(POLL_EVERY).await;
     }
-    let index = site.config.layout.binlog_index();
+    let index = context.config.layout.binlog_index();
     loop {
-        match resume_events(&site.connector, &index, RESUME_MAX).await {
+        match resume_events(&context.connector, &index, RESUME_MAX).await {
             Ok(resumed) => {
                 if resumed.enabled > 0 {
                     tracing::info!(events = resumed.enabled, "scheduled events run here now");
@@ -40,15 +40,15 @@ pub(super) async fn work(site: Arc<Site>) {
         }
         sleep(PAUSE).await;
     }
-    record(&site).await;
+    record(&context).await;
 }
 
-async fn record(site: &Site) {
+async fn record(context: &ServerContext) {
     let (mut session, mut last) = (None::<Session>, None);
     loop {
         let open = match session.take() {
             Some(open) => Ok(open),
-            None => site.connector.connect(KEEP_MAX).await,
+            None => context.connector.connect(KEEP_MAX).await,
         };
         let kept = match open {
             Ok(mut open) => {

@@ -10,14 +10,14 @@ use quorate_mariadb::backup::{data_bytes, tree_bytes};
 use quorate_model::Moment;
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 use crate::mariadb::machine::Event;
 use crate::mariadb::rebuild::reclaimable;
 
 /// Interval between measurements while nothing changes.
 const EVERY: Duration = Duration::from_secs(300);
 /// Interval between checks for a change.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 /// A change in free space of more than the data size divided by this triggers a measurement.
 const CHANGE_PARTS: u64 = 20;
 
@@ -30,26 +30,29 @@ struct Measured {
 }
 
 /// Reports the sizes after each measurement.
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     let mut last = None;
     loop {
-        let (datadir, home) = (site.launch.layout.datadir(), site.launch.layout.home().to_owned());
-        let look = move || (measure(&datadir, &home, &mut last, Clock.now()), last);
+        let (datadir, home) = (context.launch.layout.datadir(), context.launch.layout.home().to_owned());
+        let poll = move || (measure(&datadir, &home, &mut last, Clock.now()), last);
         let sizes;
-        (sizes, last) = site.tasks.spawn_blocking(look).await.unwrap_or_default();
+        (sizes, last) = context.tasks.spawn_blocking(poll).await.unwrap_or_default();
         if let Some(sizes) = sizes
-            && site.events.send(sizes).await.is_err()
+            && context.events.send(sizes).await.is_err()
         {
             return;
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_EVERY).await;
     }
 }
 
 /// Measures the sizes, or returns `None` if the last measurement is still current.
 fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment) -> Option<Event> {
     let (free, reclaimable) = (disk_space(home).map_or(0, |space| space.free), reclaimable(home));
-    if last.as_ref().is_some_and(|last| last.holds(now, free, &reclaimable)) {
+    if last
+        .as_ref()
+        .is_some_and(|last| last.is_current(now, free, &reclaimable))
+    {
         return None;
     }
     let data = data_bytes(datadir).unwrap_or_default();
@@ -67,7 +70,7 @@ fn measure(datadir: &Path, home: &Path, last: &mut Option<Measured>, now: Moment
 }
 
 impl Measured {
-    fn holds(&self, now: Moment, free: u64, reclaimable: &[PathBuf]) -> bool {
+    fn is_current(&self, now: Moment, free: u64, reclaimable: &[PathBuf]) -> bool {
         let is_as_full = self.free.abs_diff(free) <= self.data / CHANGE_PARTS;
         now.since(self.at) < EVERY && is_as_full && self.reclaimable == reclaimable
     }
@@ -89,10 +92,10 @@ mod tests {
             free: 5000,
             reclaimable: vec!["one".into()],
         };
-        assert!(last.holds(at, 4950, &last.reclaimable));
-        assert!(!last.holds(at, 4949, &last.reclaimable));
-        assert!(!last.holds(at, 5000, &["one".into(), "two".into()]));
-        assert!(!last.holds(at.after(EVERY), 5000, &last.reclaimable));
+        assert!(last.is_current(at, 4950, &last.reclaimable));
+        assert!(!last.is_current(at, 4949, &last.reclaimable));
+        assert!(!last.is_current(at, 5000, &["one".into(), "two".into()]));
+        assert!(!last.is_current(at.after(EVERY), 5000, &last.reclaimable));
     }
 
     #[test]

@@ -16,7 +16,7 @@ const LARGE_MIB: u64 = 4 * 1024;
 const SHARE_MIN: u64 = 16;
 
 /// A finding if the buffer pool is far too small for the machine.
-pub(super) fn judge(tuning: &Tuning, memory_mib: u64) -> Option<Finding> {
+pub(super) fn sizes_finding(tuning: &Tuning, memory_mib: u64) -> Option<Finding> {
     let pool = u64::from(tuning.buffer_pool_mib);
     if memory_mib < LARGE_MIB || pool.saturating_mul(SHARE_MIN) >= memory_mib {
         return None;
@@ -58,8 +58,8 @@ mod tests {
     #[test]
     fn the_defaults_are_found_on_a_large_machine_only() {
         let lab = Tuning::lab();
-        assert_eq!(judge(&lab, 2 * 1024), None);
-        let found = judge(&lab, 64 * 1024).unwrap();
+        assert_eq!(sizes_finding(&lab, 2 * 1024), None);
+        let found = sizes_finding(&lab, 64 * 1024).unwrap();
         assert!(
             found.problem.contains("48 MiB") && found.problem.contains("65536 MiB"),
             "{found:?}"
@@ -68,7 +68,7 @@ mod tests {
             buffer_pool_mib: 32 * 1024,
             ..lab
         };
-        assert_eq!(judge(&chosen, 64 * 1024), None);
+        assert_eq!(sizes_finding(&chosen, 64 * 1024), None);
     }
 
     #[test]

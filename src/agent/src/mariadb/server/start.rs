@@ -17,8 +17,8 @@ use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
 use quorate_model::legacy::DataMark;
 use quorate_model::mariadb::{ExitKind, ExitReason};
 
-use super::Site;
-use crate::mariadb::machine::Binlog;
+use super::ServerContext;
+use crate::mariadb::machine::BinlogRecovery;
 use quorate_api::chain;
 
 /// A larger error log is rotated at the next start; one old file is kept.
@@ -26,7 +26,7 @@ pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 
 /// A binlog truncation that has yet to be verified: InnoDB must not have committed anything beyond it.
 #[derive(Debug)]
-pub(super) struct Doubt {
+pub(super) struct UnverifiedCut {
     cut: Place,
     /// Where the error log ended before the start.
     log_from: u64,
@@ -50,23 +50,29 @@ pub(super) fn exit_reason(error: &ProcessError) -> ExitReason {
 }
 
 /// Starts the server with the given part of its binlog. Also returns any truncation that must be verified.
-pub(super) async fn start(site: &Arc<Site>, binlog: Binlog) -> Result<(Server, Option<Doubt>), ProcessError> {
+pub(super) async fn start(
+    context: &Arc<ServerContext>,
+    binlog: BinlogRecovery,
+) -> Result<(Server, Option<UnverifiedCut>), ProcessError> {
     let unready = |source| ProcessError::Spawn {
-        program: site.launch.binaries.server.clone(),
+        program: context.launch.binaries.server.clone(),
         source,
     };
-    let (keeps, cut) = settle(site, binlog).await;
-    let site = site.clone();
+    let (keeps, cut) = truncate_tail(context, binlog).await;
+    let context = context.clone();
     let started = tokio::task::spawn_blocking(move || {
-        let log_from = prepare(&site, keeps)?;
-        let server = Server::start(&site.launch).map_err(io::Error::other);
+        let log_from = prepare(&context, keeps)?;
+        let server = Server::start(&context.launch).map_err(io::Error::other);
         server.map(|server| {
-            site.own.started(server.pid());
-            let log = site.config.layout.error_log();
-            if let Err(error) = site.binlog.follow(&log, log_from, &site.config.layout.binlog_index()) {
+            context.own.started(server.pid());
+            let log = context.config.layout.error_log();
+            if let Err(error) = context
+                .binlog
+                .follow(&log, log_from, &context.config.layout.binlog_index())
+            {
                 tracing::error!(%error, log = %log.display(), "the server's error log cannot be followed");
             }
-            (server, cut.map(|cut| Doubt { cut, log_from }))
+            (server, cut.map(|cut| UnverifiedCut { cut, log_from }))
         })
     });
     match started.await {
@@ -78,21 +84,21 @@ pub(super) async fn start(site: &Arc<Site>, binlog: Binlog) -> Result<(Server, O
 /// Truncates the binlog if required. Returns whether the server must keep the rest, and the truncation point. If that
 /// is not possible, the server's own truncation applies, and this node may then lack transactions that others have
 /// received.
-async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
+async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool, Option<Place>) {
     let end = match binlog {
-        Binlog::Truncated => return (false, None),
-        Binlog::Kept => {
+        BinlogRecovery::Truncated => return (false, None),
+        BinlogRecovery::Kept => {
             tracing::info!("the whole binlog is replicated; keeping it");
             return (true, None);
         }
-        Binlog::KeptUpTo(end) => end,
+        BinlogRecovery::KeptUpTo(end) => end,
     };
     // Mark the data first, so that a crash of the agent before the verification leaves it suspect.
-    let log = site.connector.local_log();
+    let log = context.connector.local_log();
     if !matches!(log.suspect(DataMark::UnverifiedTruncation.encode()).await, Ok(true)) {
         return (false, None);
     }
-    let index = site.config.layout.binlog_index();
+    let index = context.config.layout.binlog_index();
     let upto = end.clone();
     let cut = tokio::task::spawn_blocking(move || tail::cut(&index, &upto)).await;
     match cut {
@@ -101,14 +107,14 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
             return (true, Some(place));
         }
         Ok(Ok(Tail::Whole)) => {
-            acquit(site).await;
+            clear_suspect_mark(context).await;
             return (true, None);
         }
         Ok(Ok(Tail::Lasting)) => {
             // The server cannot truncate this tail either, and would refuse to start. Keeping it makes the divergence
             // visible.
             tracing::info!("cannot roll back unreplicated transactions; the node needs a rebuild");
-            acquit(site).await;
+            clear_suspect_mark(context).await;
             return (true, None);
         }
         Ok(Ok(Tail::Mixed)) => {
@@ -117,12 +123,12 @@ async fn settle(site: &Site, binlog: Binlog) -> (bool, Option<Place>) {
         Ok(Err(error)) => tracing::warn!(error = %chain(&error), "the binlog cannot be cut: the server truncates"),
         Err(_) => {}
     }
-    acquit(site).await;
+    clear_suspect_mark(context).await;
     (false, None)
 }
 
-async fn acquit(site: &Site) {
-    if let Err(error) = site.connector.local_log().adopt().await {
+async fn clear_suspect_mark(context: &ServerContext) {
+    if let Err(error) = context.connector.local_log().adopt().await {
         tracing::warn!(error = %chain(&error), "the data stays marked as diverged");
     }
 }
@@ -135,11 +141,11 @@ pub(super) fn has_data(datadir: &Path) -> io::Result<bool> {
 
 /// Clears the suspect mark if InnoDB had committed nothing beyond the truncation point. It has if a session was killed
 /// during its semi-sync wait; the mark then stays, and the node needs a rebuild.
-pub(super) async fn prove(site: &Site, doubt: Doubt) {
-    let log = site.config.layout.error_log();
-    let cut = doubt.cut.clone();
+pub(super) async fn verify_cut(context: &ServerContext, unverified: UnverifiedCut) {
+    let log = context.config.layout.error_log();
+    let cut = unverified.cut.clone();
     let found = tokio::task::spawn_blocking(move || {
-        let engine = engine_end(&log, doubt.log_from)?;
+        let engine = engine_end(&log, unverified.log_from)?;
         if let Some(Err(error)) = engine.as_ref().map(|engine| tail::discard_rolled_back(&cut, engine)) {
             tracing::warn!(%error, "cannot drop rolled-back transactions from the saved end of the binlog");
         }
@@ -147,18 +153,18 @@ pub(super) async fn prove(site: &Site, doubt: Doubt) {
     })
     .await;
     match found {
-        Ok(Ok(Some(engine))) if is_within(&engine, &doubt.cut) => acquit(site).await,
-        found => tracing::error!(?found, cut = ?doubt.cut, "the tables may hold an unacknowledged commit"),
+        Ok(Ok(Some(engine))) if is_within(&engine, &unverified.cut) => clear_suspect_mark(context).await,
+        found => tracing::error!(?found, cut = ?unverified.cut, "the tables may hold an unacknowledged commit"),
     }
 }
 
 /// Trims the binlog and writes the configuration; returns where the error log ends.
-fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
-    let datadir = site.config.layout.datadir();
+fn prepare(context: &ServerContext, keeps_binlog: bool) -> io::Result<u64> {
+    let datadir = context.config.layout.datadir();
     if !has_data(&datadir)? {
         return Err(io::Error::other(DataMissing { datadir }));
     }
-    match tail::trim(&site.config.layout.binlog_index()) {
+    match tail::trim(&context.config.layout.binlog_index()) {
         Ok(Some(Place { file, offset })) => {
             tracing::warn!(file = %file.display(), offset, "truncated a partially written transaction");
         }
@@ -166,18 +172,18 @@ fn prepare(site: &Site, keeps_binlog: bool) -> io::Result<u64> {
         Err(error) => tracing::warn!(error = %chain(&error), "the end of the binlog cannot be checked"),
     }
     // Read the identity again, because a rebuild changes the server id.
-    let found = Identity::read(&site.config.layout.datadir()).map_err(io::Error::other)?;
+    let found = Identity::read(&context.config.layout.datadir()).map_err(io::Error::other)?;
     let mut config = ServerConfig {
-        server_id: found.map_or(site.config.server_id, |identity| identity.server_id),
-        ..site.config.clone()
+        server_id: found.map_or(context.config.server_id, |identity| identity.server_id),
+        ..context.config.clone()
     };
-    config.tuning.binlog_kept = super::retention::expiry(site);
+    config.tuning.binlog_kept = super::retention::expiry(context);
     if keeps_binlog {
         config.write_keeping_binlog()?;
     } else {
         config.write()?;
     }
-    let log = site.config.layout.error_log();
+    let log = context.config.layout.error_log();
     match fs::metadata(&log) {
         Ok(found) if found.len() > ERROR_LOG_MAX => fs::rename(&log, log.with_extension("log.1")).map(|()| 0),
         Ok(found) => Ok(found.len()),

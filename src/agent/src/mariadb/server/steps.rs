@@ -12,7 +12,7 @@ use quorate_mariadb::{Session, SqlError, observe};
 use quorate_model::mariadb::{GtidSet, ServerFacts, StuckCode, StuckReason};
 use tokio::sync::mpsc;
 
-use super::{Job, Site, refill};
+use super::{Job, ServerContext, refill};
 use crate::mariadb::machine::{Event, Step, StepResult};
 use quorate_api::chain;
 
@@ -29,15 +29,15 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 const ROW_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Executes queued steps until the boot ends.
-pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Receiver<Job>) {
+pub(super) async fn work(context: Arc<ServerContext>, session: Session, mut jobs: mpsc::Receiver<Job>) {
     let mut worker = Worker {
-        site,
+        context,
         session: Some(session),
         frozen: None,
         protected: true,
         strict: false,
     };
-    worker.begin_lenient().await;
+    worker.prepare_applier().await;
     while let Some(Job { id, step, cancel }) = jobs.recv().await {
         let name = format!("{step:?}");
         let opened = matches!(step, Step::Unlock);
@@ -57,7 +57,13 @@ pub(super) async fn work(site: Arc<Site>, session: Session, mut jobs: mpsc::Rece
                 tracing::info!(step = name, took_ms, "step done");
             }
         }
-        if worker.site.events.send(Event::StepDone { id, result }).await.is_err() {
+        if worker
+            .context
+            .events
+            .send(Event::StepDone { id, result })
+            .await
+            .is_err()
+        {
             return;
         }
         if opened && let Err(error) = worker.tidy().await {
@@ -76,7 +82,7 @@ fn stuck_reason(error: &ActError) -> StuckReason {
 }
 
 struct Worker {
-    site: Arc<Site>,
+    context: Arc<ServerContext>,
     session: Option<Session>,
     /// The commit freeze, if any. Dropping it releases the commits.
     frozen: Option<Frozen>,
@@ -89,10 +95,10 @@ struct Worker {
 impl Worker {
     /// Prepares the server for replication. The applier must accept whatever the primary did, so strict mode is off
     /// until a promotion.
-    async fn begin_lenient(&mut self) {
-        let site = self.site.clone();
+    async fn prepare_applier(&mut self) {
+        let context = self.context.clone();
         if let Ok(session) = self.session().await {
-            refill::begin(&site, session).await;
+            refill::begin(&context, session).await;
             if let Err(error) = forestall(session, LIMIT).await {
                 tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");
             }
@@ -109,7 +115,7 @@ impl Worker {
     async fn attach(&mut self, local: GtidSet, expendable: GtidSet) -> Result<(), ActError> {
         let source = Source {
             local,
-            ..self.site.source.clone()
+            ..self.context.source.clone()
         };
         let backlog = if expendable.is_empty() {
             Backlog::Refuse
@@ -138,7 +144,7 @@ impl Worker {
             }
             Step::StopReceiving => {
                 let stopped = stop_receiving(self.session().await?, STOP_MAX).await?;
-                return Ok(StepResult::Done(stopped.facts.report(self.site.mood.lag())));
+                return Ok(StepResult::Done(stopped.facts.report(self.context.snapshot.lag())));
             }
             Step::Drain { received } => {
                 let session = self.session().await?;
@@ -151,7 +157,7 @@ impl Worker {
                 ..
             } => self.attach(source_local, expendable).await?,
             Step::Arm => {
-                self.site.durability.barrier.enforce(true);
+                self.context.durability.barrier.enforce(true);
                 if self.strict {
                     set_strict(self.session().await?, true, LIMIT).await?;
                 }
@@ -159,7 +165,7 @@ impl Worker {
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::WriteEpoch { epoch, operation } => {
-                let node = self.site.node.clone();
+                let node = self.context.node.clone();
                 let row = EpochRow {
                     epoch,
                     operation,
@@ -170,18 +176,18 @@ impl Worker {
                 return Ok(StepResult::Written(gtid));
             }
             Step::Protect { on } => {
-                self.site.durability.barrier.enforce(on);
+                self.context.durability.barrier.enforce(on);
                 protect(self.session().await?, on, LIMIT).await?;
                 self.protected = on;
             }
             Step::Unlock => {
-                let (protected, site) = (self.protected, self.site.clone());
-                refill::settle(&site, self.session().await?).await;
+                let (protected, context) = (self.protected, self.context.clone());
+                refill::empty_before_open(&context, self.session().await?).await;
                 let facts = open_writes(self.session().await?, Events::On, protected, LIMIT).await?;
                 return Ok(StepResult::Done(facts.report(None)));
             }
             Step::Freeze { limit } => {
-                let frozen = act::freeze(&self.site.connector, limit).await?;
+                let frozen = act::freeze(&self.context.connector, limit).await?;
                 let position = frozen.position().clone();
                 self.frozen = Some(frozen);
                 return Ok(StepResult::Frozen(position));
@@ -207,14 +213,14 @@ impl Worker {
         match self.session {
             Some(ref mut session) => Ok(session),
             None => {
-                let session = self.site.connector.connect(LIMIT).await?;
+                let session = self.context.connector.connect(LIMIT).await?;
                 Ok(self.session.insert(session))
             }
         }
     }
 
     async fn facts(&mut self) -> Result<ServerFacts, SqlError> {
-        let lag = self.site.mood.lag();
+        let lag = self.context.snapshot.lag();
         Ok(observe(self.session().await?, LIMIT).await?.report(lag))
     }
 }

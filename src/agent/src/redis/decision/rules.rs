@@ -19,7 +19,7 @@ use super::types::{AfterExit, Exit, Files, Restart, Start, WhileFrozen};
 /// By how much [`AofExtent::covered`] may understate an intact AOF.
 const COVERED_ERROR_BYTES: u64 = 4096;
 
-/// The inputs common to all decisions. For an exit or a freeze, `sights` must have passed through [`Offsets::compare`].
+/// The inputs common to all decisions. For an exit or a freeze, `observations` must have passed through [`Offsets::compare`].
 #[derive(Debug, Clone, Copy)]
 pub struct Rules<'a> {
     /// The order in force.
@@ -37,13 +37,13 @@ pub fn owns_slots(own: &NodeLine) -> bool {
 }
 
 impl Rules<'_> {
-    /// Decides after the exit of the master `own`. `sights` are those of the other nodes.
+    /// Decides after the exit of the master `own`. `observations` are those of the other nodes.
     #[must_use]
-    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, sights: &Sights) -> AfterExit {
-        let why = match gate(own, false, &self.with_exclusions(sights)) {
+    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Sights) -> AfterExit {
+        let why = match gate(own, false, &self.with_exclusions(observations)) {
             Gate::Open { .. } => return AfterExit::Nothing,
             Gate::Closed { why } => why,
-            Gate::After(step) => match (self.restart(&step, files, sights), self.hold()) {
+            Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
                 (Some(Restart { gap, .. }), _) => format!("its replicas lack {gap} bytes of its AOF"),
                 (None, Some(hold)) if exit == Exit::Saved => hold.to_string(),
@@ -59,21 +59,21 @@ impl Rules<'_> {
         }
     }
 
-    /// Decides while the master `own` is frozen. `sights` are those of the other nodes.
+    /// Decides while the master `own` is frozen. `observations` are those of the other nodes.
     #[must_use]
-    pub fn while_frozen(self, own: &NodeLine, files: &Files, sights: &Sights) -> WhileFrozen {
+    pub fn while_frozen(self, own: &NodeLine, files: &Files, observations: &Sights) -> WhileFrozen {
         let kill = |why| WhileFrozen::Kill { why };
-        match (frozen_action(&own.id, &self.with_exclusions(sights)), self.hold()) {
+        match (frozen_action(&own.id, &self.with_exclusions(observations)), self.hold()) {
             (FrozenAction::Wait, _) => WhileFrozen::Wait,
             // Killing a replaced master is a fence, which no order suspends.
-            (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, sights) => kill(why),
+            (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, observations) => kill(why),
             (_, Some(hold)) => WhileFrozen::Held(hold),
             (FrozenAction::Kill { why }, None) => kill(why),
             // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
             (FrozenAction::Replace(_), None) if !own.importing.is_empty() => {
                 kill("it is the target of a slot migration")
             }
-            (FrozenAction::Replace(_), None) if self.gap(&own.id, files, sights).is_some() => {
+            (FrozenAction::Replace(_), None) if self.gap(&own.id, files, observations).is_some() => {
                 kill("its AOF has writes that its replicas lack")
             }
             (FrozenAction::Replace(step), None) => WhileFrozen::TakeOver(step),
@@ -82,42 +82,43 @@ impl Rules<'_> {
 
     /// Decides whether the former master `own` may start. `has_replicas`: whether its `nodes.conf` lists any node without slots.
     #[must_use]
-    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, sights: &Sights) -> Start {
-        let sights = &self.with_exclusions(sights);
+    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, observations: &Sights) -> Start {
+        let observations = &self.with_exclusions(observations);
         // Without replicas there is no copy to protect, and empty masters would wait for each other.
-        let why = match gate(own, files.has_all_data || !has_replicas, sights) {
+        let why = match gate(own, files.has_all_data || !has_replicas, observations) {
             Gate::Closed { why } => return Start::Blocked { why },
             Gate::Open { why } => why,
             Gate::After(_) if files.keeps_role && files.has_all_data => "no replica could replace it when it exited",
-            Gate::After(step) => match (self.restart(&step, files, sights), self.hold()) {
+            Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) => return Start::Restart(restart),
                 (None, None) => return Start::AfterTakeover(step),
-                (None, Some(_)) if replicas_of(own, sights).all(|it| covers(files, it) == Some(true)) => {
+                (None, Some(_)) if replicas_of(own, observations).all(|it| covers(files, it) == Some(true)) => {
                     "its AOF has every write of its replicas"
                 }
                 (None, Some(hold)) => return Start::Held(hold),
             },
         };
-        self.protect_replicas(own, files, sights).unwrap_or(Start::Now { why })
+        self.protect_replicas(own, files, observations)
+            .unwrap_or(Start::Now { why })
     }
 
     /// A start as the master overwrites the replicas. One that has more than the AOF is the better copy, even if it is ineligible.
-    fn protect_replicas(self, own: &NodeId, files: &Files, sights: &Sights) -> Option<Start> {
+    fn protect_replicas(self, own: &NodeId, files: &Files, observations: &Sights) -> Option<Start> {
         if self.order.policy == Policy::Cache
             || files.is_complete
-            || matches!(gate(own, false, sights), Gate::Open { .. })
+            || matches!(gate(own, false, observations), Gate::Open { .. })
         {
             return None;
         }
         let is_in_maintenance = |replica: &View| self.order.is_in_maintenance(&replica.id, self.now);
-        let ahead = replicas_of(own, sights).filter(|it| {
+        let ahead = replicas_of(own, observations).filter(|it| {
             // Without an AOF there is only a snapshot, and a replica in maintenance is probably newer.
             let is_newer = || files.aof.is_none() && it.keys > 0 && is_in_maintenance(it);
             !it.replication.syncing && covers(files, it).map_or_else(is_newer, |covers| !covers)
         });
         let Some(best) = ahead.max_by_key(|it| (it.replication.offset, !is_in_maintenance(it))) else {
             let lost = files.aof.as_ref().map_or(0, |aof| aof.seen.saturating_sub(aof.covered));
-            return (lost > COVERED_ERROR_BYTES && has_stalled_replica(own, sights)).then(|| Start::Blocked {
+            return (lost > COVERED_ERROR_BYTES && has_stalled_replica(own, observations)).then(|| Start::Blocked {
                 why: format!("a replica that may have the last {lost} bytes is unresponsive"),
             });
         };
@@ -132,30 +133,31 @@ impl Rules<'_> {
 
     /// Decides whether an empty server at the address of the lost `master` may serve full synchronizations.
     #[must_use]
-    pub fn after_disk_loss(self, master: &NodeId, sights: &Sights) -> Start {
-        self.start(master, true, &Files::default(), sights)
+    pub fn after_disk_loss(self, master: &NodeId, observations: &Sights) -> Start {
+        self.start(master, true, &Files::default(), observations)
     }
 
     /// The takeover after a failed [`Restart`]. `replication_id` is the master's replication ID at the crash.
     #[must_use]
-    pub fn fall_back(self, own: &NodeId, fallback: &NodeId, history: &str, sights: &Sights) -> Option<Step> {
-        let is_unchanged = replicas_of(own, sights).any(|it| it.id == *fallback && it.replication.history == history);
+    pub fn fall_back(self, own: &NodeId, fallback: &NodeId, history: &str, observations: &Sights) -> Option<Step> {
+        let is_unchanged =
+            replicas_of(own, observations).any(|it| it.id == *fallback && it.replication.history == history);
         (is_unchanged && self.hold_on(fallback).is_none()).then(|| Step::TakeOver {
             node: fallback.clone(),
             from: own.clone(),
         })
     }
 
-    /// The handover before a planned stop. `sights` are those of the whole cluster.
+    /// The handover before a planned stop. `observations` are those of the whole cluster.
     #[must_use]
-    pub fn hand_over(self, own: &NodeId, sights: &Sights) -> Option<Step> {
-        successor(own, &self.with_exclusions(sights))
+    pub fn hand_over(self, own: &NodeId, observations: &Sights) -> Option<Step> {
+        successor(own, &self.with_exclusions(observations))
     }
 
     /// The handover of a master whose disk is nearly full.
     #[must_use]
-    pub fn hand_over_full_disk(self, own: &NodeId, sights: &Sights) -> Option<Step> {
-        self.hand_over(own, sights).filter(|_| self.hold().is_none())
+    pub fn hand_over_full_disk(self, own: &NodeId, observations: &Sights) -> Option<Step> {
+        self.hand_over(own, observations).filter(|_| self.hold().is_none())
     }
 
     /// The AOF's extent, if a restart from it is allowed. A cache prefers the faster takeover where that is allowed.
@@ -167,8 +169,8 @@ impl Rules<'_> {
 
     /// The bytes that a restart of `own` would save.
     #[must_use]
-    pub fn gap(self, own: &NodeId, files: &Files, sights: &Sights) -> Option<u64> {
-        self.restartable(files)?.recoverable(own, sights)
+    pub fn gap(self, own: &NodeId, files: &Files, observations: &Sights) -> Option<u64> {
+        self.restartable(files)?.recoverable(own, observations)
     }
 
     /// The reason that `replica` may not be promoted automatically, if any.
@@ -185,17 +187,17 @@ impl Rules<'_> {
         self.order.hold(self.now)
     }
 
-    fn restart(self, takeover: &Step, files: &Files, sights: &Sights) -> Option<Restart> {
+    fn restart(self, takeover: &Step, files: &Files, observations: &Sights) -> Option<Restart> {
         let Step::TakeOver { node, from } = takeover else {
             return None;
         };
         Some(Restart {
-            gap: self.gap(from, files, sights)?,
+            gap: self.gap(from, files, observations)?,
             fallback: node.clone(),
         })
     }
 
-    fn with_exclusions(self, sights: &Sights) -> Sights {
+    fn with_exclusions(self, observations: &Sights) -> Sights {
         let maintenance = self
             .order
             .maintenance
@@ -205,9 +207,9 @@ impl Rules<'_> {
             lagging: self.order.ineligible.clone(),
             maintenance: maintenance.cloned().collect(),
         };
-        let mut sights = sights.clone();
-        self.offsets.exclude(&mut sights, &eligibility);
-        sights
+        let mut observations = observations.clone();
+        self.offsets.exclude(&mut observations, &eligibility);
+        observations
     }
 }
 

@@ -63,7 +63,7 @@ fn view(name: &str, offset: u64, link_up: bool) -> View {
     serde_json::from_value(view).unwrap()
 }
 
-fn sights(views: impl IntoIterator<Item = View>) -> Sights {
+fn observations(views: impl IntoIterator<Item = View>) -> Sights {
     views
         .into_iter()
         .map(|view| (format!("{}:1", view.id), Sight::Answers(Box::new(view))))
@@ -91,7 +91,7 @@ struct Scene {
     offsets: Offsets,
     now: UnixMillis,
     files: Files,
-    sights: Sights,
+    observations: Sights,
 }
 
 impl Scene {
@@ -113,7 +113,7 @@ impl Scene {
                 may_restart: true,
                 ..Files::default()
             },
-            sights: sights([view("r", replica_offset, false)]),
+            observations: observations([view("r", replica_offset, false)]),
         }
     }
 
@@ -126,15 +126,16 @@ impl Scene {
     }
 
     fn exit(&self, exit: Exit) -> AfterExit {
-        self.rules().after_exit(&id("m"), exit, &self.files, &self.sights)
+        self.rules().after_exit(&id("m"), exit, &self.files, &self.observations)
     }
 
     fn frozen(&self) -> WhileFrozen {
-        self.rules().while_frozen(&line("m", "m"), &self.files, &self.sights)
+        self.rules()
+            .while_frozen(&line("m", "m"), &self.files, &self.observations)
     }
 
     fn start(&self) -> Start {
-        self.rules().start(&id("m"), true, &self.files, &self.sights)
+        self.rules().start(&id("m"), true, &self.files, &self.observations)
     }
 }
 
@@ -143,7 +144,7 @@ fn a_pause_forbids_every_takeover_until_it_expires() {
     let mut scene = Scene::new(OFFSET + 1);
     scene.order.paused = Some(pause());
     let all = |scene: &Scene| {
-        let (rules, sights) = (scene.rules(), &scene.sights);
+        let (rules, sights) = (scene.rules(), &scene.observations);
         assert_eq!(scene.start(), rules.after_disk_loss(&id("m"), sights));
         (
             scene.exit(Exit::Crashed),
@@ -174,7 +175,7 @@ fn a_paused_master_starts_again_if_it_has_every_write() {
     scene.order.paused = Some(pause());
     assert!(matches!(scene.start(), Start::Now { .. }));
     // Pings advance the replica's offset, and are not in the AOF.
-    scene.sights = Scene::new(OFFSET + 14).sights;
+    scene.observations = Scene::new(OFFSET + 14).observations;
     assert!(matches!(scene.exit(Exit::Saved), AfterExit::KeepRole { .. }));
     (scene.files.keeps_role, scene.files.is_complete) = (true, true);
     assert!(matches!(scene.start(), Start::Now { .. }));
@@ -186,7 +187,7 @@ fn a_replaced_master_is_fenced_during_a_pause() {
     let slots = std::mem::take(&mut promoted.nodes.get_mut(&id("m")).unwrap().slots);
     let own = promoted.nodes.get_mut(&id("r")).unwrap();
     (own.role, own.slots, own.config_epoch) = (Role::Master, slots, 2);
-    (scene.sights, scene.order.paused) = (sights([promoted]), Some(pause()));
+    (scene.observations, scene.order.paused) = (observations([promoted]), Some(pause()));
     assert!(matches!(scene.frozen(), WhileFrozen::Kill { .. }));
 }
 
@@ -212,13 +213,13 @@ fn an_ineligible_replica_is_promoted_only_on_the_agents_own_evidence() {
     scene.order.ineligible.insert(id("r"));
     assert!(matches!(scene.exit(Exit::Crashed), AfterExit::KeepRole { .. }));
     assert!(matches!(
-        scene.rules().after_disk_loss(&id("m"), &scene.sights),
+        scene.rules().after_disk_loss(&id("m"), &scene.observations),
         Start::Blocked { .. }
     ));
     scene
         .offsets
-        .compare(&mut sights([view("m", OFFSET, false)]), Moment::ZERO);
-    scene.offsets.compare(&mut scene.sights, Moment::ZERO);
+        .compare(&mut observations([view("m", OFFSET, false)]), Moment::ZERO);
+    scene.offsets.compare(&mut scene.observations, Moment::ZERO);
     assert_eq!(scene.exit(Exit::Crashed), AfterExit::TakeOver(takeover()));
 }
 
@@ -229,7 +230,7 @@ fn a_start_never_overwrites_a_replica_that_is_ahead_of_the_aof() {
     assert_eq!(scene.start(), Start::AfterTakeover(takeover()));
     scene.order.maintenance.insert(id("r"), pause());
     assert_eq!(scene.start(), Start::Held(Hold::Maintenance));
-    scene.sights = Scene::new(OFFSET - 1).sights;
+    scene.observations = Scene::new(OFFSET - 1).observations;
     assert!(matches!(scene.start(), Start::Now { .. }));
 }
 
@@ -237,7 +238,7 @@ fn a_start_never_overwrites_a_replica_that_is_ahead_of_the_aof() {
 fn only_a_requested_handover_happens_during_a_pause_and_never_to_a_node_in_maintenance() {
     let (mut scene, running) = (
         Scene::new(OFFSET),
-        sights([view("m", OFFSET, false), view("r", OFFSET, true)]),
+        observations([view("m", OFFSET, false), view("r", OFFSET, true)]),
     );
     let both = |rules: Rules<'_>| {
         [

@@ -1,6 +1,6 @@
 //! Executes the effects of an agent's state machine.
 
-use quorate_agent::machine::{Door, Effect, Event};
+use quorate_agent::machine::{Effect, Event, ProxyPolicy};
 use quorate_model::Epoch;
 use quorate_model::mariadb::{AgentReport, DoorState, ServerState};
 
@@ -46,11 +46,11 @@ impl World {
             Effect::CancelStep { id } => {
                 self.nodes[at].agent.cancelled.insert(id);
             }
-            Effect::Door(door) => self.set_door(at, door),
+            Effect::ProxyPolicy(door) => self.set_door(at, door),
             Effect::Relay(target) => self.set_relay(at, target),
             Effect::Report(report) => self.send_report(at, &report),
-            Effect::AskFailsafe { epoch, seq, release } => self.ask_failsafe(at, epoch, seq, release),
-            Effect::AnswerFailsafe { to, epoch, seq, ttl } => {
+            Effect::RequestFailsafe { epoch, seq, release } => self.ask_failsafe(at, epoch, seq, release),
+            Effect::ReplyFailsafe { to, epoch, seq, ttl } => {
                 if let Some(to) = self.node_of(&to) {
                     let by = self.nodes[at].id.clone();
                     let event = Box::new(Event::FailsafeGranted { by, epoch, seq, ttl });
@@ -92,7 +92,7 @@ impl World {
         }
     }
 
-    fn set_door(&mut self, at: usize, door: Door) {
+    fn set_door(&mut self, at: usize, door: ProxyPolicy) {
         self.trace.say(self.now, || {
             format!("m{}: door {:?} acks {:?}", at + 1, door.state, door.ackable)
         });
@@ -127,7 +127,7 @@ impl World {
             if !release && !self.nodes[at].agent.door.ackable.contains(&self.nodes[to].id) {
                 continue;
             }
-            let event = Box::new(Event::FailsafeAsked {
+            let event = Box::new(Event::FailsafeRequested {
                 from: from.clone(),
                 epoch,
                 seq,

@@ -1,6 +1,6 @@
 //! Simulated rebuilds, which replace a node's data directory with a copy from another node.
 
-use quorate_agent::machine::{Event, Identity, Job};
+use quorate_agent::machine::{Event, Identity, RebuildJob};
 
 use crate::mariadb::event::What;
 use crate::mariadb::world::World;
@@ -10,7 +10,7 @@ const NEXT_SERVER: u32 = 100;
 
 impl World {
     /// Starts a rebuild, or cancels the current one if `job` is `None`.
-    pub(super) fn rebuild(&mut self, at: usize, job: Option<Job>) {
+    pub(super) fn rebuild(&mut self, at: usize, job: Option<RebuildJob>) {
         self.trace.say(self.now, || format!("m{}: rebuild {job:?}", at + 1));
         let life = self.nodes[at].agent.life;
         self.nodes[at].agent.rebuild.clone_from(&job);
@@ -24,7 +24,7 @@ impl World {
     }
 
     /// Replaces the data directory with the copy. Retries later if the source is unavailable.
-    pub(crate) fn rebuilt(&mut self, at: usize, life: u32, job: Job) {
+    pub(crate) fn rebuilt(&mut self, at: usize, life: u32, job: RebuildJob) {
         if self.nodes[at].agent.life != life || self.nodes[at].agent.rebuild.as_ref() != Some(&job) {
             return;
         }

@@ -5,7 +5,7 @@ use crate::mariadb::machine::{Disk, Event, Probe};
 
 fn sleeps_on(rig: &mut Rig) {
     let boot = rig.report.boot_nonce;
-    rig.event(Event::Oversleeps { boot });
+    rig.event(Event::StillWaitingForSpace { boot });
 }
 
 fn was_full(rig: &mut Rig) {
@@ -14,7 +14,7 @@ fn was_full(rig: &mut Rig) {
     rig.log.clear();
     sleeps_on(rig);
     assert_eq!(rig.steps(), [""; 0], "there is no room yet");
-    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.event(Event::DiskProbed(Disk::Writable));
     rig.tick(600);
 }
 
@@ -56,7 +56,7 @@ fn hangs_with_room() -> Rig {
     for _ in 0..3 {
         rig.lease(1, 1500);
         rig.tick(600);
-        rig.event(Event::DiskProbed(Disk::Writes));
+        rig.event(Event::DiskProbed(Disk::Writable));
     }
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
     rig
@@ -83,7 +83,7 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
     grant("m2");
     grant("m3");
     rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
-    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.event(Event::DiskProbed(Disk::Writable));
     rig.tick(600);
     sleeps_on(&mut rig);
     assert!(!rig.steps().contains(&"KILL".to_owned()), "{:?}", rig.steps());
@@ -102,7 +102,7 @@ fn a_server_is_not_attached_while_its_disk_is_full() {
     rig.follow(1, "m2");
     rig.tick(5_000);
     assert!(!rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
-    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.event(Event::DiskProbed(Disk::Writable));
     assert!(rig.steps().contains(&"Attach".to_owned()), "{:?}", rig.steps());
 }
 
@@ -120,7 +120,7 @@ fn a_server_that_found_no_room_is_started_as_soon_as_there_is_some() {
     rig.log.clear();
     rig.tick(3_000);
     assert_eq!(rig.steps(), [""; 0]);
-    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.event(Event::DiskProbed(Disk::Writable));
     assert_eq!(rig.steps(), ["START"]);
 }
 
@@ -132,7 +132,7 @@ fn a_server_that_met_the_full_disk_while_it_started_is_started_anew() {
     rig.tick(20_000);
     rig.event(Event::DiskProbed(Disk::Full("disk full: /data".to_owned())));
     rig.log.clear();
-    rig.event(Event::DiskProbed(Disk::Writes));
+    rig.event(Event::DiskProbed(Disk::Writable));
     rig.tick(5_000);
     assert_eq!(rig.steps(), ["KILL", "START"]);
 }

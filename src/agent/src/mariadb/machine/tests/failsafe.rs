@@ -10,20 +10,20 @@ const TTL: Duration = Duration::from_millis(1500);
 
 fn asked(rig: &Rig, release: bool) -> Option<u64> {
     rig.log.iter().rev().find_map(|effect| match effect {
-        Effect::AskFailsafe { seq, release: is, .. } if *is == release => Some(*seq),
+        Effect::RequestFailsafe { seq, release: is, .. } if *is == release => Some(*seq),
         _ => None,
     })
 }
 
 fn answer(rig: &Rig) -> Option<Duration> {
     rig.log.iter().rev().find_map(|effect| match effect {
-        Effect::AnswerFailsafe { ttl, .. } => Some(*ttl),
+        Effect::ReplyFailsafe { ttl, .. } => Some(*ttl),
         _ => None,
     })
 }
 
 fn ask(rig: &mut Rig, seq: u64, release: bool) {
-    rig.event(Event::FailsafeAsked {
+    rig.event(Event::FailsafeRequested {
         from: "m2".into(),
         epoch: Epoch(1),
         seq,
@@ -85,11 +85,11 @@ fn a_fenced_primary_gives_back_what_it_holds_after_the_door_is_closed() {
     let released = rig
         .log
         .iter()
-        .position(|effect| matches!(effect, Effect::AskFailsafe { release: true, .. }));
+        .position(|effect| matches!(effect, Effect::RequestFailsafe { release: true, .. }));
     let closed = rig
         .log
         .iter()
-        .position(|effect| matches!(effect, Effect::Door(door) if door.state == DoorState::Closed));
+        .position(|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == DoorState::Closed));
     assert!(closed.unwrap() < released.unwrap());
 }
 

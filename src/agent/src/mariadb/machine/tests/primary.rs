@@ -4,7 +4,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{DoorState, Progress, ServerFacts, ServerState, Task};
 
 use super::rig::{Rig, promote, set};
-use crate::mariadb::machine::{Binlog, Durable, Effect, Event, Probe, StepResult};
+use crate::mariadb::machine::{BinlogRecovery, Durable, Effect, Event, Probe, StepResult};
 
 fn freeze() -> Task {
     Task::Freeze {
@@ -27,8 +27,9 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
     let at = |wanted: &dyn Fn(&Effect) -> bool| rig.log.iter().position(wanted).unwrap();
     let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.led == Epoch(2)));
     let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "Arm"));
-    let door =
-        at(&|effect| matches!(effect, Effect::Door(door) if door.state == DoorState::Replicas { epoch: Epoch(2) }));
+    let door = at(
+        &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == DoorState::Replicas { epoch: Epoch(2) }),
+    );
     let row =
         at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}").starts_with("WriteEpoch")));
     assert!(arm < door && door < row && led < row);
@@ -80,7 +81,7 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
         panic!("no promise in {effects:?}");
     };
     assert!(
-        matches!(&effects[0], Effect::Door(door) if door.state == DoorState::Closed),
+        matches!(&effects[0], Effect::ProxyPolicy(door) if door.state == DoorState::Closed),
         "clients out before anything"
     );
     let effects = rig.machine.handle(rig.now, Event::Persisted(*durable));
@@ -136,7 +137,10 @@ fn a_server_that_led_waits_a_moment_to_be_told_how_much_of_its_binlog_stays() {
         assert_eq!(start(&rig), None);
         rig
     };
-    for (received, binlog) in [("0-1-107", Binlog::Kept), ("0-1-105", Binlog::KeptUpTo(set("0-1-105")))] {
+    for (received, binlog) in [
+        ("0-1-107", BinlogRecovery::Kept),
+        ("0-1-105", BinlogRecovery::KeptUpTo(set("0-1-105"))),
+    ] {
         let mut rig = killed();
         rig.order_as(2, Task::Revoke, |order| order.kept = Some(set(received)));
         assert_eq!(start(&rig), Some(binlog));
@@ -146,7 +150,7 @@ fn a_server_that_led_waits_a_moment_to_be_told_how_much_of_its_binlog_stays() {
     rig.tick(4000);
     assert_eq!(start(&rig), None, "this may be the only copy");
     rig.tick(1000);
-    assert_eq!(start(&rig), Some(Binlog::Truncated), "nobody could tell");
+    assert_eq!(start(&rig), Some(BinlogRecovery::Truncated), "nobody could tell");
 }
 
 /// What was to be cut off counted as kept by others from then on, and the node diverged.
@@ -165,7 +169,7 @@ fn a_start_that_failed_is_repeated_with_the_same_cut() {
         Effect::Start { boot: 3, binlog } => Some(binlog.clone()),
         _ => None,
     });
-    assert_eq!(again, Some(Binlog::KeptUpTo(set("0-1-105"))));
+    assert_eq!(again, Some(BinlogRecovery::KeptUpTo(set("0-1-105"))));
 }
 
 #[test]

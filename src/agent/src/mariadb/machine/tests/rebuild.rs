@@ -4,7 +4,7 @@ use quorate_model::Incarnation;
 use quorate_model::mariadb::{Progress, RebuildProgress, RebuildStep, ServerState, Task};
 
 use super::rig::Rig;
-use crate::mariadb::machine::{Durable, Effect, Event, Identity, Job};
+use crate::mariadb::machine::{Durable, Effect, Event, Identity, RebuildJob};
 
 fn task(operation: &str, source: &str) -> Task {
     Task::Rebuild {
@@ -14,11 +14,11 @@ fn task(operation: &str, source: &str) -> Task {
     }
 }
 
-fn job(operation: &str, source: &str) -> Job {
-    Job {
+fn job(operation: &str, source: &str) -> RebuildJob {
+    RebuildJob {
         operation: operation.into(),
         source: source.into(),
-        source_door: format!("{source}:1"),
+        source_address: format!("{source}:1"),
     }
 }
 
@@ -32,7 +32,7 @@ fn placed(operation: &str) -> Event {
     }
 }
 
-fn asked(rig: &Rig) -> Vec<Option<Job>> {
+fn asked(rig: &Rig) -> Vec<Option<RebuildJob>> {
     let asked = rig.log.iter().filter_map(|effect| match effect {
         Effect::Rebuild(job) => Some(job.clone()),
         _ => None,
@@ -136,7 +136,7 @@ fn what_a_rebuild_waits_for_is_said() {
         elapsed: Duration::ZERO,
         trouble: Some("no room".to_owned()),
     };
-    rig.event(Event::RebuildGoes(progress.clone()));
+    rig.event(Event::RebuildProgressed(progress.clone()));
     assert_eq!(rig.report.rebuild, Some(progress));
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.text == "no room"));
 }

@@ -19,7 +19,7 @@ fn a_replica_applies_what_it_received_before_it_attaches() {
     rig.follow(3, "m2");
     assert_eq!(rig.steps(), ["Salvage", "Attach"]);
     assert_eq!(rig.door.state, DoorState::ReadOnly { epoch: Epoch(3) });
-    assert_eq!(rig.relay.as_ref().unwrap().door, "m2:1");
+    assert_eq!(rig.relay.as_ref().unwrap().address, "m2:1");
 }
 
 #[test]
@@ -290,6 +290,6 @@ fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
     let first = rig
         .log
         .iter()
-        .find(|effect| matches!(effect, Effect::Door(_) | Effect::Step { .. }));
-    assert!(matches!(first, Some(Effect::Door(door)) if door.state == DoorState::Closed));
+        .find(|effect| matches!(effect, Effect::ProxyPolicy(_) | Effect::Step { .. }));
+    assert!(matches!(first, Some(Effect::ProxyPolicy(door)) if door.state == DoorState::Closed));
 }

@@ -7,14 +7,16 @@ use std::time::Duration;
 use quorate_model::mariadb::{AgentReport, Gtid, IoThread, LeaseGrant, Order, Progress, ServerFacts, Task};
 use quorate_model::{Epoch, Moment, NodeId};
 
-use crate::mariadb::machine::{Door, Durable, Effect, Event, Identity, Machine, Settings, Step, StepResult, Target};
+use crate::mariadb::machine::{
+    Durable, Effect, Event, Identity, Machine, ProxyPolicy, Settings, Step, StepResult, Target,
+};
 
 pub(super) struct Rig {
     pub(super) machine: Machine,
     pub(super) now: Moment,
     pub(super) facts: ServerFacts,
     pub(super) report: AgentReport,
-    pub(super) door: Door,
+    pub(super) door: ProxyPolicy,
     pub(super) relay: Option<Target>,
     /// Everything emitted, in order.
     pub(super) log: Vec<Effect>,
@@ -54,7 +56,7 @@ impl Rig {
                 ..ServerFacts::default()
             },
             report,
-            door: Door::closed(),
+            door: ProxyPolicy::closed(),
             relay: None,
             log: Vec::new(),
             hold_persist: false,
@@ -122,7 +124,7 @@ impl Rig {
                 }
                 Effect::Kill { boot, .. } => self.end(boot, "killed by signal 9"),
                 Effect::Step { id, step } => self.step(id, &step),
-                Effect::Door(door) => self.door = door,
+                Effect::ProxyPolicy(door) => self.door = door,
                 Effect::Relay(relay) => self.relay = relay,
                 Effect::Report(report) => self.report = *report,
                 _ => {}

@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 
-use crate::mariadb::server::Site;
+use crate::mariadb::server::ServerContext;
 
 /// Maximum failed checks per user and router in one [`WINDOW`]. It is high because after a password change hundreds of
 /// clients may still try the old password, and the first client with the new one waits behind them.
@@ -32,16 +32,16 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// Serves routers' account listings and password checks.
 pub(crate) struct Passwords {
-    site: Arc<Site>,
+    context: Arc<ServerContext>,
     /// The key for [`Listed::version`]. It is the same on all nodes, so routers' caches stay valid across a failover.
     key: [u8; 20],
     /// Serializes requests, so that all routers together use one server connection.
-    turn: Mutex<Turn>,
+    state: Mutex<CheckState>,
     logged: LogLimit<RouterId>,
 }
 
 #[derive(Default)]
-struct Turn {
+struct CheckState {
     session: Option<Session>,
     failures: Failures,
 }
@@ -68,11 +68,11 @@ impl Failures {
 }
 
 impl Passwords {
-    pub(crate) fn new(site: Arc<Site>) -> Self {
+    pub(crate) fn new(context: Arc<ServerContext>) -> Self {
         Self {
-            key: site.secrets.node_key(),
-            site,
-            turn: Mutex::default(),
+            key: context.secrets.node_key(),
+            context,
+            state: Mutex::default(),
             logged: LogLimit::new(LOG_EVERY),
         }
     }
@@ -97,7 +97,7 @@ impl Passwords {
     }
 
     async fn list(&self) -> Result<Vec<Answer>, SqlError> {
-        let all = self.read(&mut self.turn.lock().await.session, None).await?;
+        let all = self.read(&mut self.state.lock().await.session, None).await?;
         let frames = all.chunks(ACCOUNTS_PER_FRAME);
         let frames = frames.map(|some| Answer::Accounts(some.iter().map(|account| self.listed(account)).collect()));
         Ok(frames.chain([Answer::End]).collect())
@@ -124,14 +124,14 @@ impl Passwords {
         if [AGENT_USER, REPLICATION_USER, ROUTER_USER].contains(&user.as_str()) {
             return Ok(Answer::Wrong);
         }
-        let mut turn = self.turn.lock().await;
-        if turn.failures.is_limited(&source, Clock.now()) {
+        let mut state = self.state.lock().await;
+        if state.failures.is_limited(&source, Clock.now()) {
             if let Some(left_out) = self.logged.due(router.clone(), Clock.now()) {
                 tracing::warn!(%router, user, left_out, "too many wrong passwords (limit: {FAILURES_MAX} a second); these logins are delayed");
             }
             return Ok(Answer::Limited);
         }
-        let found = self.read(&mut turn.session, Some(user)).await?;
+        let found = self.read(&mut state.session, Some(user)).await?;
         let Some(account) = found.iter().find(|account| account.host == host) else {
             return Ok(Answer::Wrong);
         };
@@ -139,7 +139,7 @@ impl Passwords {
             .hashes()
             .find_map(|(plugin, stored)| proof.check(plugin, stored));
         if proven.is_none() {
-            turn.failures.count(source);
+            state.failures.count(source);
         }
         Ok(proven.map_or(Answer::Wrong, |proven| {
             Answer::Right(proven, self.listed(account).version)
@@ -156,7 +156,7 @@ impl Passwords {
             *kept = Some(session);
             return Ok(found);
         }
-        let mut session = self.site.connector.connect(SQL_MAX).await?;
+        let mut session = self.context.connector.connect(SQL_MAX).await?;
         let found = accounts::read(&mut session, user, SQL_MAX).await?;
         *kept = Some(session);
         Ok(found)

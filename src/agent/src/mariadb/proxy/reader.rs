@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A client that requested semi-sync would count as a replica: its acknowledgements, and even its start position, would
-//! complete commits. So the proxy clears the request on the server and adds the semi-sync headers itself ([`Events`]).
+//! complete commits. So the proxy clears the request on the server and adds the semi-sync headers itself ([`EventReframer`]).
 //! Invariant: only ack set members can acknowledge (I3 in docs/protocol.md).
 
 use std::io;
@@ -17,19 +17,19 @@ use quorate_mariadb::active_binlog::Position;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use super::events::Events;
-use super::gate::Pass;
+use super::events::EventReframer;
+use super::gate::ConnectionPermit;
 use super::login::payload_len;
 use super::pump::Buffer;
 use crate::mariadb::durability::Barrier;
 
 /// Timeout for the replies to the proxy's statements. It is long because the client's earlier commands may still be
 /// running.
-const ANSWERS_MAX: Duration = Duration::from_secs(30);
+const REPLIES_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a reply to one of the proxy's statements.
-const ANSWER_MAX: usize = 4096;
+const REPLY_BYTES_MAX: usize = 4096;
 /// The last byte of the third reply if the client had requested semi-sync.
-const ASKED: u8 = b'+';
+const SEMI_SYNC_REQUESTED: u8 = b'+';
 
 /// A request for the binlog that has not reached the server yet.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Request {
 
     /// The proxy's three statements. The first raises the marker as an error, the second saves and clears
     /// `@rpl_semi_sync_slave`, and the third returns the saved value as an error message.
-    pub(super) fn questions(&self) -> Vec<u8> {
+    pub(super) fn statements(&self) -> Vec<u8> {
         let signal = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT=";
         [
             format!("{signal}'{}'", self.mark),
@@ -61,7 +61,7 @@ impl Request {
     }
 
     /// The exact packet with which the server replies to the first statement.
-    fn first_answer(&self) -> Vec<u8> {
+    fn marker_reply(&self) -> Vec<u8> {
         packet(1, b"\xff\x6c\x06#45000", self.mark.as_bytes())
     }
 }
@@ -73,14 +73,14 @@ pub(super) fn packet(seq: u8, head: &[u8], tail: &[u8]) -> Vec<u8> {
 }
 
 /// The server's output that has not been forwarded to the client.
-pub(super) struct Answers<'a, R> {
+pub(super) struct ServerReplies<'a, R> {
     pub(super) from: &'a mut R,
     pub(super) bytes: Vec<u8>,
     pub(super) buffer: Buffer,
     pub(super) barrier: &'a Barrier,
 }
 
-impl<R: AsyncRead + Unpin> Answers<'_, R> {
+impl<R: AsyncRead + Unpin> ServerReplies<'_, R> {
     async fn more(&mut self) -> io::Result<()> {
         let piece = self.buffer.read(self.from).await?;
         if piece.is_empty() {
@@ -91,7 +91,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
     }
 
     /// Forwards the replies to the client's earlier commands, and consumes the marker reply `first`.
-    async fn pass_the_clients(&mut self, first: &[u8], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    async fn forward_until_marker(&mut self, first: &[u8], to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         loop {
             let found = self.bytes.windows(first.len()).position(|bytes| bytes == first);
             let theirs = found.unwrap_or_else(|| (self.bytes.len() + 1).saturating_sub(first.len()));
@@ -115,7 +115,7 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
             if self.bytes.len() >= end.max(5) {
                 return Ok(self.bytes.drain(..end).skip(4).collect());
             }
-            if end > ANSWER_MAX {
+            if end > REPLY_BYTES_MAX {
                 return Err(io::Error::other("unexpected reply from the server"));
             }
             self.more().await?;
@@ -124,13 +124,13 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
 
     /// Reads the last two replies. Returns whether the client had requested semi-sync, and fails unless the request was
     /// cleared.
-    async fn wish(&mut self) -> io::Result<bool> {
-        let forgotten = self.packet().await?;
-        let wish = self.packet().await?;
-        if forgotten.first() != Some(&0) || wish.first() != Some(&0xff) {
+    async fn semi_sync_requested(&mut self) -> io::Result<bool> {
+        let set_reply = self.packet().await?;
+        let semi_sync_requested = self.packet().await?;
+        if set_reply.first() != Some(&0) || semi_sync_requested.first() != Some(&0xff) {
             return Err(io::Error::other("cannot disable semi-sync on the server"));
         }
-        Ok(wish.last() == Some(&ASKED))
+        Ok(semi_sync_requested.last() == Some(&SEMI_SYNC_REQUESTED))
     }
 }
 
@@ -138,18 +138,18 @@ impl<R: AsyncRead + Unpin> Answers<'_, R> {
 pub(super) async fn serve<R: AsyncRead + Unpin>(
     client: (&mut (impl AsyncRead + Unpin), &mut (impl AsyncWrite + Unpin)),
     request: &Request,
-    mut server: Answers<'_, R>,
+    mut server: ServerReplies<'_, R>,
     to_server: &mut (impl AsyncWrite + Unpin),
-    pass: &Pass,
+    pass: &ConnectionPermit,
 ) -> io::Result<()> {
     let (from_client, to_client) = client;
-    let wish = timeout(ANSWERS_MAX, async {
-        server.pass_the_clients(&request.first_answer(), to_client).await?;
-        server.wish().await
+    let semi_sync_requested = timeout(REPLIES_TIMEOUT, async {
+        server.forward_until_marker(&request.marker_reply(), to_client).await?;
+        server.semi_sync_requested().await
     });
-    let mut events = Events::new(wish.await??);
+    let mut events = EventReframer::new(semi_sync_requested.await??);
     to_server.write_all(&request.packet).await?;
-    let silence = async {
+    let discard_input = async {
         let mut buffer = Buffer::new();
         while !buffer.read(from_client).await?.is_empty() {}
         io::Result::Ok(())
@@ -158,7 +158,7 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
         let mut out = Vec::new();
         while !events.is_over() {
             server.more().await?;
-            if !pass.holds() {
+            if !pass.is_valid() {
                 break;
             }
             out.clear();
@@ -170,7 +170,7 @@ pub(super) async fn serve<R: AsyncRead + Unpin>(
         io::Result::Ok(())
     };
     tokio::select! {
-        ended = silence => ended,
+        ended = discard_input => ended,
         ended = stream => ended,
     }
 }

@@ -1,7 +1,7 @@
 use super::*;
 
-fn open(epoch: u64, ackable: &[&str]) -> Door {
-    Door {
+fn open(epoch: u64, ackable: &[&str]) -> ProxyPolicy {
+    ProxyPolicy {
         state: DoorState::Open { epoch: Epoch(epoch) },
         ackable: ackable.iter().map(|node| NodeId::from(*node)).collect(),
         admitted: ["r1".into()].into(),
@@ -9,16 +9,16 @@ fn open(epoch: u64, ackable: &[&str]) -> Door {
     }
 }
 
-fn client(router: &str, epoch: u64) -> Guest {
-    Guest::Client {
+fn client(router: &str, epoch: u64) -> ConnectionKind {
+    ConnectionKind::Client {
         router: Some(router.into()),
         write: true,
         epoch: Epoch(epoch),
     }
 }
 
-fn replica(node: &str, epoch: u64) -> Guest {
-    Guest::Replica {
+fn replica(node: &str, epoch: u64) -> ConnectionKind {
+    ConnectionKind::Replica {
         node: node.into(),
         epoch: Epoch(epoch),
     }
@@ -51,13 +51,13 @@ fn closing_for_clients_cuts_them_and_keeps_replicas() {
     gate.apply(open(2, &["m2"]));
     let inside = gate.admit(client("r1", 2), None).unwrap();
     let feed = gate.admit(replica("m2", 2), None).unwrap();
-    gate.apply(Door {
+    gate.apply(ProxyPolicy {
         state: DoorState::Replicas { epoch: Epoch(2) },
         ..open(2, &["m2"])
     });
-    assert!(inside.cut.is_cancelled() && !feed.cut.is_cancelled());
+    assert!(inside.cancel.is_cancelled() && !feed.cancel.is_cancelled());
     gate.apply(open(3, &["m2"]));
-    assert!(feed.cut.is_cancelled(), "a stream does not outlive its epoch");
+    assert!(feed.cancel.is_cancelled(), "a stream does not outlive its epoch");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn acknowledgements_follow_the_ack_set() {
 #[tokio::test]
 async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
     let gate = Gate::new(1, Arc::default());
-    let early = gate.admit_patiently(replica("m2", 2), None, Duration::from_secs(60));
+    let early = gate.admit_within(replica("m2", 2), None, Duration::from_secs(60));
     let opening = async {
         gate.apply(open(1, &["m2"]));
         tokio::task::yield_now().await;
@@ -81,7 +81,7 @@ async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
     };
     let (pass, ()) = tokio::join!(early, opening);
     assert_eq!(pass.unwrap().epoch, Epoch(2));
-    let refused = gate.admit_patiently(replica("m2", 3), None, Duration::ZERO).await;
+    let refused = gate.admit_within(replica("m2", 3), None, Duration::ZERO).await;
     assert_eq!(refused.unwrap_err().code, RefusalCode::NotOpen);
 }
 
@@ -89,7 +89,7 @@ async fn a_replica_that_comes_early_is_let_in_when_the_door_opens() {
 async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
     let gate = Gate::new(1, Arc::default());
     gate.apply(open(1, &[]));
-    let early = gate.admit_patiently(client("r9", 2), None, Duration::from_secs(60));
+    let early = gate.admit_within(client("r9", 2), None, Duration::from_secs(60));
     let opening = async {
         tokio::task::yield_now().await;
         gate.apply(open(2, &[]));
@@ -100,9 +100,7 @@ async fn a_client_that_comes_early_waits_and_one_that_comes_late_does_not() {
     };
     let (pass, ()) = tokio::join!(early, opening);
     assert_eq!(pass.unwrap().epoch, Epoch(2));
-    let late = gate
-        .admit_patiently(client("r9", 1), None, Duration::from_secs(60))
-        .await;
+    let late = gate.admit_within(client("r9", 1), None, Duration::from_secs(60)).await;
     assert_eq!(late.unwrap_err().code, RefusalCode::StaleEpoch);
 }
 

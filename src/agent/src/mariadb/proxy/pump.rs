@@ -13,8 +13,8 @@ const LARGE: usize = 64 * 1024;
 #[derive(Debug)]
 pub(crate) struct Buffer {
     bytes: Vec<u8>,
-    /// The length that [`Buffer::read_on`] last returned. `kept` is how much of it the next call returns again.
-    given: usize,
+    /// The length that [`Buffer::read_append`] last returned. `kept` is how much of it the next call returns again.
+    filled: usize,
     kept: usize,
 }
 
@@ -22,7 +22,7 @@ impl Buffer {
     pub(crate) fn new() -> Self {
         Self {
             bytes: vec![0; SMALL],
-            given: 0,
+            filled: 0,
             kept: 0,
         }
     }
@@ -30,25 +30,25 @@ impl Buffer {
     /// Reads the available bytes. Returns an empty slice at EOF.
     pub(crate) async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<&[u8]> {
         self.kept = 0;
-        self.read_on(from).await.map(|bytes| &*bytes)
+        self.read_append(from).await.map(|bytes| &*bytes)
     }
 
     /// Appends the available bytes to the retained ones and returns both. Returns an empty slice at EOF.
-    pub(super) async fn read_on(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<&mut [u8]> {
+    pub(super) async fn read_append(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<&mut [u8]> {
         let len = from.read(&mut self.bytes[self.kept..]).await?;
-        self.given = if len == 0 { 0 } else { self.kept + len };
+        self.filled = if len == 0 { 0 } else { self.kept + len };
         self.kept = 0;
-        if self.given == self.bytes.len() && self.given < LARGE {
-            self.bytes.resize(self.given.saturating_mul(4).min(LARGE), 0);
+        if self.filled == self.bytes.len() && self.filled < LARGE {
+            self.bytes.resize(self.filled.saturating_mul(4).min(LARGE), 0);
         }
-        Ok(&mut self.bytes[..self.given])
+        Ok(&mut self.bytes[..self.filled])
     }
 
-    /// Retains the bytes from `at` on for the next [`Buffer::read_on`]. They must not fill a buffer of the maximum
+    /// Retains the bytes from `at` on for the next [`Buffer::read_append`]. They must not fill a buffer of the maximum
     /// size.
     pub(super) fn keep_from(&mut self, at: usize) {
-        self.bytes.copy_within(at..self.given, 0);
-        self.kept = self.given - at;
+        self.bytes.copy_within(at..self.filled, 0);
+        self.kept = self.filled - at;
     }
 }
 

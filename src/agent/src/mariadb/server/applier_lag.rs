@@ -9,8 +9,8 @@ use quorate_mariadb::locks::Culprit;
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
 
-use super::Site;
-use super::locks::{clock_time, opened};
+use super::ServerContext;
+use super::locks::{clock_time, ensure_session};
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
@@ -25,26 +25,28 @@ const NAMED_MAX: usize = 8;
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Inspects the applier while the replica lags, and reports each change of cause.
-pub(super) async fn work(site: Arc<Site>) {
+pub(super) async fn work(context: Arc<ServerContext>) {
     let mut session: Option<Session> = None;
-    let mut told: Option<Reason> = None;
+    let mut reported: Option<Reason> = None;
     loop {
         sleep(EVERY).await;
-        let found = if site.mood.lag().is_some_and(|lag| lag > BEHIND) {
-            look(&site, &mut session).await.filter(|work| work.busy > LONG)
+        let found = if context.snapshot.lag().is_some_and(|lag| lag > BEHIND) {
+            read_applier_work(&context, &mut session)
+                .await
+                .filter(|work| work.busy > LONG)
         } else {
             None
         };
         let reason = found.as_ref().map(Reason::of);
-        if reason == told {
+        if reason == reported {
             continue;
         }
-        told = reason;
+        reported = reason;
         let finding = found.as_ref().map(finding);
         if let Some(finding) = &finding {
             tracing::warn!(problem = finding.problem, "this replica falls behind");
         }
-        if site.events.send(Event::Behind(finding)).await.is_err() {
+        if context.events.send(Event::Lagging(finding)).await.is_err() {
             return;
         }
     }
@@ -76,8 +78,13 @@ impl Reason {
     }
 }
 
-async fn look(site: &Site, session: &mut Option<Session>) -> Option<Work> {
-    let found = applier_work(opened(site, session).await?, &site.secrets.agent.user, LIMIT).await;
+async fn read_applier_work(context: &ServerContext, session: &mut Option<Session>) -> Option<Work> {
+    let found = applier_work(
+        ensure_session(context, session).await?,
+        &context.secrets.agent.user,
+        LIMIT,
+    )
+    .await;
     found
         .inspect_err(|error| tracing::debug!(%error, "cannot read the applier's state"))
         .ok()?

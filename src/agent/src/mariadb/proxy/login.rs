@@ -6,7 +6,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// `CLIENT_COMPRESS`, `CLIENT_SSL` and `CLIENT_ZSTD_COMPRESSION_ALGORITHM` in the four bytes of the capabilities.
-const BLINDING: [u8; 4] = [0x20, 0x08, 0, 0x04];
+const MASKED_CAPABILITIES: [u8; 4] = [0x20, 0x08, 0, 0x04];
 /// The supported handshake version. Other versions and error packets are forwarded unchanged.
 const PROTOCOL_VERSION: u8 = 10;
 /// Maximum size of the server's handshake packet.
@@ -25,7 +25,7 @@ pub(super) async fn greet(
     }
     packet.resize(4 + len, 0);
     from_server.read_exact(&mut packet[4..]).await?;
-    withhold_offers(&mut packet[4..]);
+    mask_server_capabilities(&mut packet[4..]);
     to_client.write_all(&packet).await?;
     to_client.flush().await
 }
@@ -36,7 +36,7 @@ pub(super) fn payload_len(header: &[u8]) -> usize {
     low.fold(0, |len, byte| len << 8 | usize::from(*byte))
 }
 
-fn withhold_offers(greeting: &mut [u8]) {
+fn mask_server_capabilities(greeting: &mut [u8]) {
     if greeting.first() != Some(&PROTOCOL_VERSION) {
         return;
     }
@@ -45,7 +45,10 @@ fn withhold_offers(greeting: &mut [u8]) {
     };
     // Connection id, half of the scramble, a filler; then the lower capabilities, character set and status, the upper ones.
     let lower = version + 1 + 4 + 8 + 1;
-    for (at, bits) in [lower, lower + 1, lower + 5, lower + 6].into_iter().zip(BLINDING) {
+    for (at, bits) in [lower, lower + 1, lower + 5, lower + 6]
+        .into_iter()
+        .zip(MASKED_CAPABILITIES)
+    {
         if let Some(byte) = greeting.get_mut(at) {
             *byte &= !bits;
         }
@@ -54,8 +57,8 @@ fn withhold_offers(greeting: &mut [u8]) {
 
 /// Clears the same capabilities in a client's login packet, in case it requests them anyway. `from` is the offset of
 /// `part` in the payload.
-pub(super) fn withhold_wishes(from: usize, part: &mut [u8]) {
-    for (byte, bits) in part.iter_mut().zip(BLINDING.iter().skip(from)) {
+pub(super) fn mask_client_capabilities(from: usize, part: &mut [u8]) {
+    for (byte, bits) in part.iter_mut().zip(MASKED_CAPABILITIES.iter().skip(from)) {
         *byte &= !bits;
     }
 }
@@ -85,7 +88,7 @@ mod tests {
         for piece in 1..6 {
             let mut login = [0xff; 8];
             for (i, part) in login.chunks_mut(piece).enumerate() {
-                withhold_wishes(i * piece, part);
+                mask_client_capabilities(i * piece, part);
             }
             assert_eq!(login, [0xdf, 0xf7, 0xff, 0xfb, 0xff, 0xff, 0xff, 0xff]);
         }

@@ -13,7 +13,7 @@ use quorate_mariadb::doctor::Connections;
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 use super::kill::Kill;
 
 /// Timeout of one login. Existing sessions are observed several times within it.
@@ -25,40 +25,40 @@ const UNANSWERED_MAX: u32 = 3;
 /// ER_CON_COUNT_ERROR.
 const TOO_MANY: u16 = 1040;
 /// A server is not killed this soon after its start, because a restart would probably hit the same fault.
-const SOON: Duration = Duration::from_secs(20);
+const UPTIME_MIN: Duration = Duration::from_secs(20);
 
 /// Logs in periodically, as a client would. A server that is out of file descriptors, or whose accept thread hangs,
 /// serves existing sessions but no new ones, and is killed. A server that refuses logins with an error is not.
-pub(super) async fn work(site: Arc<Site>, kill: Kill) {
+pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
     // Keep one session open, so that `max_connections` can be raised when logins fail.
-    let mut inside = site.connector.connect(LOGIN_MAX).await.ok();
+    let mut open_session = context.connector.connect(LOGIN_MAX).await.ok();
     let (mut unanswered, began) = (0, Clock.now());
     loop {
         sleep(EVERY).await;
-        unanswered = match site.connector.connect(LOGIN_MAX).await {
+        unanswered = match context.connector.connect(LOGIN_MAX).await {
             // The login may have succeeded only through the extra slot that is reserved for administrators.
             Ok(mut session) => {
-                make_room(&site, &mut session).await;
-                match &inside {
-                    Some(inside) if !inside.is_broken() => session.close(LOGIN_MAX).await,
-                    Some(_) | None => inside = Some(session),
+                restore_max_connections(&context, &mut session).await;
+                match &open_session {
+                    Some(open_session) if !open_session.is_broken() => session.close(LOGIN_MAX).await,
+                    Some(_) | None => open_session = Some(session),
                 }
                 0
             }
             Err(error) if error.server_code() == Some(TOO_MANY) => {
-                if let Some(inside) = &mut inside {
-                    make_room(&site, inside).await;
+                if let Some(open_session) = &mut open_session {
+                    restore_max_connections(&context, open_session).await;
                 }
                 0
             }
-            Err(error) if error.server_code().is_none() && site.mood.answers(LOGIN_MAX) => {
+            Err(error) if error.server_code().is_none() && context.snapshot.responded_within(LOGIN_MAX) => {
                 tracing::warn!(error = %chain(&error), "the server answers existing connections but not new logins");
                 unanswered + 1
             }
             // A server that hangs completely is left to the supervisors' failure detection.
             Err(_) => 0,
         };
-        if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > SOON {
+        if unanswered >= UNANSWERED_MAX && Clock.now().since(began) > UPTIME_MIN {
             tracing::error!("the server accepts no new connections and is killed");
             kill.order("it accepted no new connections");
             return;
@@ -67,21 +67,21 @@ pub(super) async fn work(site: Arc<Site>, kill: Kill) {
 }
 
 /// Restores `max_connections` if it was lowered and all connections are in use.
-async fn make_room(site: &Site, inside: &mut Session) {
-    let configured = site.config.tuning.connections_max;
-    if Connections::max(inside, LOGIN_MAX)
+async fn restore_max_connections(context: &ServerContext, open_session: &mut Session) {
+    let configured = context.config.tuning.connections_max;
+    if Connections::max(open_session, LOGIN_MAX)
         .await
         .is_ok_and(|max| max >= configured)
     {
         return;
     }
-    let Ok(now) = Connections::read(inside, LOGIN_MAX).await else {
+    let Ok(now) = Connections::read(open_session, LOGIN_MAX).await else {
         return;
     };
-    if judge(now, configured) != Crowd::Lowered {
+    if classify(now, configured) != ConnectionExhaustion::Lowered {
         return;
     }
-    match Connections::allow(inside, configured, LOGIN_MAX).await {
+    match Connections::allow(open_session, configured, LOGIN_MAX).await {
         Ok(()) => tracing::warn!(
             was = now.max,
             configured,
@@ -95,9 +95,9 @@ async fn make_room(site: &Site, inside: &mut Session) {
 
 /// Whether and why the server's connections are exhausted.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Crowd {
+pub(super) enum ConnectionExhaustion {
     /// New logins are possible.
-    Room,
+    Available,
     /// `max_connections` was lowered below the configured value.
     Lowered,
     /// All configured connections are in use.
@@ -105,15 +105,15 @@ pub(super) enum Crowd {
 }
 
 /// Classifies the connection usage. `configured` is the `max_connections` with which the server started.
-pub(super) fn judge(now: Connections, configured: u32) -> Crowd {
+pub(super) fn classify(now: Connections, configured: u32) -> ConnectionExhaustion {
     let Connections { used, max } = now;
     if used < max {
-        return Crowd::Room;
+        return ConnectionExhaustion::Available;
     }
     if max < configured {
-        return Crowd::Lowered;
+        return ConnectionExhaustion::Lowered;
     }
-    Crowd::Full(Finding {
+    ConnectionExhaustion::Full(Finding {
         code: "connections.full".to_owned(),
         severity: Severity::Critical,
         problem: format!("all {max} connections are in use"),
@@ -130,11 +130,11 @@ mod tests {
 
     #[test]
     fn a_limit_that_was_lowered_is_told_from_one_that_is_reached() {
-        let of = |used, max| judge(Connections { used, max }, 500);
-        assert_eq!(of(499, 500), Crowd::Room);
-        assert_eq!(of(9, 10), Crowd::Room, "nobody is kept out");
-        assert_eq!(of(10, 10), Crowd::Lowered);
-        assert!(matches!(of(501, 500), Crowd::Full(finding) if finding.problem.contains("500")));
-        assert!(matches!(of(800, 800), Crowd::Full(_)), "raised by hand");
+        let of = |used, max| classify(Connections { used, max }, 500);
+        assert_eq!(of(499, 500), ConnectionExhaustion::Available);
+        assert_eq!(of(9, 10), ConnectionExhaustion::Available, "nobody is kept out");
+        assert_eq!(of(10, 10), ConnectionExhaustion::Lowered);
+        assert!(matches!(of(501, 500), ConnectionExhaustion::Full(finding) if finding.problem.contains("500")));
+        assert!(matches!(of(800, 800), ConnectionExhaustion::Full(_)), "raised by hand");
     }
 }

@@ -5,7 +5,7 @@
 
 use quorate_mariadb::active_binlog::Position;
 
-use super::login::withhold_wishes;
+use super::login::mask_client_capabilities;
 
 /// Maximum packet size after `COM_BINLOG_DUMP`. An acknowledgement is much smaller.
 const LATE_PACKET_MAX: usize = 4096;
@@ -23,13 +23,13 @@ pub(super) struct Oversized(usize);
 /// replica may acknowledge. The latest withheld acknowledgement is kept, and is forwarded when the replica joins the
 /// ack set.
 #[derive(Debug, Default)]
-pub(super) struct Upstream {
+pub(super) struct AckFilter {
     header: Vec<u8>,
     /// Remaining bytes of the current packet's payload.
     left: usize,
     streaming: bool,
-    late: Vec<u8>,
-    kept: Option<Vec<u8>>,
+    buffered: Vec<u8>,
+    withheld_ack: Option<Vec<u8>>,
     /// Bytes of the login packet that have been forwarded.
     login: usize,
     logged_in: bool,
@@ -37,9 +37,9 @@ pub(super) struct Upstream {
     pub(super) acked: Position,
 }
 
-impl Upstream {
-    /// Appends the forwardable part of `input` to `out`. `able` is whether the replica may acknowledge.
-    pub(super) fn pass(&mut self, mut input: &[u8], able: bool, out: &mut Vec<u8>) -> Result<(), Oversized> {
+impl AckFilter {
+    /// Appends the forwardable part of `input` to `out`. `can_ack` is whether the replica may acknowledge.
+    pub(super) fn pass(&mut self, mut input: &[u8], can_ack: bool, out: &mut Vec<u8>) -> Result<(), Oversized> {
         while !input.is_empty() {
             if self.header.len() < 4 {
                 let (head, rest) = input.split_at(input.len().min(4 - self.header.len()));
@@ -47,7 +47,7 @@ impl Upstream {
                 input = rest;
                 if self.header.len() == 4 {
                     self.begin()?;
-                    self.finish_if_whole(able, out);
+                    self.finish_if_whole(can_ack, out);
                 }
                 continue;
             }
@@ -55,18 +55,18 @@ impl Upstream {
             input = rest;
             self.left -= payload.len();
             if self.streaming {
-                self.late.extend_from_slice(payload);
+                self.buffered.extend_from_slice(payload);
             } else {
-                self.early(payload, out);
+                self.forward_before_dump(payload, out);
             }
-            self.finish_if_whole(able, out);
+            self.finish_if_whole(can_ack, out);
         }
         Ok(())
     }
 
     /// Takes the withheld acknowledgement, once the replica may acknowledge.
     pub(super) fn release(&mut self) -> Option<Vec<u8>> {
-        self.kept.take().inspect(|packet| self.note_ack(packet))
+        self.withheld_ack.take().inspect(|packet| self.note_ack(packet))
     }
 
     fn note_ack(&mut self, packet: &[u8]) {
@@ -88,50 +88,50 @@ impl Upstream {
             return Err(Oversized(size));
         }
         self.left = size;
-        self.late.clear();
+        self.buffered.clear();
         Ok(())
     }
 
     /// Forwards payload before streaming starts, and remembers its first byte to recognise `COM_BINLOG_DUMP`.
-    fn early(&mut self, payload: &[u8], out: &mut Vec<u8>) {
+    fn forward_before_dump(&mut self, payload: &[u8], out: &mut Vec<u8>) {
         let Some(first) = payload.first() else { return };
-        if self.late.is_empty() {
+        if self.buffered.is_empty() {
             out.extend_from_slice(&self.header);
-            self.late.push(*first);
+            self.buffered.push(*first);
         }
         let at = out.len();
         out.extend_from_slice(payload);
         if !self.logged_in {
-            withhold_wishes(self.login, &mut out[at..]);
+            mask_client_capabilities(self.login, &mut out[at..]);
             self.login += payload.len();
         }
     }
 
-    fn finish_if_whole(&mut self, able: bool, out: &mut Vec<u8>) {
+    fn finish_if_whole(&mut self, can_ack: bool, out: &mut Vec<u8>) {
         if self.left > 0 {
             return;
         }
         if self.streaming {
             let mut packet = std::mem::take(&mut self.header);
-            packet.append(&mut self.late);
-            if able {
-                self.kept = None;
+            packet.append(&mut self.buffered);
+            if can_ack {
+                self.withheld_ack = None;
                 self.note_ack(&packet);
                 out.extend_from_slice(&packet);
             } else if packet.get(4) == Some(&ACK_MAGIC) {
-                self.kept = Some(packet);
+                self.withheld_ack = Some(packet);
             }
         } else {
             // A command has sequence number 0; login packets do not.
             let command = self.header[3] == 0;
             self.logged_in = true;
-            if self.late.is_empty() {
+            if self.buffered.is_empty() {
                 out.extend_from_slice(&self.header);
             }
-            self.streaming = command && self.late.first() == Some(&COM_BINLOG_DUMP);
+            self.streaming = command && self.buffered.first() == Some(&COM_BINLOG_DUMP);
         }
         self.header.clear();
-        self.late.clear();
+        self.buffered.clear();
     }
 }
 
@@ -150,10 +150,10 @@ mod tests {
     }
 
     /// Whatever the pieces in which the bytes come.
-    fn run(input: &[u8], piece: usize, able: bool) -> (Vec<u8>, Upstream) {
-        let (mut upstream, mut out) = (Upstream::default(), Vec::new());
+    fn run(input: &[u8], piece: usize, can_ack: bool) -> (Vec<u8>, AckFilter) {
+        let (mut upstream, mut out) = (AckFilter::default(), Vec::new());
         for piece in input.chunks(piece) {
-            upstream.pass(piece, able, &mut out).unwrap();
+            upstream.pass(piece, can_ack, &mut out).unwrap();
         }
         (out, upstream)
     }

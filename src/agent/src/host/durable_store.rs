@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::MemoryError;
+use crate::error::DurableStoreError;
 use crate::mariadb::machine::{Durable, Event};
 
 /// Name of the state file in the node's home directory.
-pub(crate) const MEMORY_FILE: &str = "quorate-agent.json";
+pub(crate) const STATE_FILE: &str = "quorate-agent.json";
 /// Size of one copy. Each fills a disk block, so a torn write cannot affect the other.
 const COPY_BYTES: usize = 4096;
 /// Delay before a failed write is retried.
@@ -30,7 +30,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// The path of the state file, and the node that owns it.
 #[derive(Debug, Clone)]
-pub(crate) struct Memory {
+pub(crate) struct DurableStore {
     path: PathBuf,
     cluster: ClusterId,
     node: NodeId,
@@ -54,20 +54,20 @@ impl Content {
     }
 }
 
-impl Memory {
+impl DurableStore {
     pub(crate) fn new(home: &Path, cluster: ClusterId, node: NodeId) -> Self {
-        let path = home.join(MEMORY_FILE);
+        let path = home.join(STATE_FILE);
         Self { path, cluster, node }
     }
 
     /// Loads the state, or creates an empty one if the node has no data directory. The file is always written before
     /// the data directory is created, so a data directory without it means that the file was lost.
-    pub(crate) fn load_or_begin(&self, has_data: bool) -> Result<Durable, MemoryError> {
+    pub(crate) fn load_or_create(&self, has_data: bool) -> Result<Durable, DurableStoreError> {
         if let Some(memory) = self.load()? {
             return Ok(memory);
         }
         if has_data {
-            return Err(MemoryError::Missing {
+            return Err(DurableStoreError::Missing {
                 path: self.path.clone(),
             });
         }
@@ -75,7 +75,7 @@ impl Memory {
         Ok(Durable::default())
     }
 
-    pub(crate) fn load(&self) -> Result<Option<Durable>, MemoryError> {
+    pub(crate) fn load(&self) -> Result<Option<Durable>, DurableStoreError> {
         let text = match fs::read(&self.path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -87,11 +87,11 @@ impl Memory {
             (Ok(content), _) | (Err(_), Ok(content)) => content,
             (Err(why), Err(_)) => {
                 let path = self.path.clone();
-                return Err(MemoryError::Damaged { path, why });
+                return Err(DurableStoreError::Damaged { path, why });
             }
         };
         if content.cluster != self.cluster || content.node != self.node {
-            return Err(MemoryError::Foreign {
+            return Err(DurableStoreError::Foreign {
                 path: self.path.clone(),
                 found: format!("{}/{}", content.cluster, content.node),
                 wanted: format!("{}/{}", self.cluster, self.node),
@@ -100,23 +100,23 @@ impl Memory {
         Ok(Some(content.memory))
     }
 
-    fn create(&self, memory: &Durable) -> Result<(), MemoryError> {
+    fn create(&self, memory: &Durable) -> Result<(), DurableStoreError> {
         let copy = self.copy(memory)?;
         quorate_fs::replace(&self.path, &copy.repeat(2), quorate_fs::Options::DEFAULT)
             .map_err(|source| self.access(source))
     }
 
     /// Writes the first copy. The state is durable on return.
-    pub(crate) fn store(&self, memory: &Durable) -> Result<(), MemoryError> {
+    pub(crate) fn store(&self, memory: &Durable) -> Result<(), DurableStoreError> {
         self.overwrite(0, memory)
     }
 
-    /// Makes the second copy equal to the first. Must come after each [`Memory::store`], before the next.
-    pub(crate) fn mirror(&self, memory: &Durable) -> Result<(), MemoryError> {
+    /// Makes the second copy equal to the first. Must come after each [`DurableStore::store`], before the next.
+    pub(crate) fn mirror(&self, memory: &Durable) -> Result<(), DurableStoreError> {
         self.overwrite(1, memory)
     }
 
-    fn overwrite(&self, which: u64, memory: &Durable) -> Result<(), MemoryError> {
+    fn overwrite(&self, which: u64, memory: &Durable) -> Result<(), DurableStoreError> {
         let copy = self.copy(memory)?;
         let written = || {
             let file = OpenOptions::new().write(true).open(&self.path)?;
@@ -126,7 +126,7 @@ impl Memory {
         written().map_err(|source| self.access(source))
     }
 
-    fn copy(&self, memory: &Durable) -> Result<Vec<u8>, MemoryError> {
+    fn copy(&self, memory: &Durable) -> Result<Vec<u8>, DurableStoreError> {
         let mut content = Content {
             version: 1,
             cluster: self.cluster.clone(),
@@ -144,8 +144,8 @@ impl Memory {
         Ok(text)
     }
 
-    fn access(&self, source: io::Error) -> MemoryError {
-        MemoryError::Access {
+    fn access(&self, source: io::Error) -> DurableStoreError {
+        DurableStoreError::Access {
             path: self.path.clone(),
             source,
         }
@@ -165,8 +165,8 @@ fn parse(text: &[u8]) -> Result<Content, String> {
 }
 
 /// Writes the latest requested state, one write at a time, and sends `Event::Persisted` when it is durable.
-pub(crate) async fn keep(
-    memory: Memory,
+pub(crate) async fn run_writer(
+    memory: DurableStore,
     mut wanted: watch::Receiver<Option<Durable>>,
     events: mpsc::Sender<Event>,
     stop: CancellationToken,
@@ -214,9 +214,12 @@ mod tests {
     #[test]
     fn it_survives_and_every_kind_of_damage_is_refused_by_name() {
         let home = tempfile::tempdir().unwrap();
-        let memory = Memory::new(home.path(), "c".into(), "m1".into());
-        assert!(matches!(memory.load_or_begin(true), Err(MemoryError::Missing { .. })));
-        assert_eq!(memory.load_or_begin(false).unwrap(), Durable::default());
+        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
+        assert!(matches!(
+            memory.load_or_create(true),
+            Err(DurableStoreError::Missing { .. })
+        ));
+        assert_eq!(memory.load_or_create(false).unwrap(), Durable::default());
         let durable = Durable {
             promised: Epoch(7),
             boot: 3,
@@ -224,22 +227,25 @@ mod tests {
             failsafe: Some(Epoch(7)),
         };
         memory.store(&durable).unwrap();
-        assert_eq!(memory.load_or_begin(true).unwrap(), durable);
+        assert_eq!(memory.load_or_create(true).unwrap(), durable);
 
-        let other = Memory::new(home.path(), "c".into(), "m2".into());
-        assert!(matches!(other.load_or_begin(true), Err(MemoryError::Foreign { .. })));
-        let path = home.path().join(MEMORY_FILE);
+        let other = DurableStore::new(home.path(), "c".into(), "m2".into());
+        assert!(matches!(
+            other.load_or_create(true),
+            Err(DurableStoreError::Foreign { .. })
+        ));
+        let path = home.path().join(STATE_FILE);
         let whole = fs::read(&path).unwrap();
         for len in [0, 30, 100] {
             fs::write(&path, &whole[..len]).unwrap();
-            let error = memory.load_or_begin(true).unwrap_err();
-            assert!(matches!(error, MemoryError::Damaged { .. }), "{error}");
+            let error = memory.load_or_create(true).unwrap_err();
+            assert!(matches!(error, DurableStoreError::Damaged { .. }), "{error}");
         }
         let mut spoiled = whole;
         for at in [60, COPY_BYTES + 60] {
             spoiled[at] ^= 1;
             fs::write(&path, &spoiled).unwrap();
-            let damaged = matches!(memory.load_or_begin(true), Err(MemoryError::Damaged { .. }));
+            let damaged = matches!(memory.load_or_create(true), Err(DurableStoreError::Damaged { .. }));
             assert_eq!(damaged, at > COPY_BYTES, "only when both copies are spoiled");
         }
     }
@@ -247,32 +253,32 @@ mod tests {
     #[test]
     fn a_write_that_was_cut_off_leaves_what_was_kept_before() {
         let home = tempfile::tempdir().unwrap();
-        let memory = Memory::new(home.path(), "c".into(), "m1".into());
-        memory.load_or_begin(false).unwrap();
+        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
+        memory.load_or_create(false).unwrap();
         let kept = |promised| Durable {
             promised: Epoch(promised),
             ..Durable::default()
         };
         memory.store(&kept(7)).unwrap();
         assert_eq!(
-            memory.load_or_begin(true).unwrap(),
+            memory.load_or_create(true).unwrap(),
             kept(7),
             "kept before the second copy is written"
         );
         memory.mirror(&kept(7)).unwrap();
-        let path = home.path().join(MEMORY_FILE);
+        let path = home.path().join(STATE_FILE);
         let mut torn = fs::read(&path).unwrap();
         torn[50..COPY_BYTES].fill(0);
         fs::write(&path, torn).unwrap();
-        assert_eq!(memory.load_or_begin(true).unwrap(), kept(7));
+        assert_eq!(memory.load_or_create(true).unwrap(), kept(7));
     }
 
     #[tokio::test]
     async fn a_promise_is_told_only_when_it_is_on_disk() {
         let home = tempfile::tempdir().unwrap();
-        let memory = Memory::new(home.path(), "c".into(), "m1".into());
-        memory.load_or_begin(false).unwrap();
-        let (path, away) = (home.path().join(MEMORY_FILE), home.path().join("away"));
+        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
+        memory.load_or_create(false).unwrap();
+        let (path, away) = (home.path().join(STATE_FILE), home.path().join("away"));
         fs::rename(&path, &away).unwrap();
         let durable = Durable {
             promised: Epoch(7),
@@ -281,14 +287,14 @@ mod tests {
         let (want, wanted) = watch::channel(None);
         let (events, mut told) = mpsc::channel(1);
         let stop = CancellationToken::new();
-        let keeper = keep(memory.clone(), wanted, events, stop.clone());
+        let keeper = run_writer(memory.clone(), wanted, events, stop.clone());
         let witness = async {
             want.send(Some(durable)).unwrap();
             let early = tokio::time::timeout(RETRY_AFTER * 2, told.recv()).await;
             assert!(early.is_err(), "told while it could not be written: {early:?}");
             fs::rename(&away, &path).unwrap();
             assert!(matches!(told.recv().await, Some(Event::Persisted(kept)) if kept == durable));
-            assert_eq!(memory.load_or_begin(true).unwrap(), durable);
+            assert_eq!(memory.load_or_create(true).unwrap(), durable);
             stop.cancel();
         };
         tokio::join!(keeper, witness);
@@ -302,8 +308,8 @@ mod tests {
             let status = fs::read(release.join("raft-snapshot/status.json")).unwrap();
             let status = &serde_json::from_slice::<serde_json::Value>(&status).unwrap()["clusters"][0];
             let text = |field: &str| status[field].as_str().unwrap();
-            let memory = Memory::new(&release.join("agent"), text("cluster").into(), text("primary").into());
-            let loaded = memory.load_or_begin(true).unwrap();
+            let memory = DurableStore::new(&release.join("agent"), text("cluster").into(), text("primary").into());
+            let loaded = memory.load_or_create(true).unwrap();
             let epoch = Epoch(status["epoch"].as_u64().unwrap());
             assert_eq!((loaded.promised, loaded.led), (epoch, epoch), "{commit}");
             assert!(loaded.boot > 0, "{commit}");

@@ -28,10 +28,10 @@ const COPY_BUFFER_BYTES: usize = 256 * 1024;
 const IDLE_TIMEOUT_MS: u32 = 120_000;
 
 /// Answers requests until the worker disconnects.
-pub(super) async fn serve(door: &Listener, mut tls: TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
+pub(super) async fn serve(proxy: &Listener, mut tls: TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
     let _best_effort = set_tcp_user_timeout(tls.get_ref().0, IDLE_TIMEOUT_MS);
     let mut binlog = Binlog {
-        door,
+        proxy,
         epoch,
         cursor: None,
     };
@@ -42,15 +42,15 @@ pub(super) async fn serve(door: &Listener, mut tls: TlsStream<TcpStream>, epoch:
         )
         .await?;
         let answer = match request.map_err(io::Error::other)? {
-            Request::Base => return Box::pin(door.donor.serve_worker(tls, || door.gate.leads())).await,
+            Request::Base => return Box::pin(proxy.donor.serve_worker(tls, || proxy.gate.is_primary())).await,
             Request::Binlog(position) => binlog.read(position, SEGMENT_BYTES).await,
             Request::Confirm(position) => match binlog.read(position, 0).await {
                 Ok((Reply::Binlog { .. }, _)) => Ok((Reply::Current, Vec::new())),
                 other => other,
             },
             Request::Retain(position) => {
-                let site = door.site.clone();
-                let stored = spawn_blocking(move || retention::store(&site.config.layout, &position)).await?;
+                let context = proxy.context.clone();
+                let stored = spawn_blocking(move || retention::store(&context.config.layout, &position)).await?;
                 stored.map(|()| (Reply::Retained, Vec::new()))
             }
         };
@@ -64,7 +64,7 @@ pub(super) async fn serve(door: &Listener, mut tls: TlsStream<TcpStream>, epoch:
 
 /// One connection's view of the binlog.
 struct Binlog<'a> {
-    door: &'a Listener,
+    proxy: &'a Listener,
     epoch: Epoch,
     /// Kept between requests, so that each reads only new events.
     cursor: Option<Cursor>,
@@ -72,12 +72,12 @@ struct Binlog<'a> {
 
 impl Binlog<'_> {
     async fn read(&mut self, position: GtidPosition, batch_bytes: u64) -> io::Result<(Reply, Vec<Excerpt>)> {
-        let site = &self.door.site;
+        let context = &self.proxy.context;
         let kept = self.cursor.take().filter(|cursor| *cursor.position() == position);
-        let mut cursor = kept.unwrap_or_else(|| Cursor::new(site.config.layout.binlog_index(), position));
+        let mut cursor = kept.unwrap_or_else(|| Cursor::new(context.config.layout.binlog_index(), position));
         self.require_primary()?;
         // Not the server's commit position: a cancelled commit is visible before any replica has it.
-        let limit = site.durability.barrier.durable_end();
+        let limit = context.durability.barrier.durable_end();
         let now = Clock.unix();
         let (next, cursor) = spawn_blocking(move || (cursor.read(limit, batch_bytes), cursor)).await?;
         // A restart in between would have reset the limit, and may have truncated the files.
@@ -102,7 +102,7 @@ impl Binlog<'_> {
     }
 
     fn require_primary(&self) -> io::Result<()> {
-        if self.door.gate.is_open(self.epoch) {
+        if self.proxy.gate.is_open(self.epoch) {
             return Ok(());
         }
         Err(io::Error::other(format!(

@@ -7,19 +7,19 @@ const FULL: usize = 0xff_ffff;
 /// First byte of a packet that holds an event, and not an error or the end.
 const EVENT: u8 = 0;
 /// The semi-sync header that follows the first byte: the magic number, and a flag that requests no acknowledgement.
-const NOT_ASKED: [u8; 2] = [0xef, 0];
+const SEMI_SYNC_HEADER: [u8; 2] = [0xef, 0];
 
-/// Repacketizes the event stream, inserting [`NOT_ASKED`] into each event if the client expects semi-sync.
+/// Repacketizes the event stream, inserting [`SEMI_SYNC_HEADER`] into each event if the client expects semi-sync.
 #[derive(Debug)]
-pub(super) struct Events {
-    marked: bool,
+pub(super) struct EventReframer {
+    semi_sync: bool,
     /// Size of a full packet.
     full: usize,
     header: Vec<u8>,
     /// Remaining bytes of the server's current packet.
     left: usize,
     /// Whether the next byte is the first of an event, an error or the end.
-    fresh: bool,
+    at_event_start: bool,
     /// Payload bytes that the server has announced and that no output packet covers yet.
     due: usize,
     /// The part of `due` that has already arrived.
@@ -35,18 +35,18 @@ pub(super) struct Events {
     over: bool,
 }
 
-impl Events {
-    pub(super) const fn new(marked: bool) -> Self {
-        Self::with_packets_of(FULL, marked)
+impl EventReframer {
+    pub(super) const fn new(semi_sync: bool) -> Self {
+        Self::with_packets_of(FULL, semi_sync)
     }
 
-    const fn with_packets_of(full: usize, marked: bool) -> Self {
+    const fn with_packets_of(full: usize, semi_sync: bool) -> Self {
         Self {
-            marked,
+            semi_sync,
             full,
             header: Vec::new(),
             left: 0,
-            fresh: true,
+            at_event_start: true,
             due: 0,
             held: Vec::new(),
             room: 0,
@@ -59,7 +59,7 @@ impl Events {
 
     /// Whether the server's final EOF or error packet has been forwarded completely.
     pub(super) const fn is_over(&self) -> bool {
-        self.over && self.fresh
+        self.over && self.at_event_start
     }
 
     /// Reframes `input` and appends the result to `out`.
@@ -93,7 +93,7 @@ impl Events {
     fn begin(&mut self, out: &mut Vec<u8>) {
         self.left = payload_len(&self.header);
         self.due += self.left;
-        if self.fresh {
+        if self.at_event_start {
             self.next = self.header[3].wrapping_add(self.extra);
         } else {
             let held = std::mem::take(&mut self.held);
@@ -102,15 +102,15 @@ impl Events {
     }
 
     fn payload(&mut self, payload: &[u8], out: &mut Vec<u8>) {
-        let Some((first, rest)) = payload.split_first().filter(|_| self.fresh) else {
+        let Some((first, rest)) = payload.split_first().filter(|_| self.at_event_start) else {
             return self.put(payload, out);
         };
-        self.fresh = false;
+        self.at_event_start = false;
         self.over = *first != EVENT;
-        if self.marked && !self.over {
-            self.due += NOT_ASKED.len();
+        if self.semi_sync && !self.over {
+            self.due += SEMI_SYNC_HEADER.len();
             self.put(&[EVENT], out);
-            self.put(&NOT_ASKED, out);
+            self.put(&SEMI_SYNC_HEADER, out);
         } else {
             self.put(&[*first], out);
         }
@@ -152,7 +152,7 @@ impl Events {
                 self.open(out);
             }
             self.extra = self.next.wrapping_sub(self.header[3]).wrapping_sub(1);
-            self.fresh = true;
+            self.at_event_start = true;
             self.closing = false;
         }
         self.header.clear();
@@ -186,20 +186,20 @@ mod tests {
         for len in (0..40).chain([3, 90, 6, 4, 5]) {
             let event: Vec<u8> = (0..len).collect();
             packets(&event, &mut from, &mut server);
-            let mut marked = event.clone();
+            let mut semi_sync = event.clone();
             if len > 0 {
-                marked.splice(1..1, NOT_ASKED);
+                semi_sync.splice(1..1, SEMI_SYNC_HEADER);
             }
-            packets(&marked, &mut to, &mut reader);
+            packets(&semi_sync, &mut to, &mut reader);
         }
         plain.extend(&server);
         for piece in [1, 2, 3, 5, 11, 5000] {
-            for (marked, wanted) in [(true, &reader), (false, &plain)] {
-                let (mut events, mut out) = (Events::with_packets_of(SMALL, marked), Vec::new());
+            for (semi_sync, wanted) in [(true, &reader), (false, &plain)] {
+                let (mut events, mut out) = (EventReframer::with_packets_of(SMALL, semi_sync), Vec::new());
                 for piece in server.chunks(piece) {
                     events.pass(piece, &mut out);
                 }
-                assert_eq!(&out, wanted, "in pieces of {piece}, marked: {marked}");
+                assert_eq!(&out, wanted, "in pieces of {piece}, marked: {semi_sync}");
                 assert!(!events.is_over());
             }
         }
@@ -208,8 +208,8 @@ mod tests {
     #[test]
     fn an_error_passes_as_it_is_and_ends_the_stream() {
         let error = b"\x03\0\0\x01\xff\x10\x04";
-        for marked in [true, false] {
-            let (mut events, mut out) = (Events::new(marked), Vec::new());
+        for semi_sync in [true, false] {
+            let (mut events, mut out) = (EventReframer::new(semi_sync), Vec::new());
             events.pass(&error[..5], &mut out);
             assert!(!events.is_over());
             events.pass(&error[5..], &mut out);

@@ -15,14 +15,14 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::gate::Pass;
-use crate::mariadb::server::Site;
+use super::gate::ConnectionPermit;
+use crate::mariadb::server::ServerContext;
 
 /// Maximum concurrent searches per router; further ones wait. A router runs one, and so does its successor during an
 /// upgrade.
 const SEARCHES_MAX: usize = 2;
 /// Unused per-router semaphores are dropped when the map reaches this size.
-const TURNS_KEPT: usize = 256;
+const LIMITS_KEPT: usize = 256;
 /// Timeout of a search; longer than any router waits.
 const SEARCH_MAX: Duration = Duration::from_secs(30);
 /// Maximum bytes of binlog read for one search, which is several seconds of a primary's writes.
@@ -34,14 +34,14 @@ pub(crate) struct Searches {
     /// An account that may only read the binlog.
     account: Account,
     /// A concurrency limit for each router that searched recently.
-    turns: Mutex<HashMap<RouterId, Arc<Semaphore>>>,
+    limits: Mutex<HashMap<RouterId, Arc<Semaphore>>>,
 }
 
 impl Searches {
     pub(crate) fn new(account: Account) -> Self {
         Self {
             account,
-            turns: Mutex::default(),
+            limits: Mutex::default(),
         }
     }
 
@@ -49,37 +49,37 @@ impl Searches {
     pub(super) async fn serve(
         &self,
         router_side: impl AsyncRead + AsyncWrite + Unpin,
-        site: &Site,
-        pass: &Pass,
+        context: &ServerContext,
+        pass: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
-        let search = self.answer(router_side, site, pass, router);
+        let search = self.run_search(router_side, context, pass, router);
         tokio::select! {
             biased;
-            () = pass.cut.cancelled() => Ok(()),
+            () = pass.cancel.cancelled() => Ok(()),
             ended = timeout(SEARCH_MAX, search) => ended?,
         }
     }
 
-    fn turn(&self, router: RouterId) -> Arc<Semaphore> {
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
-        if turns.len() >= TURNS_KEPT {
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+    fn limit(&self, router: RouterId) -> Arc<Semaphore> {
+        let mut limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        if limits.len() >= LIMITS_KEPT {
+            limits.retain(|_, limit| Arc::strong_count(limit) > 1);
         }
-        let turn = turns
+        let limit = limits
             .entry(router)
             .or_insert_with(|| Arc::new(Semaphore::new(SEARCHES_MAX)));
-        turn.clone()
+        limit.clone()
     }
 
-    async fn answer(
+    async fn run_search(
         &self,
         mut router_side: impl AsyncRead + AsyncWrite + Unpin,
-        site: &Site,
-        pass: &Pass,
+        context: &ServerContext,
+        pass: &ConnectionPermit,
         router: RouterId,
     ) -> io::Result<()> {
-        let socket = site.config.layout.socket();
+        let socket = context.config.layout.socket();
         // Log in concurrently: routers connect before they send the search, and clients wait for its result.
         let (server, search) = tokio::join!(Raw::log_in(socket, &self.account), receive(&mut router_side));
         let Search { after, keys } = match search {
@@ -92,14 +92,14 @@ impl Searches {
         if keys.len() > KEYS_MAX {
             return Err(io::Error::other("a search for too many statements"));
         }
-        let turn = self.turn(router);
-        let _turn = turn.acquire().await;
+        let limit = self.limit(router);
+        let _turn = limit.acquire().await;
         // The router returns OK for a commit that it finds.
-        site.durability.barrier.wait(Position::START, None).await;
+        context.durability.barrier.wait(Position::START, None).await;
         let (sql, command) = dump_after(after);
         let binlog = async { server?.ask(&sql, &command).await };
         match binlog.await {
-            Ok(mut binlog) => show(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.holds()).await?,
+            Ok(mut binlog) => show(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?,
             Err(error) => {
                 let why = format!("the agent cannot read the binlog ({error})");
                 router_side.write_all(&refusal(&why)).await?;

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::outdated::{OutdatedLogin, OutdatedRouters};
-use crate::mariadb::machine::Door;
+use crate::mariadb::machine::ProxyPolicy;
 use crate::mariadb::server::BinlogWatch;
 
 /// Denied client actions are logged at most once per reason in this interval.
@@ -30,7 +30,7 @@ const DENIALS_EVERY: Duration = Duration::from_secs(60);
 
 /// The kind of a connection, and the epoch that it claims.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Guest {
+pub(super) enum ConnectionKind {
     /// An application's connection; the router is unknown for a plain client.
     Client {
         router: Option<RouterId>,
@@ -40,13 +40,13 @@ pub(super) enum Guest {
     /// A replica's I/O thread.
     Replica { node: NodeId, epoch: Epoch },
     /// A replica's agent, which grants failsafe leases or fetches the rows of MEMORY tables.
-    Helper { node: NodeId, epoch: Epoch },
+    Agent { node: NodeId, epoch: Epoch },
 }
 
-impl Guest {
+impl ConnectionKind {
     const fn epoch(&self) -> Epoch {
         match self {
-            Self::Client { epoch, .. } | Self::Replica { epoch, .. } | Self::Helper { epoch, .. } => *epoch,
+            Self::Client { epoch, .. } | Self::Replica { epoch, .. } | Self::Agent { epoch, .. } => *epoch,
         }
     }
 }
@@ -80,29 +80,29 @@ pub(crate) struct Gate {
 
 #[derive(Debug)]
 struct Inner {
-    door: Door,
+    proxy: ProxyPolicy,
     next: u64,
-    inside: HashMap<u64, Entry>,
+    connections: HashMap<u64, Entry>,
     clients: usize,
     stuck: bool,
 }
 
 #[derive(Debug)]
 struct Entry {
-    guest: Guest,
-    cut: CancellationToken,
+    kind: ConnectionKind,
+    cancel: CancellationToken,
     /// Whether this replica's acknowledgements are forwarded.
     acks: watch::Sender<bool>,
-    asks: Option<mpsc::Sender<FailsafeAsk>>,
+    failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
 }
 
 impl Gate {
     pub(crate) fn new(clients_max: usize, binlog: Arc<BinlogWatch>) -> Arc<Self> {
         Arc::new(Self {
             inner: Mutex::new(Inner {
-                door: Door::closed(),
+                proxy: ProxyPolicy::closed(),
                 next: 0,
-                inside: HashMap::new(),
+                connections: HashMap::new(),
                 clients: 0,
                 stuck: false,
             }),
@@ -124,18 +124,18 @@ impl Gate {
 
     /// Sets the proxy state, cancels the connections that it does not admit, and updates which replicas may
     /// acknowledge.
-    pub(crate) fn apply(&self, door: Door) {
+    pub(crate) fn apply(&self, proxy: ProxyPolicy) {
         let mut inner = self.lock();
-        inner.door = door;
-        let Inner { door, inside, .. } = &mut *inner;
-        for entry in inside.values() {
-            if admits(door, &entry.guest).is_err() {
-                entry.cut.cancel();
+        inner.proxy = proxy;
+        let Inner { proxy, connections, .. } = &mut *inner;
+        for entry in connections.values() {
+            if admits(proxy, &entry.kind).is_err() {
+                entry.cancel.cancel();
             }
-            let able = matches!(&entry.guest, Guest::Replica { node, .. } if door.ackable.contains(node));
+            let can_ack = matches!(&entry.kind, ConnectionKind::Replica { node, .. } if proxy.ackable.contains(node));
             entry
                 .acks
-                .send_if_modified(|acks| std::mem::replace(acks, able) != able);
+                .send_if_modified(|acks| std::mem::replace(acks, can_ack) != can_ack);
         }
         drop(inner);
         self.changes.send_replace(());
@@ -154,28 +154,28 @@ impl Gate {
     /// Whether the lease is valid and the binlog is working. It reads the clock, so it is correct even before the state
     /// machine has noticed an expiry.
     fn leased(&self) -> bool {
-        Clock.now().as_micros() < self.clients_until.load(Ordering::Acquire) && self.binlog.goes_on()
+        Clock.now().as_micros() < self.clients_until.load(Ordering::Acquire) && self.binlog.is_enabled()
     }
 
     pub(super) fn admit(
         self: &Arc<Self>,
-        guest: Guest,
-        asks: Option<mpsc::Sender<FailsafeAsk>>,
-    ) -> Result<Pass, Refusal> {
+        kind: ConnectionKind,
+        failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
+    ) -> Result<ConnectionPermit, Refusal> {
         let mut inner = self.lock();
-        let epoch = epoch_of(&inner.door);
-        let verdict = admits(&inner.door, &guest);
-        if let Guest::Client {
+        let epoch = epoch_of(&inner.proxy);
+        let verdict = admits(&inner.proxy, &kind);
+        if let ConnectionKind::Client {
             router: Some(router), ..
-        } = &guest
+        } = &kind
         {
             let refusal = verdict.as_ref().err().filter(|(code, _)| code.needs_supervisors());
             self.refused
                 .note(router, refusal.map(|(_, why)| why.clone()), Clock.now());
         }
         verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
-        let client = matches!(guest, Guest::Client { .. });
-        if client && inner.stuck && matches!(inner.door.state, DoorState::ReadOnly { .. }) {
+        let client = matches!(kind, ConnectionKind::Client { .. });
+        if client && inner.stuck && matches!(inner.proxy.state, DoorState::ReadOnly { .. }) {
             return Err(Refusal {
                 code: RefusalCode::Stalled,
                 epoch,
@@ -196,37 +196,45 @@ impl Gate {
         inner.clients += usize::from(client);
         inner.next = inner.next.wrapping_add(1);
         let id = inner.next;
-        let able = matches!(&guest, Guest::Replica { node, .. } if inner.door.ackable.contains(node));
-        let (acks, able) = watch::channel(able);
-        let cut = CancellationToken::new();
-        let leased = client && matches!(inner.door.state, DoorState::Open { .. });
-        let pass = Pass {
+        let can_ack = matches!(&kind, ConnectionKind::Replica { node, .. } if inner.proxy.ackable.contains(node));
+        let (acks, can_ack) = watch::channel(can_ack);
+        let cancel = CancellationToken::new();
+        let leased = client && matches!(inner.proxy.state, DoorState::Open { .. });
+        let pass = ConnectionPermit {
             gate: self.clone(),
             id,
             client,
             leased,
             epoch,
-            cut: cut.clone(),
-            acks: able,
+            cancel: cancel.clone(),
+            acks: can_ack,
         };
-        inner.inside.insert(id, Entry { guest, cut, acks, asks });
+        inner.connections.insert(
+            id,
+            Entry {
+                kind,
+                cancel,
+                acks,
+                failsafe_requests,
+            },
+        );
         Ok(pass)
     }
 
-    /// Like [`Gate::admit`], but waits up to `patience` for the proxy to open. Replicas connect while the primary is
+    /// Like [`Gate::admit`], but waits up to `max_wait` for the proxy to open. Replicas connect while the primary is
     /// still being promoted, and routers may learn of an epoch before its primary does. Waiting means that their
     /// handshakes are already done when the proxy opens.
-    pub(super) async fn admit_patiently(
+    pub(super) async fn admit_within(
         self: &Arc<Self>,
-        guest: Guest,
-        asks: Option<mpsc::Sender<FailsafeAsk>>,
-        patience: Duration,
-    ) -> Result<Pass, Refusal> {
+        kind: ConnectionKind,
+        failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
+        max_wait: Duration,
+    ) -> Result<ConnectionPermit, Refusal> {
         let mut changes = self.changes.subscribe();
-        let until = Instant::now() + patience;
+        let until = Instant::now() + max_wait;
         loop {
             changes.mark_unchanged();
-            match self.admit(guest.clone(), asks.clone()) {
+            match self.admit(kind.clone(), failsafe_requests.clone()) {
                 Err(refusal) if matches!(refusal.code, RefusalCode::NotOpen | RefusalCode::NotAdmitted) => {
                     if timeout_at(until, changes.changed()).await.is_err() {
                         return Err(refusal);
@@ -238,11 +246,11 @@ impl Gate {
     }
 
     /// Sends a failsafe lease request to every replica agent that has a failsafe connection.
-    pub(crate) fn ask(&self, ask: &FailsafeAsk) {
-        for entry in self.lock().inside.values() {
-            if let (Guest::Helper { .. }, Some(asks)) = (&entry.guest, &entry.asks) {
+    pub(crate) fn request_failsafe(&self, request_failsafe: &FailsafeAsk) {
+        for entry in self.lock().connections.values() {
+            if let (ConnectionKind::Agent { .. }, Some(failsafe_requests)) = (&entry.kind, &entry.failsafe_requests) {
                 // If the queue is full, the request is dropped; the state machine repeats it soon.
-                let _slow = asks.try_send(ask.clone());
+                let _slow = failsafe_requests.try_send(request_failsafe.clone());
             }
         }
     }
@@ -273,33 +281,33 @@ impl Gate {
     pub(crate) fn count(&self) -> (usize, usize) {
         let inner = self.lock();
         let replicas = inner
-            .inside
+            .connections
             .values()
-            .filter(|entry| matches!(entry.guest, Guest::Replica { .. }));
+            .filter(|entry| matches!(entry.kind, ConnectionKind::Replica { .. }));
         (inner.clients, replicas.count())
     }
 
     /// Whether the proxy is in a primary's state.
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_primary(&self) -> bool {
         matches!(
-            self.lock().door.state,
+            self.lock().proxy.state,
             DoorState::Open { .. } | DoorState::Replicas { .. }
         )
     }
 
     /// Whether this node is the open primary of `epoch`.
     pub(super) fn is_open(&self, epoch: Epoch) -> bool {
-        self.lock().door.state == DoorState::Open { epoch }
+        self.lock().proxy.state == DoorState::Open { epoch }
     }
 
     pub(super) fn epoch(&self) -> Epoch {
-        epoch_of(&self.lock().door)
+        epoch_of(&self.lock().proxy)
     }
 }
 
 /// The admission of one connection. Dropping it unregisters the connection.
 #[derive(Debug)]
-pub(super) struct Pass {
+pub(super) struct ConnectionPermit {
     gate: Arc<Gate>,
     id: u64,
     client: bool,
@@ -307,11 +315,11 @@ pub(super) struct Pass {
     /// anyway.
     leased: bool,
     pub(super) epoch: Epoch,
-    pub(super) cut: CancellationToken,
+    pub(super) cancel: CancellationToken,
     pub(super) acks: watch::Receiver<bool>,
 }
 
-impl Pass {
+impl ConnectionPermit {
     /// Logs that the client attempted a forbidden action.
     pub(super) fn denied(&self, why: &str) {
         if let Some(left_out) = self.gate.denials.due(why.to_owned(), Clock.now()) {
@@ -321,44 +329,44 @@ impl Pass {
 
     /// Reports this connection's router as outdated for as long as the result is kept.
     pub(super) fn track_outdated(&self) -> Option<OutdatedLogin<'_>> {
-        let router = match &self.gate.lock().inside.get(&self.id)?.guest {
-            Guest::Client { router, .. } => router.clone()?,
-            Guest::Replica { .. } | Guest::Helper { .. } => return None,
+        let router = match &self.gate.lock().connections.get(&self.id)?.kind {
+            ConnectionKind::Client { router, .. } => router.clone()?,
+            ConnectionKind::Replica { .. } | ConnectionKind::Agent { .. } => return None,
         };
         Some(self.gate.outdated.track(router))
     }
 
     /// Whether data may pass at this moment.
-    pub(super) fn holds(&self) -> bool {
-        !self.cut.is_cancelled() && (!self.leased || self.gate.leased())
+    pub(super) fn is_valid(&self) -> bool {
+        !self.cancel.is_cancelled() && (!self.leased || self.gate.leased())
     }
 }
 
-impl Drop for Pass {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut inner = self.gate.lock();
-        inner.inside.remove(&self.id);
+        inner.connections.remove(&self.id);
         inner.clients = inner.clients.saturating_sub(usize::from(self.client));
     }
 }
 
-const fn epoch_of(door: &Door) -> Epoch {
-    match door.state {
+const fn epoch_of(proxy: &ProxyPolicy) -> Epoch {
+    match proxy.state {
         DoorState::Closed => Epoch::ZERO,
         DoorState::Replicas { epoch } | DoorState::Open { epoch } | DoorState::ReadOnly { epoch } => epoch,
     }
 }
 
-fn admits(door: &Door, guest: &Guest) -> Result<(), (RefusalCode, String)> {
-    let epoch = epoch_of(door);
-    let theirs = guest.epoch();
+fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode, String)> {
+    let epoch = epoch_of(proxy);
+    let theirs = kind.epoch();
     let not_open = |what: &str| {
         Err((
             RefusalCode::NotOpen,
             format!("this node's proxy port is {what}; `quorate status` shows the primary"),
         ))
     };
-    if door.state == DoorState::Closed {
+    if proxy.state == DoorState::Closed {
         return not_open("closed");
     }
     if theirs < epoch {
@@ -370,14 +378,14 @@ fn admits(door: &Door, guest: &Guest) -> Result<(), (RefusalCode, String)> {
     if theirs > epoch {
         return not_open(&format!("still at epoch {epoch}"));
     }
-    match (&door.state, guest) {
+    match (&proxy.state, kind) {
         (
             DoorState::Open { .. },
-            Guest::Client {
+            ConnectionKind::Client {
                 router: Some(router), ..
             },
         ) => {
-            if door.admitted.admits(router) {
+            if proxy.admitted.admits(router) {
                 Ok(())
             } else {
                 Err((
@@ -386,13 +394,16 @@ fn admits(door: &Door, guest: &Guest) -> Result<(), (RefusalCode, String)> {
                 ))
             }
         }
-        (_, Guest::Client { router: None, .. }) if door.routers_only => not_open("open for routers only"),
-        (DoorState::Open { .. } | DoorState::ReadOnly { .. }, Guest::Client { router: None, .. })
-        | (DoorState::ReadOnly { .. }, Guest::Client { write: false, .. })
-        | (DoorState::Replicas { .. } | DoorState::Open { .. }, Guest::Replica { .. } | Guest::Helper { .. }) => Ok(()),
-        (DoorState::ReadOnly { .. }, Guest::Client { .. }) => not_open("open for reading only"),
-        (_, Guest::Client { .. }) => not_open("not open for clients"),
-        (_, Guest::Replica { .. } | Guest::Helper { .. }) => not_open("not that of a primary"),
+        (_, ConnectionKind::Client { router: None, .. }) if proxy.routers_only => not_open("open for routers only"),
+        (DoorState::Open { .. } | DoorState::ReadOnly { .. }, ConnectionKind::Client { router: None, .. })
+        | (DoorState::ReadOnly { .. }, ConnectionKind::Client { write: false, .. })
+        | (
+            DoorState::Replicas { .. } | DoorState::Open { .. },
+            ConnectionKind::Replica { .. } | ConnectionKind::Agent { .. },
+        ) => Ok(()),
+        (DoorState::ReadOnly { .. }, ConnectionKind::Client { .. }) => not_open("open for reading only"),
+        (_, ConnectionKind::Client { .. }) => not_open("not open for clients"),
+        (_, ConnectionKind::Replica { .. } | ConnectionKind::Agent { .. }) => not_open("not that of a primary"),
     }
 }
 

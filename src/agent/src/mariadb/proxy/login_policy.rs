@@ -17,7 +17,7 @@ const OPERATION_DENIED: &[u8] = b"\xff\xcb\x04#42000";
 
 /// The login policy of one connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Terms {
+pub(super) struct LoginPolicy {
     /// A PROXY header may still come.
     pub(super) header: bool,
     /// The routers' own account may log in.
@@ -35,7 +35,7 @@ pub(super) struct Denied {
     pub(super) why: String,
 }
 
-impl Terms {
+impl LoginPolicy {
     /// The policy for a client that connects without a router.
     pub(super) const DIRECT: Self = Self {
         header: false,
@@ -72,7 +72,7 @@ impl Terms {
 
     /// Returns the error if `user` may not log in. `sequence` is the number of the packet that contains the name.
     pub(super) fn denies(self, user: &[u8], sequence: u8) -> Option<Denied> {
-        let plain = plain(user);
+        let plain = normalize(user);
         let mut denied = vec![AGENT_USER, REPLICATION_USER];
         if !self.router {
             denied.push(ROUTER_USER);
@@ -114,26 +114,26 @@ impl Denied {
 
 /// Normalizes a user name as the server does. In the character set `filename`, `@0071` is a `q`. The server also strips
 /// single quotes around a name and stops at the first NUL.
-fn plain(user: &[u8]) -> Vec<u8> {
-    let mut plain = Vec::with_capacity(user.len());
+fn normalize(user: &[u8]) -> Vec<u8> {
+    let mut normalize = Vec::with_capacity(user.len());
     let mut rest = user;
     while let Some((first, tail)) = rest.split_first() {
         let code = tail.get(..4).filter(|_| *first == b'@');
         let code = code.and_then(|code| std::str::from_utf8(code).ok());
         match code.and_then(|code| u8::from_str_radix(code, 16).ok()) {
             Some(letter) => {
-                plain.push(letter);
+                normalize.push(letter);
                 rest = tail.get(4..).unwrap_or_default();
             }
             None => {
-                plain.push(*first);
+                normalize.push(*first);
                 rest = tail;
             }
         }
     }
-    let unquoted = plain.strip_prefix(b"'").and_then(|name| name.strip_suffix(b"'"));
+    let unquoted = normalize.strip_prefix(b"'").and_then(|name| name.strip_suffix(b"'"));
     unquoted
-        .unwrap_or(&plain)
+        .unwrap_or(&normalize)
         .iter()
         .copied()
         .take_while(|byte| *byte != 0)
@@ -146,9 +146,9 @@ mod tests {
 
     #[test]
     fn only_routers_themselves_use_the_routers_account_and_nobody_the_others() {
-        let application = Terms::of(Some(&LoginAs::Application { announced: false }));
-        let router = Terms::of(Some(&LoginAs::Router));
-        for terms in [application, router, Terms::of(None), Terms::DIRECT] {
+        let application = LoginPolicy::of(Some(&LoginAs::Application { announced: false }));
+        let router = LoginPolicy::of(Some(&LoginAs::Router));
+        for terms in [application, router, LoginPolicy::of(None), LoginPolicy::DIRECT] {
             for user in [
                 "quorate_agent",
                 "quorate_repl",
@@ -164,11 +164,12 @@ mod tests {
             }
         }
         assert!(
-            application.denies(b"quorate_router", 1).is_some() && Terms::DIRECT.denies(b"quorate_router", 1).is_some()
+            application.denies(b"quorate_router", 1).is_some()
+                && LoginPolicy::DIRECT.denies(b"quorate_router", 1).is_some()
         );
         assert_eq!(router.denies(b"quorate_router", 1), None);
         assert_eq!(
-            Terms::of(None).denies(b"quorate_router", 1),
+            LoginPolicy::of(None).denies(b"quorate_router", 1),
             None,
             "routers of before go on"
         );
@@ -176,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_refusal_is_the_servers_error_under_the_next_number() {
-        let packet = Terms::DIRECT.denies(b"quorate_repl", 1).unwrap().packet();
+        let packet = LoginPolicy::DIRECT.denies(b"quorate_repl", 1).unwrap().packet();
         assert_eq!(packet[3..13], *b"\x02\xff\x15\x04#28000");
         assert_eq!(usize::from(packet[0]) + 4, packet.len());
     }

@@ -18,43 +18,43 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::gate::{Gate, Guest, Pass, Refusal};
+use super::gate::{ConnectionKind, ConnectionPermit, Gate, Refusal};
+use super::login_policy::LoginPolicy;
 use super::passwords::Passwords;
 use super::positions::Positions;
 use super::searches::Searches;
-use super::terms::Terms;
 use super::{archive, client, failsafe, replica};
-use crate::mariadb::feed::quicken;
+use crate::mariadb::feed::tune_socket;
 use crate::mariadb::machine::Event;
-use crate::mariadb::memory_tables::give;
+use crate::mariadb::memory_tables::send_rows;
 use crate::mariadb::rebuild::Donor;
-use crate::mariadb::server::Site;
+use crate::mariadb::server::ServerContext;
 
 /// Timeout for the TLS handshake and the hello message.
-const GREETING_MAX: Duration = Duration::from_secs(3);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 /// A connection that sends nothing for this long is a direct MySQL client, because in that protocol the server speaks
 /// first.
 const PLAIN_AFTER: Duration = Duration::from_millis(250);
 /// How long a replica's connection waits for a primary that is still being promoted. Shorter than the replica's dial
 /// timeout.
-const PATIENCE: Duration = Duration::from_millis(1000);
+const REPLICA_ADMISSION_TIMEOUT: Duration = Duration::from_millis(1000);
 /// How long a router's connection may wait for the proxy to open. Routers connect as soon as a primary is elected, so
 /// that their handshakes are done when it opens. A refusal would make them all reconnect just when the CPU is busiest.
 /// This is longer than a normal promotion and shorter than the routers' timeout.
-const CLIENT_PATIENCE: Duration = Duration::from_millis(500);
+const CLIENT_ADMISSION_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum number of waiting router connections, enough for eight routers. Further ones are refused and retry.
 const CLIENTS_WAITING_MAX: usize = 512;
 /// Limits on unauthenticated connections. One address may have [`CLIENTS_WAITING_MAX`], because routers can share an
-/// address and all reconnect after a failover. A half-open connection is closed after [`GREETING_MAX`], or when its
+/// address and all reconnect after a failover. A half-open connection is closed after [`HELLO_TIMEOUT`], or when its
 /// slot is needed.
-const STRANGERS: Places = Places {
+const PRE_AUTH_LIMITS: Places = Places {
     total: 1024,
     per_address: 512,
 };
 /// Capacity of the queue of failsafe lease requests to one agent.
-const ASKS_MAX: usize = 4;
+const FAILSAFE_QUEUE_MAX: usize = 4;
 /// Timeout of an accounts request; longer than the router's timeout.
-const QUESTION_MAX: Duration = Duration::from_secs(10);
+const ACCOUNTS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after `accept` fails, for example because of too many open files.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -71,24 +71,24 @@ pub(crate) struct Listener {
     pub(crate) tasks: TaskTracker,
     /// Serves copies of the server's data.
     pub(crate) donor: Arc<Donor>,
-    /// Limits the router connections that wait for the proxy to open; see [`room_to_wait`].
+    /// Limits the router connections that wait for the proxy to open; see [`waiting_limit`].
     pub(crate) waiting: Semaphore,
     /// Serves routers' binlog searches for statements whose replies were lost.
     pub(crate) searches: Searches,
     pub(crate) passwords: Passwords,
     pub(crate) positions: Positions,
-    pub(crate) site: Arc<Site>,
+    pub(crate) context: Arc<ServerContext>,
 }
 
 /// Creates the semaphore that limits waiting router connections.
-pub(crate) fn room_to_wait() -> Semaphore {
+pub(crate) fn waiting_limit() -> Semaphore {
     Semaphore::new(CLIENTS_WAITING_MAX)
 }
 
 impl Listener {
     pub(crate) async fn run(self, listener: TcpListener, stop: CancellationToken) {
         let acceptor = TlsAcceptor::from(self.tls.server_mutual());
-        let strangers = Strangers::new(STRANGERS);
+        let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
         let shared = Arc::new(self);
         loop {
             let accepted = tokio::select! {
@@ -99,15 +99,15 @@ impl Listener {
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
-            let Some(stranger) = strangers.admit(from.ip()) else {
+            let Some(pre_auth_slot) = pre_auth.admit(from.ip()) else {
                 tracing::debug!(%from, "too many unauthenticated connections");
                 continue;
             };
-            quicken(&stream);
-            let (door, acceptor, stop) = (shared.clone(), acceptor.clone(), stop.clone());
+            tune_socket(&stream);
+            let (proxy, acceptor, stop) = (shared.clone(), acceptor.clone(), stop.clone());
             shared.tasks.spawn(async move {
                 let visit = async {
-                    if let Err(error) = door.receive(stream, &acceptor, stranger).await {
+                    if let Err(error) = proxy.receive(stream, &acceptor, pre_auth_slot).await {
                         tracing::debug!(%from, %error, "a connection to the proxy port ended");
                     }
                 };
@@ -119,24 +119,24 @@ impl Listener {
         }
     }
 
-    async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, stranger: Stranger) -> io::Result<()> {
+    async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, pre_auth_slot: Stranger) -> io::Result<()> {
         if self.direct_clients {
             let mut first = [0];
             if timeout(PLAIN_AFTER, stream.peek(&mut first)).await.is_err() {
-                drop(stranger);
+                drop(pre_auth_slot);
                 return self.plain_client(stream).await;
             }
         }
         let greeted = tokio::select! {
-            greeted = timeout(GREETING_MAX, greet(stream, acceptor)) => greeted,
-            () = stranger.evicted() => return Err(io::Error::other("silent while others wait")),
+            greeted = timeout(HELLO_TIMEOUT, greet(stream, acceptor)) => greeted,
+            () = pre_auth_slot.evicted() => return Err(io::Error::other("silent while others wait")),
         };
         let (tls, peer, hello) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        stranger.proven();
-        let shown = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        pre_auth_slot.proven();
+        let certificates = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         tokio::select! {
             served = self.serve(tls, &peer, hello) => served,
-            () = self.tls.revoked(&shown) => {
+            () = self.tls.revoked(&certificates) => {
                 tracing::warn!(%peer, "a connection ended: its certificate was revoked");
                 Ok(())
             }
@@ -144,17 +144,17 @@ impl Listener {
     }
 
     async fn plain_client(&self, stream: TcpStream) -> io::Result<()> {
-        let guest = Guest::Client {
+        let kind = ConnectionKind::Client {
             router: None,
             write: true,
             epoch: self.gate.epoch(),
         };
         // A direct client does not speak the link protocol, so it is disconnected without a refusal message.
-        let Ok(pass) = self.gate.admit(guest, None) else {
+        let Ok(pass) = self.gate.admit(kind, None) else {
             return Ok(());
         };
         let server = UnixStream::connect(&self.socket).await?;
-        client::relay(stream, server, &pass, Terms::DIRECT, &self.site.durability).await
+        client::relay(stream, server, &pass, LoginPolicy::DIRECT, &self.context.durability).await
     }
 
     async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: DoorHello) -> io::Result<()> {
@@ -179,25 +179,35 @@ impl Listener {
                     return self.search(tls, router, epoch).await;
                 }
                 let router = Some(router);
-                let guest = Guest::Client { router, write, epoch };
+                let kind = ConnectionKind::Client { router, write, epoch };
                 if positions {
-                    return self.positions(tls, guest).await;
+                    return self.positions(tls, kind).await;
                 }
-                let room = self.waiting.try_acquire().ok().filter(|_| waits);
-                let patience = room.as_ref().map_or(Duration::ZERO, |_| CLIENT_PATIENCE);
-                let entered = self.enter(&mut tls, guest, patience).await?;
-                drop(room);
+                let permit = self.waiting.try_acquire().ok().filter(|_| waits);
+                let max_wait = permit.as_ref().map_or(Duration::ZERO, |_| CLIENT_ADMISSION_TIMEOUT);
+                let entered = self.admit_and_connect(&mut tls, kind, max_wait).await?;
+                drop(permit);
                 let Some((pass, server)) = entered else {
                     return Ok(());
                 };
-                client::relay(tls, server, &pass, Terms::of(login.as_ref()), &self.site.durability).await
+                client::relay(
+                    tls,
+                    server,
+                    &pass,
+                    LoginPolicy::of(login.as_ref()),
+                    &self.context.durability,
+                )
+                .await
             }
             Purpose::Replicate { node } => {
-                let guest = Guest::Replica { node, epoch };
-                let Some((pass, server)) = self.enter(&mut tls, guest, PATIENCE).await? else {
+                let kind = ConnectionKind::Replica { node, epoch };
+                let Some((pass, server)) = self
+                    .admit_and_connect(&mut tls, kind, REPLICA_ADMISSION_TIMEOUT)
+                    .await?
+                else {
                     return Ok(());
                 };
-                replica::relay(tls, server, pass, &self.site.durability.barrier).await
+                replica::relay(tls, server, pass, &self.context.durability.barrier).await
             }
             Purpose::Failsafe { node } => self.failsafe(tls, node, epoch).await,
             Purpose::Backup { node } => self.backup(tls, &node).await,
@@ -212,16 +222,16 @@ impl Listener {
     /// Serves a binlog search. It is admitted like a writing client, because only the open primary's binlog is
     /// authoritative.
     async fn search(&self, mut tls: TlsStream<TcpStream>, router: RouterId, epoch: Epoch) -> io::Result<()> {
-        let guest = Guest::Client {
+        let kind = ConnectionKind::Client {
             router: Some(router.clone()),
             write: true,
             epoch,
         };
-        match self.gate.admit(guest, None) {
+        match self.gate.admit(kind, None) {
             Ok(pass) => {
                 let welcome = DoorWelcome::Searches { epoch: pass.epoch };
-                send(&mut tls, &welcome).await.map_err(broken)?;
-                self.searches.serve(tls, &self.site, &pass, router).await
+                send(&mut tls, &welcome).await.map_err(to_io_error)?;
+                self.searches.serve(tls, &self.context, &pass, router).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }
@@ -235,35 +245,35 @@ impl Listener {
         write: bool,
         epoch: Epoch,
     ) -> io::Result<()> {
-        let guest = Guest::Client {
+        let kind = ConnectionKind::Client {
             router: Some(router.clone()),
             write,
             epoch,
         };
-        let pass = match self.gate.admit(guest, None) {
+        let pass = match self.gate.admit(kind, None) {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
         send(&mut tls, &DoorWelcome::Accounts { epoch: pass.epoch })
             .await
-            .map_err(broken)?;
+            .map_err(to_io_error)?;
         tokio::select! {
-            served = timeout(QUESTION_MAX, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(broken),
-            () = pass.cut.cancelled() => Ok(()),
+            served = timeout(ACCOUNTS_TIMEOUT, Box::pin(self.passwords.serve(tls, router))) => served?.map_err(to_io_error),
+            () = pass.cancel.cancelled() => Ok(()),
         }
     }
 
     /// Serves position requests. They are admitted like a client connection.
-    async fn positions(&self, mut tls: TlsStream<TcpStream>, guest: Guest) -> io::Result<()> {
-        let pass = match self.gate.admit(guest, None) {
+    async fn positions(&self, mut tls: TlsStream<TcpStream>, kind: ConnectionKind) -> io::Result<()> {
+        let pass = match self.gate.admit(kind, None) {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
         let welcome = DoorWelcome::Positions { epoch: pass.epoch };
-        send(&mut tls, &welcome).await.map_err(broken)?;
+        send(&mut tls, &welcome).await.map_err(to_io_error)?;
         tokio::select! {
-            served = Box::pin(self.positions.serve(tls, &self.site.connector)) => served.map_err(broken),
-            () = pass.cut.cancelled() => Ok(()),
+            served = Box::pin(self.positions.serve(tls, &self.context.connector)) => served.map_err(to_io_error),
+            () = pass.cancel.cancelled() => Ok(()),
         }
     }
 
@@ -299,14 +309,14 @@ impl Listener {
         Ok(())
     }
 
-    /// Waits up to `patience` for admission and connects to the server. On failure, sends a refusal and returns `None`.
-    async fn enter(
+    /// Waits up to `max_wait` for admission and connects to the server. On failure, sends a refusal and returns `None`.
+    async fn admit_and_connect(
         &self,
         tls: &mut TlsStream<TcpStream>,
-        guest: Guest,
-        patience: Duration,
-    ) -> io::Result<Option<(Pass, UnixStream)>> {
-        let admitted = self.gate.admit_patiently(guest, None, patience).await;
+        kind: ConnectionKind,
+        max_wait: Duration,
+    ) -> io::Result<Option<(ConnectionPermit, UnixStream)>> {
+        let admitted = self.gate.admit_within(kind, None, max_wait).await;
         let pass = match admitted {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => {
@@ -330,36 +340,40 @@ impl Listener {
     /// Serves a copy for a rebuild. The epoch is not checked, because the supervisors chose this node as the source.
     async fn backup(&self, mut tls: TlsStream<TcpStream>, node: &NodeId) -> io::Result<()> {
         let epoch = self.gate.epoch();
-        let Some(turn) = self.donor.turn_for_rebuild().await else {
+        let Some(turn) = self.donor.permit_for_rebuild().await else {
             let why = "this node is already the source of another rebuild".to_owned();
             return refuse(&mut tls, RefusalCode::Busy, epoch, why).await;
         };
         welcome(&mut tls, epoch).await?;
-        self.donor.serve(tls, node, || self.gate.leads(), turn).await
+        self.donor.serve(tls, node, || self.gate.is_primary(), turn).await
     }
 
     async fn memory_tables(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
-        let pass = match self.gate.admit(Guest::Helper { node, epoch }, None) {
+        let pass = match self.gate.admit(ConnectionKind::Agent { node, epoch }, None) {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
         welcome(&mut tls, pass.epoch).await?;
         tokio::select! {
-            given = give(&self.site.connector, &self.site.config.layout, tls) => given.map_err(broken),
-            () = pass.cut.cancelled() => Ok(()),
+            given = send_rows(&self.context.connector, &self.context.config.layout, tls) => given.map_err(to_io_error),
+            () = pass.cancel.cancelled() => Ok(()),
         }
     }
 
     async fn failsafe(&self, mut tls: TlsStream<TcpStream>, node: NodeId, epoch: Epoch) -> io::Result<()> {
-        let (asks, asked) = mpsc::channel(ASKS_MAX);
-        let guest = Guest::Helper {
+        let (requests, request_receiver) = mpsc::channel(FAILSAFE_QUEUE_MAX);
+        let kind = ConnectionKind::Agent {
             node: node.clone(),
             epoch,
         };
-        match self.gate.admit_patiently(guest, Some(asks), PATIENCE).await {
+        match self
+            .gate
+            .admit_within(kind, Some(requests), REPLICA_ADMISSION_TIMEOUT)
+            .await
+        {
             Ok(pass) => {
                 welcome(&mut tls, pass.epoch).await?;
-                failsafe::ask(tls, &pass, node, asked, &self.events).await
+                failsafe::request_leases(tls, &pass, node, request_receiver, &self.events).await
             }
             Err(Refusal { code, epoch, why }) => refuse(&mut tls, code, epoch, why).await,
         }
@@ -370,23 +384,23 @@ impl Listener {
 async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, DoorHello)> {
     let mut tls = acceptor.accept(stream).await?;
     let peer = peer_name(tls.get_ref().1.peer_certificates().unwrap_or_default())?;
-    let hello = receive(&mut tls).await.map_err(broken)?;
+    let hello = receive(&mut tls).await.map_err(to_io_error)?;
     Ok((tls, peer, hello))
 }
 
 async fn welcome(tls: &mut TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
-    send(tls, &DoorWelcome::Admitted { epoch }).await.map_err(broken)
+    send(tls, &DoorWelcome::Admitted { epoch }).await.map_err(to_io_error)
 }
 
 async fn refuse(tls: &mut TlsStream<TcpStream>, code: RefusalCode, epoch: Epoch, why: String) -> io::Result<()> {
     tracing::debug!(?code, why, "connection refused on the proxy port");
     let (code, why) = code.encode(why);
     let refusal = DoorWelcome::Refused { code, epoch, why };
-    send(tls, &refusal).await.map_err(broken)?;
+    send(tls, &refusal).await.map_err(to_io_error)?;
     tokio::io::AsyncWriteExt::shutdown(tls).await
 }
 
-fn broken(error: LinkError) -> io::Error {
+fn to_io_error(error: LinkError) -> io::Error {
     match error {
         LinkError::Io(error) => error,
         other @ (LinkError::TooLong { .. } | LinkError::Malformed(_)) => io::Error::other(other),

@@ -7,7 +7,7 @@ use quorate_mariadb::Session;
 use quorate_mariadb::locks::waits_for_room;
 use tokio::time::sleep;
 
-use super::Site;
+use super::ServerContext;
 use crate::mariadb::machine::Event;
 
 /// Interval between checks.
@@ -16,17 +16,17 @@ const EVERY: Duration = Duration::from_millis(250);
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Checks for a short time after the disk was full, and while commits are stuck.
-pub(super) async fn work(site: Arc<Site>, boot: u64) {
+pub(super) async fn work(context: Arc<ServerContext>, boot: u64) {
     let mut session: Option<Session> = None;
     loop {
         sleep(EVERY).await;
-        if !site.mood.room_again() {
+        if !context.snapshot.space_freed() {
             session = None;
             continue;
         }
         let mut open = match session.take() {
             Some(open) => open,
-            None => match site.connector.connect(LIMIT).await {
+            None => match context.connector.connect(LIMIT).await {
                 Ok(open) => open,
                 Err(error) => {
                     tracing::debug!(%error, "the server refuses all connections");
@@ -38,7 +38,7 @@ pub(super) async fn work(site: Arc<Site>, boot: u64) {
         session = Some(open).filter(|open| !open.is_broken());
         if sleeps.is_ok_and(|sleeps| sleeps) {
             tracing::warn!("disk space is available again, but the server is still blocked");
-            if site.events.send(Event::Oversleeps { boot }).await.is_err() {
+            if context.events.send(Event::StillWaitingForSpace { boot }).await.is_err() {
                 return;
             }
         }

@@ -4,7 +4,7 @@
 //! traffic is relayed to the server's Unix socket: a client's while the lease is valid ([`client`]), and a replica's
 //! without its acknowledgements unless it is in the ack set ([`replica`]). A client that reads the binlog can never
 //! acknowledge ([`reader`]). The proxy also searches the binlog for routers ([`searches`]), checks their clients'
-//! passwords ([`passwords`]), and refuses client logins to Quorate's own accounts ([`terms`]).
+//! passwords ([`passwords`]), and refuses client logins to Quorate's own accounts ([`login_policy`]).
 
 mod accept;
 mod archive;
@@ -14,6 +14,7 @@ mod events;
 mod failsafe;
 mod gate;
 mod login;
+mod login_policy;
 mod outdated;
 mod packets;
 mod passwords;
@@ -23,9 +24,8 @@ mod reader;
 mod replica;
 mod requests;
 mod searches;
-mod terms;
 
-pub(crate) use accept::{Listener, room_to_wait};
+pub(crate) use accept::{Listener, waiting_limit};
 pub(crate) use gate::Gate;
 pub(crate) use passwords::Passwords;
 pub(crate) use positions::Positions;

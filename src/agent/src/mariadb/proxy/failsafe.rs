@@ -9,25 +9,25 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio_rustls::server::TlsStream;
 
-use super::gate::Pass;
+use super::gate::ConnectionPermit;
 use crate::mariadb::machine::Event;
 
 /// Sends lease requests and delivers grants to the state machine until the admission is cancelled.
-pub(super) async fn ask(
+pub(super) async fn request_leases(
     agent: TlsStream<TcpStream>,
-    pass: &Pass,
+    pass: &ConnectionPermit,
     node: NodeId,
-    mut asked: mpsc::Receiver<FailsafeAsk>,
+    mut requests: mpsc::Receiver<FailsafeAsk>,
     events: &mpsc::Sender<Event>,
 ) -> io::Result<()> {
     let (mut from, mut to) = tokio::io::split(agent);
-    let questions = async {
-        while let Some(ask) = asked.recv().await {
+    let send_requests = async {
+        while let Some(ask) = requests.recv().await {
             send(&mut to, &ask).await.map_err(io::Error::other)?;
         }
         io::Result::Ok(())
     };
-    let answers = async {
+    let receive_grants = async {
         loop {
             let FailsafeGrant { epoch, seq, ttl_ms } = receive(&mut from).await.map_err(io::Error::other)?;
             let ttl = Duration::from_millis(ttl_ms);
@@ -40,8 +40,8 @@ pub(super) async fn ask(
     };
     tokio::select! {
         // A fenced primary releases its lease on this connection, so cancellation leaves time to send queued requests.
-        ended = questions => ended,
-        ended = answers => ended,
-        () = async { pass.cut.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
+        ended = send_requests => ended,
+        ended = receive_grants => ended,
+        () = async { pass.cancel.cancelled().await; tokio::time::sleep(Duration::from_millis(100)).await } => Ok(()),
     }
 }

@@ -13,42 +13,42 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::kill::Kill;
-use super::start::Doubt;
+use super::start::UnverifiedCut;
 use super::{
-    Job, Site, behind, binlog, crowd, doctor, locks, observe as watching, probes, refill, room, schedule, size, start,
-    steps,
+    Job, ServerContext, applier_lag, binlog, connection_exhaustion, disk_wait, doctor, locks, observe as watching,
+    probes, refill, schedule, size, start, steps,
 };
-use crate::mariadb::machine::{Binlog, Event, Probe};
+use crate::mariadb::machine::{BinlogRecovery, Event, Probe};
 use quorate_api::chain;
 
 /// Crash recovery of a large server takes long; the machine and its operators see that it is starting.
 const READY_MAX: Duration = Duration::from_secs(24 * 3600);
 /// Timeout of the first queries after the server accepts connections.
-const FIRST_LOOK: Duration = Duration::from_secs(10);
+const FIRST_QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of `mariadbd --version`.
 const VERSION_MAX: Duration = Duration::from_secs(20);
 
 /// One boot.
-pub(super) struct Life {
-    pub(super) site: Arc<Site>,
+pub(super) struct Lifecycle {
+    pub(super) context: Arc<ServerContext>,
     pub(super) boot: u64,
-    pub(super) binlog: Binlog,
+    pub(super) binlog: BinlogRecovery,
     pub(super) kill: Kill,
 }
 
-impl Life {
-    pub(super) async fn run(self, jobs: mpsc::Receiver<Job>, asked: mpsc::Receiver<Probe>) {
-        let exit = match start::start(&self.site, self.binlog.clone()).await {
-            Ok((server, doubt)) => {
-                self.site.tasks.spawn(tell_version(self.site.clone()));
-                self.attend(&server, doubt, jobs, asked).await
+impl Lifecycle {
+    pub(super) async fn run(self, jobs: mpsc::Receiver<Job>, probe_requests: mpsc::Receiver<Probe>) {
+        let exit = match start::start(&self.context, self.binlog.clone()).await {
+            Ok((server, truncation)) => {
+                self.context.tasks.spawn(report_version(self.context.clone()));
+                self.supervise(&server, truncation, jobs, probe_requests).await
             }
             Err(error) => start::exit_reason(&error),
         };
         let boot = self.boot;
         tracing::warn!(boot, exit = exit.text.as_str(), "mariadbd ended");
-        self.tell(Event::ServerExited { boot, exit }).await;
-        let index = self.site.config.layout.binlog_index();
+        self.send_event(Event::ServerExited { boot, exit }).await;
+        let index = self.context.config.layout.binlog_index();
         let position = tokio::task::spawn_blocking(move || {
             if index.exists() {
                 binlog_end(&index).map(Some)
@@ -65,37 +65,37 @@ impl Life {
             }
             Err(_) => None,
         };
-        self.tell(Event::FinalBinlog { boot, position }).await;
+        self.send_event(Event::FinalBinlog { boot, position }).await;
     }
 
-    async fn tell(&self, event: Event) {
-        let _agent_is_stopping = self.site.events.send(event).await;
+    async fn send_event(&self, event: Event) {
+        let _agent_is_stopping = self.context.events.send(event).await;
     }
 
     /// Supervises the process until it exits, and returns the reason.
-    async fn attend(
+    async fn supervise(
         &self,
         server: &Server,
-        doubt: Option<Doubt>,
+        truncation: Option<UnverifiedCut>,
         jobs: mpsc::Receiver<Job>,
-        asked: mpsc::Receiver<Probe>,
+        probe_requests: mpsc::Receiver<Probe>,
     ) -> ExitReason {
         let ready = tokio::select! {
-            ready = server.ready(&self.site.connector, READY_MAX) => Some(ready),
+            ready = server.ready(&self.context.connector, READY_MAX) => Some(ready),
             _ = self.kill.ordered() => None,
         };
         let tasks = CancellationToken::new();
         let _end_of_boot = tasks.clone().drop_guard();
         match ready {
             Some(Ok(mut session)) => {
-                if let Some(doubt) = doubt {
-                    start::prove(&self.site, doubt).await;
+                if let Some(truncation) = truncation {
+                    start::verify_cut(&self.context, truncation).await;
                 }
-                if let Err(error) = own_position(&mut session, FIRST_LOOK).await {
+                if let Err(error) = own_position(&mut session, FIRST_QUERY_TIMEOUT).await {
                     tracing::error!(error = %chain(&error), "cannot read the replication position");
                 }
-                if let Ok(facts) = observe(&mut session, FIRST_LOOK).await {
-                    self.welcome(facts, session, jobs, asked, &tasks).await;
+                if let Ok(facts) = observe(&mut session, FIRST_QUERY_TIMEOUT).await {
+                    self.on_ready(facts, session, jobs, probe_requests, &tasks).await;
                 } else {
                     tracing::error!(
                         boot = self.boot,
@@ -123,56 +123,59 @@ impl Life {
         format!("killed by its agent, since {why}").into()
     }
 
-    async fn welcome(
+    async fn on_ready(
         &self,
         facts: Facts,
         session: Session,
         jobs: mpsc::Receiver<Job>,
-        asked: mpsc::Receiver<Probe>,
+        probe_requests: mpsc::Receiver<Probe>,
         tasks: &CancellationToken,
     ) {
-        let (site, boot) = (&self.site, self.boot);
-        site.durability.barrier.reset();
+        let (context, boot) = (&self.context, self.boot);
+        context.durability.barrier.reset();
         let facts = facts.report(None);
-        self.tell(Event::ServerUp { boot, facts }).await;
+        self.send_event(Event::ServerUp { boot, facts }).await;
         let spawn = |work: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
             let stop = tasks.clone();
-            site.tasks.spawn(async move {
+            context.tasks.spawn(async move {
                 tokio::select! {
                     () = stop.cancelled() => {}
                     () = work => {}
                 }
             });
         };
-        spawn(Box::pin(steps::work(site.clone(), session, jobs)));
-        spawn(Box::pin(watching::facts(site.clone(), boot)));
-        spawn(Box::pin(poll_commits(site.clone())));
-        spawn(Box::pin(watching::lag(site.clone())));
-        spawn(Box::pin(binlog::work(site.clone(), self.kill.clone())));
-        spawn(Box::pin(crowd::work(site.clone(), self.kill.clone())));
-        spawn(Box::pin(probes::work(site.clone(), asked)));
-        spawn(Box::pin(locks::work(site.clone())));
-        spawn(Box::pin(behind::work(site.clone())));
-        spawn(Box::pin(room::work(site.clone(), boot)));
-        spawn(Box::pin(doctor::work(site.clone())));
-        spawn(Box::pin(super::log_space::work(site.clone())));
-        spawn(Box::pin(super::retention::work(site.clone())));
-        spawn(Box::pin(size::work(site.clone())));
-        spawn(Box::pin(schedule::work(site.clone())));
-        spawn(Box::pin(refill::work(site.clone())));
+        spawn(Box::pin(steps::work(context.clone(), session, jobs)));
+        spawn(Box::pin(watching::facts(context.clone(), boot)));
+        spawn(Box::pin(poll_commits(context.clone())));
+        spawn(Box::pin(watching::lag(context.clone())));
+        spawn(Box::pin(binlog::work(context.clone(), self.kill.clone())));
+        spawn(Box::pin(connection_exhaustion::work(
+            context.clone(),
+            self.kill.clone(),
+        )));
+        spawn(Box::pin(probes::work(context.clone(), probe_requests)));
+        spawn(Box::pin(locks::work(context.clone())));
+        spawn(Box::pin(applier_lag::work(context.clone())));
+        spawn(Box::pin(disk_wait::work(context.clone(), boot)));
+        spawn(Box::pin(doctor::work(context.clone())));
+        spawn(Box::pin(super::log_space::work(context.clone())));
+        spawn(Box::pin(super::retention::work(context.clone())));
+        spawn(Box::pin(size::work(context.clone())));
+        spawn(Box::pin(schedule::work(context.clone())));
+        spawn(Box::pin(refill::work(context.clone())));
     }
 }
 
-async fn poll_commits(site: Arc<Site>) {
-    site.durability.barrier.run(&site.connector).await;
+async fn poll_commits(context: Arc<ServerContext>) {
+    context.durability.barrier.run(&context.connector).await;
 }
 
 /// Reports the binary's version at each start, because a package upgrade may have replaced it. The start does not wait
 /// for this.
-async fn tell_version(site: Arc<Site>) {
-    match site.launch.binaries.check_version(VERSION_MAX).await {
+async fn report_version(context: Arc<ServerContext>) {
+    match context.launch.binaries.check_version(VERSION_MAX).await {
         Ok(version) => {
-            let _agent_is_stopping = site.events.send(Event::Version(version)).await;
+            let _agent_is_stopping = context.events.send(Event::Version(version)).await;
         }
         Err(error) => tracing::error!(error = %chain(&error), "the server's program is not one that Quorate supports"),
     }

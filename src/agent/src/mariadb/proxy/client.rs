@@ -8,12 +8,12 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::commands::{Commands, Rest};
-use super::gate::Pass;
+use super::gate::ConnectionPermit;
 use super::login::{greet, payload_len};
+use super::login_policy::{Denied, LoginPolicy};
 use super::pump::Buffer;
-use super::reader::{Answers, Request, serve};
+use super::reader::{Request, ServerReplies, serve};
 use super::requests::Sent;
-use super::terms::{Denied, Terms};
 use crate::mariadb::durability::{Durability, REFUSAL, Replies};
 
 /// Maximum size of a `COM_BINLOG_DUMP` packet, which holds a file name and a few numbers.
@@ -24,19 +24,19 @@ const REQUEST_MAX: usize = 4096;
 pub(super) async fn relay(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    pass: &Pass,
-    terms: Terms,
+    pass: &ConnectionPermit,
+    terms: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
     tokio::select! {
         biased;
-        () = pass.cut.cancelled() => Ok(()),
-        ended = converse(client, server, pass, terms, durability) => ended,
+        () = pass.cancel.cancelled() => Ok(()),
+        ended = relay_session(client, server, pass, terms, durability) => ended,
     }
 }
 
 /// Why the proxy stopped forwarding commands.
-enum Asked {
+enum Intercepted {
     Binlog(Request),
     Forbidden(Denied),
 }
@@ -46,7 +46,7 @@ struct Connection<'a> {
     durability: &'a Durability,
     replies: Mutex<Replies>,
     /// The client has requested the binlog.
-    asking: AtomicBool,
+    binlog_requested: AtomicBool,
 }
 
 impl Connection<'_> {
@@ -71,11 +71,11 @@ impl Connection<'_> {
     }
 }
 
-async fn converse(
+async fn relay_session(
     client: impl AsyncRead + AsyncWrite + Unpin,
     server: UnixStream,
-    pass: &Pass,
-    terms: Terms,
+    pass: &ConnectionPermit,
+    terms: LoginPolicy,
     durability: &Durability,
 ) -> io::Result<()> {
     let (mut from_client, mut to_client) = tokio::io::split(client);
@@ -84,37 +84,43 @@ async fn converse(
     let connection = Connection {
         durability,
         replies: Mutex::default(),
-        asking: AtomicBool::new(false),
+        binlog_requested: AtomicBool::new(false),
     };
-    let (asked, answers) = {
-        let mut up = std::pin::pin!(up(&mut from_client, &mut to_server, pass, &connection, terms));
-        let mut down = std::pin::pin!(down(&mut from_server, &mut to_client, pass, &connection));
+    let (intercepted, unread_replies) = {
+        let mut up = std::pin::pin!(forward_commands(
+            &mut from_client,
+            &mut to_server,
+            pass,
+            &connection,
+            terms
+        ));
+        let mut down = std::pin::pin!(forward_replies(&mut from_server, &mut to_client, pass, &connection));
         tokio::select! {
             biased;
-            asked = &mut up => match asked? {
-                Some(Asked::Binlog(request)) => (Some(Asked::Binlog(request)), down.await?),
+            intercepted = &mut up => match intercepted? {
+                Some(Intercepted::Binlog(request)) => (Some(Intercepted::Binlog(request)), down.await?),
                 other => (other, None),
             },
-            answers = &mut down => match answers? {
-                Some(answers) => (up.await?, Some(answers)),
+            unread_replies = &mut down => match unread_replies? {
+                Some(unread_replies) => (up.await?, Some(unread_replies)),
                 None => (None, None),
             },
         }
     };
-    let (request, bytes) = match (asked, answers) {
-        (Some(Asked::Binlog(request)), Some(answers)) => (request, answers),
-        (Some(Asked::Forbidden(denied)), _) => {
+    let (request, bytes) = match (intercepted, unread_replies) {
+        (Some(Intercepted::Binlog(request)), Some(unread_replies)) => (request, unread_replies),
+        (Some(Intercepted::Forbidden(denied)), _) => {
             pass.denied(&denied.why);
             to_client.write_all(&denied.packet()).await?;
             return to_client.shutdown().await;
         }
         // A clean TLS shutdown shows the client that the server closed the session, not the network. It is not sent
         // once the lease has expired.
-        (None, None) if pass.holds() => return to_client.shutdown().await,
-        (Some(Asked::Binlog(_)), None) | (None, _) => return Ok(()),
+        (None, None) if pass.is_valid() => return to_client.shutdown().await,
+        (Some(Intercepted::Binlog(_)), None) | (None, _) => return Ok(()),
     };
     let client = (&mut from_client, &mut to_client);
-    let server = Answers {
+    let server = ServerReplies {
         from: &mut from_server,
         bytes,
         buffer: Buffer::new(),
@@ -125,26 +131,26 @@ async fn converse(
 
 /// Forwards commands to the server until the connection ends, a command is denied, or the client requests the binlog. A
 /// binlog request is held back, and the proxy's own statements are sent in its place.
-async fn up(
+async fn forward_commands(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    pass: &Pass,
+    pass: &ConnectionPermit,
     connection: &Connection<'_>,
-    terms: Terms,
-) -> io::Result<Option<Asked>> {
+    terms: LoginPolicy,
+) -> io::Result<Option<Intercepted>> {
     let mut commands = Commands::new(terms);
     commands.requests.allow_unlogged = connection.durability.unlogged.allowed;
     let mut outdated = None;
     let mut buffer = Buffer::new();
     loop {
-        let bytes = buffer.read_on(from).await?;
-        if bytes.is_empty() || !pass.holds() {
+        let bytes = buffer.read_append(from).await?;
+        if bytes.is_empty() || !pass.is_valid() {
             return Ok(None);
         }
         commands.requests.no_backslash_escapes = connection.replies().no_backslash_escapes;
         let mut at = 0;
         loop {
-            let seen = commands.look(&mut bytes[at..]);
+            let seen = commands.scan(&mut bytes[at..]);
             if commands.outdated_router && outdated.is_none() {
                 outdated = pass.track_outdated();
             }
@@ -152,19 +158,19 @@ async fn up(
             to.write_all(&bytes[at..at + seen.pass]).await?;
             at += seen.pass;
             match seen.rest {
-                Rest::Unclear => break,
+                Rest::Incomplete => break,
                 Rest::Replaced { len, by } => {
                     pass.denied(REFUSAL);
                     to.write_all(&by).await?;
                     at += len;
                 }
-                Rest::Denied(denied) => return Ok(Some(Asked::Forbidden(denied))),
+                Rest::Denied(denied) => return Ok(Some(Intercepted::Forbidden(denied))),
                 Rest::Dump => {
-                    let request = Request::new(whole(bytes[at..].to_vec(), from).await?);
-                    // Set the flag first, so that `down` sees it before any reply to these statements.
-                    connection.asking.store(true, Ordering::Release);
-                    to.write_all(&request.questions()).await?;
-                    return Ok(Some(Asked::Binlog(request)));
+                    let request = Request::new(read_whole_packet(bytes[at..].to_vec(), from).await?);
+                    // Set the flag first, so that `forward_replies` sees it before any reply to these statements.
+                    connection.binlog_requested.store(true, Ordering::Release);
+                    to.write_all(&request.statements()).await?;
+                    return Ok(Some(Intercepted::Binlog(request)));
                 }
             }
         }
@@ -172,7 +178,7 @@ async fn up(
     }
 }
 
-async fn whole(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+async fn read_whole_packet(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let end = 4 + payload_len(&packet);
     if end > REQUEST_MAX {
         return Err(io::Error::other("a request for the binlog that is too long"));
@@ -191,28 +197,28 @@ async fn whole(mut packet: Vec<u8>, from: &mut (impl AsyncRead + Unpin)) -> io::
 
 /// Forwards replies to the client, holding each at the durability barrier. After a binlog request, returns the next
 /// bytes instead, because they may be replies to the proxy's own statements.
-async fn down(
+async fn forward_replies(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
-    pass: &Pass,
+    pass: &ConnectionPermit,
     connection: &Connection<'_>,
 ) -> io::Result<Option<Vec<u8>>> {
     let Durability { barrier, unlogged } = connection.durability;
     let mut buffer = Buffer::new();
     loop {
         let bytes = buffer.read(from).await?;
-        let asking = connection.asking.load(Ordering::Acquire);
+        let binlog_requested = connection.binlog_requested.load(Ordering::Acquire);
         let release = connection.replies().inspect(bytes);
-        if let Some(since) = release.since.filter(|_| !asking) {
+        if let Some(since) = release.since.filter(|_| !binlog_requested) {
             barrier.wait(since, release.last_gtid).await;
         }
         if release.binlog_disabled_at.is_some() {
             unlogged.record().await?;
         }
-        if bytes.is_empty() || !pass.holds() {
+        if bytes.is_empty() || !pass.is_valid() {
             return Ok(None);
         }
-        if asking {
+        if binlog_requested {
             return Ok(Some(bytes.to_vec()));
         }
         if let Some(at) = release.binlog_disabled_at.filter(|_| !unlogged.allowed) {
@@ -239,9 +245,9 @@ mod tests {
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
 
-    use super::super::gate::{Gate, Guest};
+    use super::super::gate::{ConnectionKind, Gate};
     use super::*;
-    use crate::mariadb::machine::Door;
+    use crate::mariadb::machine::ProxyPolicy;
 
     #[global_allocator]
     static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -288,12 +294,12 @@ mod tests {
     async fn commands_and_replies_pass_without_an_allocation() {
         let gate = Gate::new(1, Arc::default());
         let epoch = Epoch(1);
-        gate.apply(Door {
+        gate.apply(ProxyPolicy {
             state: DoorState::Open { epoch },
-            ..Door::closed()
+            ..ProxyPolicy::closed()
         });
         gate.serve_until(Moment::from_micros(u64::MAX));
-        let guest = Guest::Client {
+        let guest = ConnectionKind::Client {
             router: None,
             write: true,
             epoch,
@@ -304,7 +310,7 @@ mod tests {
         let (inside, server) = UnixStream::pair().unwrap();
         tokio::select! {
             () = talk(client, server) => {}
-            ended = relay(outside, inside, &pass, Terms::DIRECT, &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &pass, LoginPolicy::DIRECT, &durability) => panic!("{ended:?}"),
         }
     }
 
@@ -312,13 +318,13 @@ mod tests {
     async fn finding_after_login(login: Option<&LoginAs>, user: &str) -> Option<Finding> {
         let gate = Gate::new(1, Arc::default());
         let epoch = Epoch(1);
-        gate.apply(Door {
+        gate.apply(ProxyPolicy {
             state: DoorState::Open { epoch },
             admitted: Admission::Any,
-            ..Door::closed()
+            ..ProxyPolicy::closed()
         });
         gate.serve_until(Moment::from_micros(u64::MAX));
-        let guest = Guest::Client {
+        let guest = ConnectionKind::Client {
             router: Some("r1".into()),
             write: true,
             epoch,
@@ -338,7 +344,7 @@ mod tests {
         };
         tokio::select! {
             finding = log_in => finding,
-            ended = relay(outside, inside, &pass, Terms::of(login), &durability) => panic!("{ended:?}"),
+            ended = relay(outside, inside, &pass, LoginPolicy::of(login), &durability) => panic!("{ended:?}"),
         }
     }
 

@@ -12,7 +12,7 @@ use quorate_model::mariadb::{Admission, DoorState, LeaseKind, Task};
 use quorate_model::{Moment, NodeId};
 
 use super::server::Role;
-use super::{Door, Effect, Machine, Target};
+use super::{Effect, Machine, ProxyPolicy, Target};
 
 /// A revoked replica serves reads again after this long. An ordinary failover is over sooner.
 const FAILOVER_BLOCKED_AFTER: Duration = Duration::from_secs(1);
@@ -29,11 +29,11 @@ impl Machine {
             Some(Role::Quiet | Role::Replica { .. }) => self.followed,
             Some(Role::Gated | Role::Primary(_)) | None => None,
         };
-        let door = self.wanted_door();
-        if door != self.door {
-            self.note_leaving(&door);
-            self.door = door.clone();
-            self.out.push(Effect::Door(door));
+        let proxy = self.wanted_proxy();
+        if proxy != self.proxy {
+            self.note_leaving(&proxy);
+            self.proxy = proxy.clone();
+            self.out.push(Effect::ProxyPolicy(proxy));
         }
         let relay = self.wanted_relay();
         if relay != self.relay {
@@ -45,9 +45,9 @@ impl Machine {
     /// Keeps reporting a node as able to acknowledge until the server has been observed after the node was cut off. A
     /// report without the node then has a binlog position that bounds everything it acknowledged. This takes two
     /// observations, because the first may have started before the cut.
-    fn note_leaving(&mut self, next: &Door) {
+    fn note_leaving(&mut self, next: &ProxyPolicy) {
         let stays = matches!(next.state, DoorState::Replicas { .. } | DoorState::Open { .. });
-        let leaving: BTreeSet<_> = self.door.ackable.difference(&next.ackable).cloned().collect();
+        let leaving: BTreeSet<_> = self.proxy.ackable.difference(&next.ackable).cloned().collect();
         if !stays {
             self.leaving = None;
         } else if !leaving.is_empty() {
@@ -67,8 +67,8 @@ impl Machine {
     /// The nodes that can acknowledge, including those cut off too recently for the last observation to reflect it.
     pub(super) fn reported_ackable(&self) -> BTreeSet<NodeId> {
         match &self.leaving {
-            Some((nodes, _)) => &self.door.ackable | nodes,
-            None => self.door.ackable.clone(),
+            Some((nodes, _)) => &self.proxy.ackable | nodes,
+            None => self.proxy.ackable.clone(),
         }
     }
 
@@ -76,20 +76,20 @@ impl Machine {
     /// frozen cannot serve clients before the state machine notices the expiry.
     #[must_use]
     pub fn clients_until(&self) -> Moment {
-        match self.door.state {
+        match self.proxy.state {
             DoorState::Open { epoch } => {
                 let lease = self.lease.until().filter(|_| self.lease.holds(epoch, self.now));
-                lease.max(self.asker.until()).unwrap_or(Moment::ZERO)
+                lease.max(self.requester.until()).unwrap_or(Moment::ZERO)
             }
             DoorState::Closed | DoorState::Replicas { .. } | DoorState::ReadOnly { .. } => Moment::ZERO,
         }
     }
 
-    pub(super) const fn door(&self) -> &Door {
-        &self.door
+    pub(super) const fn proxy(&self) -> &ProxyPolicy {
+        &self.proxy
     }
 
-    fn wanted_door(&self) -> Door {
+    fn wanted_proxy(&self) -> ProxyPolicy {
         let top = self.top_epoch();
         match self.role() {
             Some(Role::Primary(primary)) if primary.armed => {
@@ -98,7 +98,7 @@ impl Machine {
                 // During a freeze the replicas still have to receive what was committed under the ending epoch.
                 let freezing = matches!(task, Some(Task::Freeze { .. }));
                 if epoch != top && !freezing {
-                    return Door::closed();
+                    return ProxyPolicy::closed();
                 }
                 let serving = self.serving_epoch() == Some(epoch) && epoch == top;
                 let leased = self.authority(epoch) != LeaseKind::None;
@@ -111,7 +111,7 @@ impl Machine {
                     Some(Task::Serve { routers, .. }) if serving => routers.clone(),
                     Some(_) | None => Admission::default(),
                 };
-                Door {
+                ProxyPolicy {
                     state,
                     ackable: primary.ackable.clone(),
                     admitted,
@@ -122,16 +122,16 @@ impl Machine {
                 epoch,
                 attached: Some(_),
                 ..
-            }) if *epoch == top => Door {
+            }) if *epoch == top => ProxyPolicy {
                 state: DoorState::ReadOnly { epoch: *epoch },
-                ..Door::closed()
+                ..ProxyPolicy::closed()
             },
-            Some(Role::Quiet) if self.waits_for_election() => Door {
+            Some(Role::Quiet) if self.waits_for_election() => ProxyPolicy {
                 state: DoorState::ReadOnly { epoch: top },
                 routers_only: true,
-                ..Door::closed()
+                ..ProxyPolicy::closed()
             },
-            Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => Door::closed(),
+            Some(Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_)) | None => ProxyPolicy::closed(),
         }
     }
 
@@ -165,7 +165,7 @@ impl Machine {
                 Some(Target {
                     epoch: *epoch,
                     node: source.clone(),
-                    door: source_door.clone(),
+                    address: source_door.clone(),
                 })
             }
             Role::Gated | Role::Quiet | Role::Replica { .. } | Role::Primary(_) => None,

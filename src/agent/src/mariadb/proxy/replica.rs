@@ -9,9 +9,9 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 
-use super::gate::Pass;
+use super::gate::ConnectionPermit;
 use super::login::greet;
-use super::packets::Upstream;
+use super::packets::AckFilter;
 use super::pump::{Buffer, pump};
 use crate::mariadb::durability::Barrier;
 
@@ -19,7 +19,7 @@ use crate::mariadb::durability::Barrier;
 pub(super) async fn relay(
     replica: TlsStream<TcpStream>,
     server: UnixStream,
-    pass: Pass,
+    pass: ConnectionPermit,
     barrier: &Barrier,
 ) -> io::Result<()> {
     let (mut from_replica, mut to_replica) = tokio::io::split(replica);
@@ -28,9 +28,9 @@ pub(super) async fn relay(
     let acks = pass.acks.clone();
     tokio::select! {
         biased;
-        () = pass.cut.cancelled() => Ok(()),
+        () = pass.cancel.cancelled() => Ok(()),
         ended = upward(&mut from_replica, &mut to_server, acks, barrier) => ended,
-        ended = pump(&mut from_server, &mut to_replica, || !pass.cut.is_cancelled()) => ended,
+        ended = pump(&mut from_server, &mut to_replica, || !pass.cancel.is_cancelled()) => ended,
     }
 }
 
@@ -40,7 +40,7 @@ async fn upward(
     mut acks: watch::Receiver<bool>,
     barrier: &Barrier,
 ) -> io::Result<()> {
-    let mut upstream = Upstream::default();
+    let mut upstream = AckFilter::default();
     let mut buffer = Buffer::new();
     let mut out = Vec::new();
     loop {
@@ -59,8 +59,8 @@ async fn upward(
                 if piece.is_empty() {
                     return Ok(());
                 }
-                let able = *acks.borrow();
-                upstream.pass(piece, able, &mut out).map_err(io::Error::other)?;
+                let can_ack = *acks.borrow();
+                upstream.pass(piece, can_ack, &mut out).map_err(io::Error::other)?;
             }
         }
         // Advance the barrier first, so that it does not hold the replies that this acknowledgement releases.

@@ -4,9 +4,9 @@
 //! PROXY header is allowed only where the router announced one. [`Requests`] inspects the command payloads. Invariant:
 //! the server never receives the whole of a refused command.
 
-use super::login::{payload_len, withhold_wishes};
+use super::login::{mask_client_capabilities, payload_len};
+use super::login_policy::{Denied, LoginPolicy};
 use super::requests::{Requests, replacement};
-use super::terms::{Denied, Terms};
 
 /// Command byte of the request for the binlog.
 const COM_BINLOG_DUMP: u8 = 0x12;
@@ -27,7 +27,7 @@ const PROXY_HEAD: usize = 16;
 
 /// The result of scanning a buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct ScanResult {
     /// The number of leading bytes that may be forwarded.
     pub(super) pass: usize,
     /// How to handle the remaining bytes.
@@ -38,7 +38,7 @@ pub(super) struct Seen {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rest {
     /// An incomplete packet, or no bytes. Scan them again with the next read.
-    Unclear,
+    Incomplete,
     /// A request for the binlog.
     Dump,
     /// A refused command of `len` bytes, and the packet to send instead.
@@ -50,14 +50,14 @@ pub(super) enum Rest {
 /// Follows the packets of a connection.
 #[derive(Debug)]
 pub(super) struct Commands {
-    terms: Terms,
+    terms: LoginPolicy,
     /// Remaining bytes of the current packet.
     left: usize,
     /// Sequence number and size of the last packet.
     last: (u8, usize),
     login_seen: bool,
     /// The first command has been seen, so the login is complete.
-    commanded: bool,
+    login_complete: bool,
     /// The login was that of an [outdated](super::outdated) router.
     pub(super) outdated_router: bool,
     /// The current packet belongs to a command that is too long to buffer.
@@ -66,13 +66,13 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    pub(super) fn new(terms: Terms) -> Self {
+    pub(super) fn new(terms: LoginPolicy) -> Self {
         Self {
             terms,
             left: 0,
             last: (0, 0),
             login_seen: false,
-            commanded: false,
+            login_complete: false,
             outdated_router: false,
             streaming: false,
             requests: Requests::new(),
@@ -80,9 +80,9 @@ impl Commands {
     }
 
     /// Scans the next bytes from the client. Clears unsupported capability flags of the login packet in place.
-    pub(super) fn look(&mut self, bytes: &mut [u8]) -> Seen {
+    pub(super) fn scan(&mut self, bytes: &mut [u8]) -> ScanResult {
         let mut at = 0;
-        let seen = |pass, rest| Seen { pass, rest };
+        let seen = |pass, rest| ScanResult { pass, rest };
         loop {
             let skipped = self.left.min(bytes.len() - at);
             self.left -= skipped;
@@ -93,10 +93,10 @@ impl Commands {
             at += skipped;
             let rest = &mut bytes[at..];
             if rest.is_empty() {
-                return seen(at, Rest::Unclear);
+                return seen(at, Rest::Incomplete);
             }
             if !self.login_seen {
-                match before_login(rest) {
+                match proxy_header_len(rest) {
                     Some(0) => {}
                     Some(_) if !self.terms.header => return seen(at, Rest::Denied(Denied::header())),
                     Some(len) => {
@@ -104,15 +104,15 @@ impl Commands {
                         self.left = len;
                         continue;
                     }
-                    None => return seen(at, Rest::Unclear),
+                    None => return seen(at, Rest::Incomplete),
                 }
             }
             let Some((header, payload)) = rest.split_at_mut_checked(HEADER) else {
-                return seen(at, Rest::Unclear);
+                return seen(at, Rest::Incomplete);
             };
             let (len, seq) = (payload_len(header), header[3]);
             if let Some(rest) = self
-                .judge(seq, len, payload)
+                .check_packet(seq, len, payload)
                 .or_else(|| self.inspect(seq, len, payload))
             {
                 return seen(at, rest);
@@ -133,7 +133,7 @@ impl Commands {
             return None;
         }
         let Some(payload) = payload.get(..len) else {
-            return Some(Rest::Unclear);
+            return Some(Rest::Incomplete);
         };
         self.requests.feed(payload);
         (!self.requests.finish(seq)).then(|| Rest::Replaced {
@@ -151,21 +151,21 @@ impl Commands {
     }
 
     /// Checks the start of a packet. Returns `None` if it may be forwarded.
-    fn judge(&mut self, seq: u8, len: usize, payload: &mut [u8]) -> Option<Rest> {
+    fn check_packet(&mut self, seq: u8, len: usize, payload: &mut [u8]) -> Option<Rest> {
         if !self.login_seen {
             if payload.len() < len.min(CAPABILITIES) {
-                return Some(Rest::Unclear);
+                return Some(Rest::Incomplete);
             }
-            withhold_wishes(0, payload);
+            mask_client_capabilities(0, payload);
             let Some(user) = login_user(payload, len) else {
-                return Some(Rest::Unclear);
+                return Some(Rest::Incomplete);
             };
             self.login_seen = true;
             self.outdated_router = self.terms.is_outdated_router(user);
             return self.terms.denies(user, seq).map(Rest::Denied);
         }
-        self.commanded |= seq == 0;
-        if !self.commanded && seq.is_multiple_of(2) {
+        self.login_complete |= seq == 0;
+        if !self.login_complete && seq.is_multiple_of(2) {
             // The server also accepts a PROXY header during the login. The client's packets have odd sequence numbers
             // there, whereas the fourth byte of both PROXY header versions is even.
             return Some(Rest::Denied(Denied::header()));
@@ -174,10 +174,10 @@ impl Commands {
             return None;
         }
         match payload.first() {
-            None => Some(Rest::Unclear),
+            None => Some(Rest::Incomplete),
             Some(&COM_BINLOG_DUMP) => Some(Rest::Dump),
             Some(&COM_CHANGE_USER) => match name(payload, 1, len) {
-                None => Some(Rest::Unclear),
+                None => Some(Rest::Incomplete),
                 Some(user) => self.terms.denies(user, seq).map(Rest::Denied),
             },
             Some(_) => None,
@@ -209,7 +209,7 @@ fn name(payload: &[u8], start: usize, len: usize) -> Option<&[u8]> {
 }
 
 /// The length of a PROXY header before the login: 0 if there is none, and `None` if more bytes are needed.
-fn before_login(bytes: &[u8]) -> Option<usize> {
+fn proxy_header_len(bytes: &[u8]) -> Option<usize> {
     match bytes.first_chunk::<4>()? {
         b"PROX" => bytes.iter().position(|byte| *byte == b'\n').map(|end| end + 1),
         b"\r\n\r\n" => {
@@ -234,23 +234,23 @@ mod tests {
     }
 
     /// What passed, and what came after it, whatever the pieces in which the bytes come.
-    fn under(terms: Terms, input: &[u8], piece: usize) -> (Vec<u8>, Rest) {
+    fn under(terms: LoginPolicy, input: &[u8], piece: usize) -> (Vec<u8>, Rest) {
         let (mut commands, mut passed, mut held) = (Commands::new(terms), Vec::new(), Vec::new());
         for piece in input.chunks(piece) {
             held.extend_from_slice(piece);
-            let seen = commands.look(&mut held);
+            let seen = commands.scan(&mut held);
             passed.extend(held.drain(..seen.pass));
-            if seen.rest != Rest::Unclear {
+            if seen.rest != Rest::Incomplete {
                 return (passed, seen.rest);
             }
         }
         passed.extend(held);
-        (passed, Rest::Unclear)
+        (passed, Rest::Incomplete)
     }
 
     /// What passed, and whether a request for the binlog came after it.
     fn run(input: &[u8], piece: usize) -> (Vec<u8>, bool) {
-        let (passed, rest) = under(Terms::of(None), input, piece);
+        let (passed, rest) = under(LoginPolicy::of(None), input, piece);
         (passed, rest == Rest::Dump)
     }
 
@@ -308,7 +308,7 @@ mod tests {
             sql.extend(end);
             let mut all = [login(b"admin"), packet(0, &sql[..len.min(FULL)])].concat();
             all.extend(sql.get(FULL..).map(|rest| packet(1, rest)).unwrap_or_default());
-            let (passed, rest) = under(Terms::DIRECT, &all, 10_000);
+            let (passed, rest) = under(LoginPolicy::DIRECT, &all, 10_000);
             assert_eq!(rest, Rest::Denied(Denied::unlogged(u8::from(len >= FULL))));
             assert!(passed.len() < all.len());
         }
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn compression_and_tls_are_taken_out_of_a_login() {
         let mut login = packet(1, b"\xff\xff\xff\xff\xff");
-        assert_eq!(Commands::new(Terms::DIRECT).look(&mut login).pass, 9);
+        assert_eq!(Commands::new(LoginPolicy::DIRECT).scan(&mut login).pass, 9);
         assert_eq!(login[4..], [0xdf, 0xf7, 0xff, 0xfb, 0xff]);
     }
 
@@ -341,7 +341,7 @@ mod tests {
 
     #[test]
     fn an_internal_account_logs_in_neither_at_first_nor_as_another_user() {
-        let terms = Terms::of(Some(&LoginAs::Application { announced: true }));
+        let terms = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
         let old = packet(1, b"\0\0\0\0\0quorate_agent\0");
         let proxy = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let change = |user: &[u8]| packet(0, &[b"\x11", user, b"\0\0\0"].concat());
@@ -366,10 +366,10 @@ mod tests {
     fn a_client_cannot_say_from_where_it_comes() {
         let text = b"PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n".to_vec();
         let binary = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\x00\x02\0\0".to_vec();
-        let announced = Terms::of(Some(&LoginAs::Application { announced: true }));
+        let announced = LoginPolicy::of(Some(&LoginAs::Application { announced: true }));
         for header in [text, binary] {
             for (terms, before) in [
-                (Terms::DIRECT, vec![]),
+                (LoginPolicy::DIRECT, vec![]),
                 // After the router's own.
                 (announced, header.clone()),
                 // In the middle of a login.
