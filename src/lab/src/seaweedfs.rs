@@ -116,7 +116,7 @@ pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &s
         grace_s: 10,
         tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
         default_policy: !spec.engines.no_default_policy,
-        ..SeaweedfsConfig::usual(masters.iter().map(WeedPorts::both).collect())
+        ..SeaweedfsConfig::with_masters(masters.iter().map(WeedPorts::both).collect())
     }
 }
 

@@ -21,14 +21,14 @@ pub(crate) struct Certificates {
     tls: Arc<Tls>,
     renewer: Option<Renewer>,
     /// By the holder's full name, with the ID of the connection that presented it.
-    shown: Mutex<BTreeMap<String, (u64, Certificate)>>,
+    presented: Mutex<BTreeMap<String, (u64, Certificate)>>,
     /// The holders that have ever had a gauge, so that a stale one can be set to NaN.
     gauged: Mutex<BTreeSet<String>>,
 }
 
 /// Removes a certificate when its connection ends.
 #[derive(Debug)]
-pub(crate) struct Shown {
+pub(crate) struct CertificateRegistration {
     all: Arc<Certificates>,
     holder: String,
     id: u64,
@@ -39,17 +39,17 @@ impl Certificates {
         Arc::new(Self {
             tls,
             renewer,
-            shown: Mutex::default(),
+            presented: Mutex::default(),
             gauged: Mutex::default(),
         })
     }
 
     /// Records the certificate that the connection `id` presented.
-    pub(crate) fn show(self: &Arc<Self>, id: u64, certificate: Certificate) -> Shown {
+    pub(crate) fn register(self: &Arc<Self>, id: u64, certificate: Certificate) -> CertificateRegistration {
         let holder = certificate.holder.to_string();
-        let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
-        shown.insert(holder.clone(), (id, certificate));
-        Shown {
+        let mut presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
+        presented.insert(holder.clone(), (id, certificate));
+        CertificateRegistration {
             all: self.clone(),
             holder,
             id,
@@ -66,13 +66,13 @@ impl Certificates {
     }
 
     fn all(&self) -> Vec<Certificate> {
-        let shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
-        let peers = shown.values().map(|(_, certificate)| certificate.clone());
+        let presented = self.presented.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = presented.values().map(|(_, certificate)| certificate.clone());
         self.tls.own().ok().into_iter().chain(peers).collect()
     }
 
     /// Adds the certificate findings to the doctor's report.
-    pub(crate) fn complete(&self, mut doctor: DoctorView) -> DoctorView {
+    pub(crate) fn add_findings(&self, mut doctor: DoctorView) -> DoctorView {
         let mut found = findings(&self.all(), &self.tls.authorities(), Clock.unix());
         found.extend(self.tls.revoked_callers().iter().map(revoked));
         doctor.worst = found.iter().map(|finding| finding.severity).chain(doctor.worst).max();
@@ -91,8 +91,8 @@ impl Certificates {
     }
 
     /// Sets the gauges. Routers share one, for the earliest expiry, because their number is unbounded.
-    pub(crate) fn observe(&self) {
-        let mut lives: BTreeMap<String, Life> = BTreeMap::new();
+    pub(crate) fn export_metrics(&self) {
+        let mut validities: BTreeMap<String, Life> = BTreeMap::new();
         for certificate in self.all() {
             let holder = match certificate.holder.role {
                 Role::Router => "routers".to_owned(),
@@ -100,26 +100,26 @@ impl Certificates {
                     certificate.holder.to_string()
                 }
             };
-            let life = lives.entry(holder).or_insert(certificate.life);
+            let life = validities.entry(holder).or_insert(certificate.life);
             if certificate.life.ends < life.ends {
                 *life = certificate.life;
             }
         }
         let authority = self.tls.authorities().into_iter().min_by_key(|life| life.ends);
-        lives.extend(authority.map(|life| ("authority".to_owned(), life)));
+        validities.extend(authority.map(|life| ("authority".to_owned(), life)));
         let mut gauged = self.gauged.lock().unwrap_or_else(PoisonError::into_inner);
-        gauged.extend(lives.keys().cloned());
+        gauged.extend(validities.keys().cloned());
         for holder in gauged.iter() {
-            metric::certificate(holder, lives.get(holder).copied());
+            metric::certificate(holder, validities.get(holder).copied());
         }
     }
 }
 
-impl Drop for Shown {
+impl Drop for CertificateRegistration {
     fn drop(&mut self) {
-        let mut shown = self.all.shown.lock().unwrap_or_else(PoisonError::into_inner);
-        if shown.get(&self.holder).is_some_and(|(id, _)| *id == self.id) {
-            shown.remove(&self.holder);
+        let mut presented = self.all.presented.lock().unwrap_or_else(PoisonError::into_inner);
+        if presented.get(&self.holder).is_some_and(|(id, _)| *id == self.id) {
+            presented.remove(&self.holder);
         }
     }
 }
@@ -199,11 +199,11 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
 
 fn names(certificates: &[&Certificate]) -> Option<String> {
     let all: Vec<String> = certificates.iter().map(|it| it.holder.to_string()).collect();
-    let told = all.iter().take(NAMES_MAX).cloned().collect::<Vec<_>>().join(", ");
+    let listed = all.iter().take(NAMES_MAX).cloned().collect::<Vec<_>>().join(", ");
     match all.len() {
         0 => None,
-        count if count > NAMES_MAX => Some(format!("{told} and {} more", count.saturating_sub(NAMES_MAX))),
-        _ => Some(told),
+        count if count > NAMES_MAX => Some(format!("{listed} and {} more", count.saturating_sub(NAMES_MAX))),
+        _ => Some(listed),
     }
 }
 

@@ -67,7 +67,7 @@ pub enum Error {
     RaftStopped,
     /// The data directory cannot be used.
     #[error("cannot use the data directory `{}`; check its owner, mode and free space", data_dir.display())]
-    DataFolder {
+    DataDir {
         /// The directory.
         data_dir: PathBuf,
         /// The cause.

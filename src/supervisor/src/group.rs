@@ -19,7 +19,7 @@ pub(crate) use crate::runner::SILENT_AFTER;
 use crate::runner::Voter;
 
 /// The advice for when Raft fails between supervisors that are running.
-pub(crate) const RAFT_PORT: &str =
+pub(crate) const RAFT_PORT_ADVICE: &str =
     "check the supervisors' logs and disks, and that packets of full size pass between their Raft ports (MTU)";
 
 /// A snapshot of the Raft group, combined with its members' reports.
@@ -33,19 +33,19 @@ pub(crate) struct Group {
     pub(crate) bad_disks: Vec<String>,
     /// The same for unreachable voters, from their last report. Such a fault stops a supervisor, and would do so again
     /// after a restart.
-    last_disks: Vec<String>,
+    last_reported_bad_disks: Vec<String>,
     /// A majority follows a leader, and only `bad_disks` put the quorum in doubt. A log on a full disk may still have
     /// room in its file.
-    pub(crate) only_disks: bool,
+    pub(crate) only_disks_in_doubt: bool,
     /// Voters that have a link, and that the leader's log does not reach.
     stragglers: Vec<String>,
     /// The names of voters that have a link, but report that they have no vote.
     voteless: Vec<String>,
     /// What prevents a failover although the leader has a Raft majority.
-    pub(crate) hindrance: Option<Hindrance>,
+    pub(crate) blocker: Option<Hindrance>,
     /// Another supervisor that has a quorum, while this one has none.
-    pub(crate) witness: Option<SupervisorId>,
-    /// The agents' reports prove that this supervisor's log lacks decisions. Set by [`Group::look`].
+    pub(crate) peer_with_quorum: Option<SupervisorId>,
+    /// The agents' reports prove that this supervisor's log lacks decisions. Set by [`Group::assess`].
     pub(crate) is_behind: bool,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Voters {
 }
 
 impl Group {
-    /// The group according to this node's Raft state, with every configured peer. [`Group::seen_by`] adds reachability.
+    /// The group according to this node's Raft state, with every configured peer. [`Group::with_reachability`] adds reachability.
     pub(crate) fn read(me: &str, peers: &[PeerConfig], node: &Node) -> Self {
         let leadership = *node.leadership().borrow();
         let members = node.members();
@@ -93,49 +93,53 @@ impl Group {
             view,
             leaderless,
             bad_disks: Vec::new(),
-            last_disks: Vec::new(),
-            only_disks: false,
+            last_reported_bad_disks: Vec::new(),
+            only_disks_in_doubt: false,
             voteless: Vec::new(),
             stragglers: Vec::new(),
-            hindrance: None,
-            witness: None,
+            blocker: None,
+            peer_with_quorum: None,
             is_behind: false,
         }
     }
 
     /// Adds the members' reachability from the reports that `machine` has received, and determines the quorum.
-    pub(crate) fn seen_by(mut self, machine: &impl Voter, now: Moment) -> (Self, Voters) {
+    pub(crate) fn with_reachability(mut self, machine: &impl Voter, now: Moment) -> (Self, Voters) {
         let me = self.view.answered_by.clone();
         let leader = self.view.members.iter().find(|it| it.role == MemberRole::Leader);
-        let has_title = leader.is_some_and(|leader| leader.id == me);
-        let told = leader.and_then(|leader| machine.peers().get(&SupervisorId::new(&leader.id)));
-        let told = told.filter(|told| now.since(told.at) < SILENT_AFTER);
-        let stragglers = told.map_or_else(|| &machine.health().standing.stragglers, |told| &told.value.stragglers);
+        let is_raft_leader = leader.is_some_and(|leader| leader.id == me);
+        let report = leader.and_then(|leader| machine.peers().get(&SupervisorId::new(&leader.id)));
+        let report = report.filter(|report| now.since(report.at) < SILENT_AFTER);
+        let stragglers = report.map_or_else(
+            || &machine.health().raft_status.stragglers,
+            |report| &report.value.stragglers,
+        );
         let linked = self.count(machine, now, stragglers);
         let voters = Voters {
             reachable: linked.reachable - self.stragglers.len() - self.voteless.len(),
             ..linked
         };
-        self.hindrance = match machine.hindrance(now) {
+        self.blocker = match machine.failover_blocker(now) {
             Some(Hindrance::Uncommitted) => Some(Hindrance::Uncommitted),
             // Count voters by the Raft membership, which is more accurate than the configuration.
             _ if machine.is_acknowledged(now) => (linked.reachable * 2 <= linked.all).then_some(Hindrance::Unlinked),
-            _ => told.and_then(|told| told.value.hindrance),
+            _ => report.and_then(|report| report.value.hindrance),
         };
         // Raft reports a node as leader before a majority has stored an entry of its term, and until it learns of a
         // higher term.
-        let is_unproven = has_title && !machine.leads();
-        let is_deserted = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
-        let has_leader = self.leaderless < SILENT_AFTER && !is_deserted && self.hindrance.is_none();
+        let is_unproven = is_raft_leader && !machine.leads();
+        let lacks_followers = is_unproven || machine.quorum_silence(now).is_some_and(|it| it >= SILENT_AFTER);
+        let has_leader = self.leaderless < SILENT_AFTER && !lacks_followers && self.blocker.is_none();
         let is_led = has_leader && voters.reachable * 2 > voters.all;
         self.view.quorum = is_led && voters.reachable.saturating_sub(self.bad_disks.len()) * 2 > voters.all;
-        self.only_disks = is_led && !self.view.quorum;
+        self.only_disks_in_doubt = is_led && !self.view.quorum;
         let mut others = machine.peers().iter();
-        let witness = others.find(|(_, told)| told.value.has_quorum && now.since(told.at) < SILENT_AFTER / 2);
-        let is_apart = !has_title && !self.has_majority();
-        self.witness = witness.filter(|_| is_apart).map(|(id, _)| id.clone());
+        let peer_with_quorum =
+            others.find(|(_, report)| report.value.has_quorum && now.since(report.at) < SILENT_AFTER / 2);
+        let is_isolated = !is_raft_leader && !self.has_majority();
+        self.peer_with_quorum = peer_with_quorum.filter(|_| is_isolated).map(|(id, _)| id.clone());
         let own = self.view.members.iter_mut().find(|it| it.id == me);
-        if let Some(own) = own.filter(|_| has_title && is_deserted) {
+        if let Some(own) = own.filter(|_| is_raft_leader && lacks_followers) {
             own.role = MemberRole::Follower;
             self.view.leader = None;
         }
@@ -147,36 +151,36 @@ impl Group {
         let mut linked = Voters { all: 0, reachable: 0 };
         for member in &mut self.view.members {
             let id = SupervisorId::new(&member.id);
-            let told = machine.peers().get(&id);
+            let report = machine.peers().get(&id);
             let silence = if member.id == self.view.answered_by {
                 Some(Duration::ZERO)
             } else {
-                told.map(|told| now.since(told.at))
+                report.map(|report| now.since(report.at))
             };
             member.silent_ms = silence.map(millis);
-            let there = silence.unwrap_or_else(|| machine.watches_for(now)) < SILENT_AFTER;
+            let is_reachable = silence.unwrap_or_else(|| machine.uptime(now)) < SILENT_AFTER;
             if member.role.votes() {
                 linked.all += 1;
-                linked.reachable += usize::from(there);
+                linked.reachable += usize::from(is_reachable);
                 let fault = machine.disk_fault(&id);
                 match fault.map(|fault| format!("the disk with the log of supervisor {id} {fault}")) {
-                    Some(fault) if there => self.bad_disks.push(fault),
-                    Some(fault) => self.last_disks.push(fault),
-                    None if there
+                    Some(fault) if is_reachable => self.bad_disks.push(fault),
+                    Some(fault) => self.last_reported_bad_disks.push(fault),
+                    None if is_reachable
                         && member.role == MemberRole::Follower
-                        && told.is_some_and(|it| it.value.lacks_vote) =>
+                        && report.is_some_and(|it| it.value.lacks_vote) =>
                     {
                         self.voteless.push(member.id.clone());
                         member.role = MemberRole::Learner;
                     }
-                    None if there && stragglers.contains(&id) => {
+                    None if is_reachable && stragglers.contains(&id) => {
                         self.stragglers.push(member.id.clone());
                         member.role = MemberRole::Unreachable;
                     }
                     None => {}
                 }
             }
-            if !there && member.role != MemberRole::Absent {
+            if !is_reachable && member.role != MemberRole::Absent {
                 member.role = MemberRole::Unreachable;
             }
         }
@@ -184,9 +188,9 @@ impl Group {
     }
 
     /// The group and the plan for display. The plan is qualified where this supervisor's state may be stale.
-    pub(crate) fn look(self, machine: &mut Machine, now: Moment) -> (Self, Voters, Arc<Plan>) {
-        let plan = machine.look(now);
-        let (mut group, voters) = self.seen_by(machine, now);
+    pub(crate) fn assess(self, machine: &mut Machine, now: Moment) -> (Self, Voters, Arc<Plan>) {
+        let plan = machine.cached_plan(now);
+        let (mut group, voters) = self.with_reachability(machine, now);
         if machine.is_acknowledged(now) {
             return (group, voters, plan);
         }
@@ -205,16 +209,16 @@ impl Group {
 
     /// Whether the other supervisors appear to be deciding without this one.
     pub(crate) const fn is_left_out(&self) -> bool {
-        self.is_behind || self.witness.is_some()
+        self.is_behind || self.peer_with_quorum.is_some()
     }
 
     /// Whether a majority follows a leader, even if something else prevents a failover.
     pub(crate) const fn has_majority(&self) -> bool {
-        self.view.quorum || self.only_disks || self.hindrance.is_some()
+        self.view.quorum || self.only_disks_in_doubt || self.blocker.is_some()
     }
 
     /// Explains why there is no quorum, if there is none. A lost primary would then not be replaced.
-    pub(crate) fn powerless(&self) -> Option<String> {
+    pub(crate) fn no_quorum_reason(&self) -> Option<String> {
         if self.view.quorum {
             return None;
         }
@@ -223,14 +227,17 @@ impl Group {
             .filter(|member| matches!(member.role, MemberRole::Unreachable | MemberRole::Absent))
             .map(|member| member.id.as_str())
             .collect();
-        let first = if self.last_disks.is_empty() {
+        let first = if self.last_reported_bad_disks.is_empty() {
             String::new()
         } else {
-            format!("; as last reported {}: fix that first", self.last_disks.join(", "))
-        };
-        Some(if let Some(witness) = &self.witness {
             format!(
-                "supervisor {} is not in touch with a leader, but {witness} is: the others continue without it. Query them (`--api`), and {RAFT_PORT}",
+                "; as last reported {}: fix that first",
+                self.last_reported_bad_disks.join(", ")
+            )
+        };
+        Some(if let Some(peer_with_quorum) = &self.peer_with_quorum {
+            format!(
+                "supervisor {} is not in touch with a leader, but {peer_with_quorum} is: the others continue without it. Query them (`--api`), and {RAFT_PORT_ADVICE}",
                 self.view.answered_by
             )
         } else if !self.bad_disks.is_empty() {
@@ -248,11 +255,11 @@ impl Group {
                 "supervisor {} is not a member of a group yet: it waits for a leader to admit it, or for the others to form a new one",
                 self.view.answered_by
             )
-        } else if self.hindrance == Some(Hindrance::Uncommitted) {
+        } else if self.blocker == Some(Hindrance::Uncommitted) {
             format!(
-                "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; {RAFT_PORT}"
+                "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; {RAFT_PORT_ADVICE}"
             )
-        } else if self.hindrance == Some(Hindrance::Unlinked) {
+        } else if self.blocker == Some(Hindrance::Unlinked) {
             // A follower does not know which links the leader lacks.
             let leads = self.view.leader.as_ref() == Some(&self.view.answered_by);
             format!(
@@ -275,28 +282,28 @@ impl Group {
                 self.voteless.join(", ")
             )
         } else if missing.is_empty() {
-            format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT}")
+            format!("the supervisors have no leader whom a majority acknowledges; {RAFT_PORT_ADVICE}")
         } else {
             format!(
                 "no majority of the supervisors is reachable, missing: {}{first}; check that they run and do not hang, or repair the network{}",
                 missing.join(", "),
-                self.besides(missing.len())
+                self.further_advice(missing.len())
             )
         })
     }
 
     /// Further advice for when `missing` supervisors are unreachable.
-    fn besides(&self, missing: usize) -> String {
+    fn further_advice(&self, missing: usize) -> String {
         if !self.stragglers.is_empty() {
             let stragglers = self.stragglers.join(", ");
-            format!(". The leader's log does not reach {stragglers}, though its link is up: {RAFT_PORT}")
+            format!(". The leader's log does not reach {stragglers}, though its link is up: {RAFT_PORT_ADVICE}")
         } else if missing * 2 > self.view.members.len() {
             format!(
                 " (if only {} is cut off, they continue without it)",
                 self.view.answered_by
             )
         } else {
-            format!(". The rest cannot keep a leader: {RAFT_PORT}")
+            format!(". The rest cannot keep a leader: {RAFT_PORT_ADVICE}")
         }
     }
 }

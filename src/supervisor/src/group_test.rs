@@ -6,7 +6,7 @@ use quorate_model::mariadb::{ClusterSpec, Policy, VoterView};
 use quorate_model::{DiskSpace, UnixMillis};
 
 use super::*;
-use crate::mariadb::machine::{Effect, Event, Settings, Standing};
+use crate::mariadb::machine::{Effect, Event, RaftStatus, Settings};
 
 const START: Moment = Moment::from_micros(1_000_000_000);
 
@@ -20,7 +20,7 @@ fn machine() -> Machine {
     let settings = Settings {
         me: "s1".into(),
         spec,
-        declares: Some(String::new()),
+        spec_digest: Some(String::new()),
         supervisors: 1,
         nonce: 7,
         authority: Duration::from_millis(700),
@@ -78,12 +78,12 @@ fn group(leaderless: Duration) -> Group {
         view,
         leaderless,
         bad_disks: Vec::new(),
-        last_disks: Vec::new(),
-        only_disks: false,
+        last_reported_bad_disks: Vec::new(),
+        only_disks_in_doubt: false,
         voteless: Vec::new(),
         stragglers: Vec::new(),
-        hindrance: None,
-        witness: None,
+        blocker: None,
+        peer_with_quorum: None,
         is_behind: false,
     }
 }
@@ -95,20 +95,20 @@ fn supervisors_that_are_gone_are_unreachable_and_the_last_one_decides_nothing() 
     hears(&mut machine, START, "s2");
     hears(&mut machine, START, "s3");
     let soon = START.after(Duration::from_millis(500));
-    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, soon);
-    assert_eq!((voters.reachable, seen.powerless()), (3, None));
+    let (seen, voters) = group(Duration::ZERO).with_reachability(&machine, soon);
+    assert_eq!((voters.reachable, seen.no_quorum_reason()), (3, None));
 
     let later = START.after(Duration::from_secs(5));
     hears(&mut machine, later, "s2");
-    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, later);
-    assert_eq!((voters.all, voters.reachable, seen.powerless()), (3, 2, None));
+    let (seen, voters) = group(Duration::ZERO).with_reachability(&machine, later);
+    assert_eq!((voters.all, voters.reachable, seen.no_quorum_reason()), (3, 2, None));
     assert_eq!(seen.view.members[2].role, MemberRole::Unreachable);
     assert_eq!(seen.view.members[2].silent_ms, Some(5_000));
 
     let end = later.after(Duration::from_secs(3));
-    let (seen, voters) = group(Duration::ZERO).seen_by(&machine, end);
+    let (seen, voters) = group(Duration::ZERO).with_reachability(&machine, end);
     assert_eq!((voters.all, voters.reachable, seen.view.quorum), (3, 1, false));
-    assert!(seen.powerless().unwrap().contains("missing: s2, s3"));
+    assert!(seen.no_quorum_reason().unwrap().contains("missing: s2, s3"));
 }
 
 /// They ended and were started again all the time, and the forecast named a successor.
@@ -117,10 +117,16 @@ fn a_supervisor_with_a_full_disk_makes_no_majority() {
     let (mut machine, now) = (machine(), START.after(SILENT_AFTER));
     hears(&mut machine, now, "s2");
     machine.handle(now, Event::Disk(DiskSpace { size: 1000, free: 0 }));
-    let (seen, _) = group(Duration::ZERO).seen_by(&machine, now);
-    assert!(seen.powerless().unwrap().contains("s1 is full") && seen.only_disks);
+    let (seen, _) = group(Duration::ZERO).with_reachability(&machine, now);
+    assert!(seen.no_quorum_reason().unwrap().contains("s1 is full") && seen.only_disks_in_doubt);
     hears(&mut machine, now, "s3");
-    assert_eq!(group(Duration::ZERO).seen_by(&machine, now).0.powerless(), None);
+    assert_eq!(
+        group(Duration::ZERO)
+            .with_reachability(&machine, now)
+            .0
+            .no_quorum_reason(),
+        None
+    );
 }
 
 /// The advice was to start them again, and they ended again.
@@ -128,8 +134,8 @@ fn a_supervisor_with_a_full_disk_makes_no_majority() {
 fn of_supervisors_that_ended_with_a_full_disk_that_is_said() {
     let mut machine = machine();
     hears_of_disk(&mut machine, START, "s2", Some(DiskSpace { size: 1000, free: 0 }));
-    let (seen, _) = group(Duration::ZERO).seen_by(&machine, START.after(SILENT_AFTER));
-    let why = seen.powerless().unwrap();
+    let (seen, _) = group(Duration::ZERO).with_reachability(&machine, START.after(SILENT_AFTER));
+    let why = seen.no_quorum_reason().unwrap();
     assert!(why.contains("missing: s2, s3") && why.contains("s2 is full"), "{why}");
 }
 
@@ -141,7 +147,14 @@ fn a_leader_without_links_says_that_and_not_that_its_majority_is_gone() {
     machine.handle(now, Event::QuorumAcked { age: Duration::ZERO });
     let mut group = group(Duration::ZERO);
     group.view.leader = Some("s1".to_owned());
-    let why = |now| group.clone().seen_by(&machine, now).0.powerless().unwrap();
+    let why = |now| {
+        group
+            .clone()
+            .with_reachability(&machine, now)
+            .0
+            .no_quorum_reason()
+            .unwrap()
+    };
     assert!(why(now).contains("no link from s2, s3"), "{}", why(now));
     assert!(why(now.after(SILENT_AFTER)).starts_with("no majority"));
 }
@@ -151,10 +164,10 @@ fn a_majority_without_a_leader_decides_nothing_either() {
     let mut machine = machine();
     hears(&mut machine, START, "s2");
     hears(&mut machine, START, "s3");
-    let (seen, _) = group(Duration::from_secs(3)).seen_by(&machine, START);
-    assert!(seen.powerless().unwrap().contains("have no leader"));
-    let (seen, _) = group(Duration::from_millis(300)).seen_by(&machine, START);
-    assert_eq!(seen.powerless(), None, "an election takes a moment");
+    let (seen, _) = group(Duration::from_secs(3)).with_reachability(&machine, START);
+    assert!(seen.no_quorum_reason().unwrap().contains("have no leader"));
+    let (seen, _) = group(Duration::from_millis(300)).with_reachability(&machine, START);
+    assert_eq!(seen.no_quorum_reason(), None, "an election takes a moment");
 }
 
 /// A starved group elected leaders that never got an entry through, and each of them named a successor.
@@ -165,9 +178,9 @@ fn the_title_of_leader_makes_no_quorum_before_it_is_proven() {
     let mut elected = group(Duration::ZERO);
     elected.view.members[0].role = MemberRole::Leader;
     elected.view.members[1].role = MemberRole::Follower;
-    assert!(!elected.clone().seen_by(&machine, START).0.view.quorum);
+    assert!(!elected.clone().with_reachability(&machine, START).0.view.quorum);
     machine.handle(START, Event::Leadership { leading: true, term: 1 });
-    assert!(elected.seen_by(&machine, START).0.view.quorum);
+    assert!(elected.with_reachability(&machine, START).0.view.quorum);
 }
 
 /// Small packets passed and large ones did not: the forecast named a successor, and nothing named the cause.
@@ -183,10 +196,15 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
         let mut follower = machine();
         let view = VoterView {
             voter: "s2".into(),
-            ..told(&mut leader, now)
+            ..sent_view(&mut leader, now)
         };
         follower.handle(now, Event::VoterView(view));
-        [&leader, &follower].map(|machine| group(Duration::ZERO).seen_by(machine, now).0.powerless())
+        [&leader, &follower].map(|machine| {
+            group(Duration::ZERO)
+                .with_reachability(machine, now)
+                .0
+                .no_quorum_reason()
+        })
     };
     assert_eq!(after(0), [None, None]);
     for why in after(4) {
@@ -199,7 +217,7 @@ fn a_leader_that_commits_nothing_says_so_and_its_followers_too() {
 #[test]
 fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
     let (mut other, mut apart) = (machine(), machine());
-    let standing = Standing {
+    let standing = RaftStatus {
         has_quorum: true,
         has_vote: true,
         stragglers: Vec::new(),
@@ -209,13 +227,19 @@ fn a_supervisor_without_a_leader_believes_one_that_has_a_quorum() {
         ..view_among(other.handle(START, Event::Standing(standing)))
     };
     apart.handle(START, Event::VoterView(view));
-    let why = |now| group(SILENT_AFTER).seen_by(&apart, now).0.powerless().unwrap();
+    let why = |now| {
+        group(SILENT_AFTER)
+            .with_reachability(&apart, now)
+            .0
+            .no_quorum_reason()
+            .unwrap()
+    };
     assert!(why(START).contains("but s3 is"), "{}", why(START));
     assert!(why(START.after(SILENT_AFTER)).starts_with("no majority"));
 }
 
 /// The view that a supervisor sends to the others at a tick.
-fn told(machine: &mut Machine, now: Moment) -> VoterView {
+fn sent_view(machine: &mut Machine, now: Moment) -> VoterView {
     view_among(machine.handle(now, Event::Tick { unix: UnixMillis(0) }))
 }
 
@@ -234,12 +258,12 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
     let now = START.after(SILENT_AFTER);
     let view = VoterView {
         voter: "s3".into(),
-        ..told(&mut wiped, now)
+        ..sent_view(&mut wiped, now)
     };
     survivor.handle(now, Event::VoterView(view));
-    let (seen, voters) = group(Duration::ZERO).seen_by(&survivor, now);
+    let (seen, voters) = group(Duration::ZERO).with_reachability(&survivor, now);
     assert_eq!((seen.view.members[2].role, voters.reachable), (MemberRole::Learner, 1));
-    let why = seen.powerless().unwrap();
+    let why = seen.no_quorum_reason().unwrap();
     assert!(
         why.contains("s3 started without a log") && why.contains("bring back s2"),
         "{why}"
@@ -250,10 +274,10 @@ fn a_supervisor_that_started_without_its_log_is_a_learner() {
 #[test]
 fn a_vote_is_told_at_once_and_only_once() {
     let mut started = machine();
-    assert!(told(&mut started, START).lacks_vote);
-    let votes = Event::Standing(Standing {
+    assert!(sent_view(&mut started, START).lacks_vote);
+    let votes = Event::Standing(RaftStatus {
         has_vote: true,
-        ..Standing::default()
+        ..RaftStatus::default()
     });
     assert!(!view_among(started.handle(START, votes.clone())).lacks_vote);
     assert!(started.handle(START, votes).is_empty());

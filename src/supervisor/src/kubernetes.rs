@@ -1,10 +1,10 @@
 //! The supervisors' Kubernetes integration: signing router certificates ([`sign`]), publishing roles and events
-//! ([`mirror`], [`news`]), and keeping the leader off the primaries' machines ([`apart`]).
+//! ([`mirror`], [`updates`]), and keeping the leader off the primaries' machines ([`anti_affinity`]).
 
-mod apart;
+mod anti_affinity;
 mod mirror;
-mod news;
 mod sign;
+mod updates;
 
 pub(crate) use mirror::Mirror;
 pub(crate) use sign::{SignError, Signer};

@@ -8,19 +8,19 @@
 //! Each peer has one live connection. A new one replaces the old one, because the peer knows best which of them works.
 //! Outgoing messages wait in `watch` channels, so a slow peer costs no memory and receives only the newest order.
 
+mod context;
 mod dial;
 mod fanout;
-mod gate;
+mod frame_writer;
 mod greet;
 mod listen;
-mod outlet;
 mod session;
 mod thread;
 
+pub(crate) use context::LinkContext;
 pub(crate) use dial::{Dialler, dial};
 pub(crate) use fanout::Fanout;
-pub(crate) use gate::Gate;
-pub(crate) use greet::Rules;
+pub(crate) use greet::AdmissionRules;
 pub(crate) use listen::listen;
 
 use quorate_api::tls::PeerName;
@@ -31,7 +31,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// A peer's live connection, as the core holds it. Dropping it ends the connection.
 #[derive(Debug)]
-pub(crate) struct Live {
+pub(crate) struct LiveLink {
     /// The connection ID.
     pub(crate) id: u64,
     /// The channels to an agent; routers and supervisors have none.
@@ -41,7 +41,7 @@ pub(crate) struct Live {
     _stop: DropGuard,
 }
 
-impl Live {
+impl LiveLink {
     /// Whether the peer has reconnected to present its renewed certificate.
     pub(crate) const fn renews(&self, old: &Self) -> bool {
         old.due && !self.due
@@ -76,7 +76,7 @@ pub(crate) enum LinkEvent {
         /// The peer.
         peer: PeerName,
         /// The connection.
-        live: Live,
+        live: LiveLink,
     },
     /// A connection ended.
     Down {

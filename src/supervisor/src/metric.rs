@@ -17,7 +17,7 @@ use crate::runner::Voter;
 use crate::tier::TierMachine;
 
 /// A measurement older than this is exported as NaN.
-const LATELY: Duration = Duration::from_secs(2);
+const MEASUREMENT_TTL: Duration = Duration::from_secs(2);
 
 static EXPORTER: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
 
@@ -183,7 +183,7 @@ fn describe_nodes() {
 
 /// Sets the gauges about the supervisors in a tier without MariaDB.
 pub(crate) fn observe_tier(tier: &TierMachine, group: Group, now: Moment) {
-    let (group, voters) = group.seen_by(tier, now);
+    let (group, voters) = group.with_reachability(tier, now);
     supervisors(tier, &group, voters, now);
 }
 
@@ -213,12 +213,12 @@ pub(crate) fn paused(cluster: &str, is_paused: bool) {
 
 /// Sets the gauges of one MariaDB cluster.
 pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
-    let (group, voters, plan) = group.look(machine, now);
+    let (group, voters, plan) = group.assess(machine, now);
     let (machine, state) = (&*machine, machine.state());
     let cluster = machine.settings().spec.name.as_str();
     supervisors(machine, &group, voters, now);
-    let is_blind = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
-    let if_known = |set| unless(is_blind, flag(set));
+    let is_state_unknown = plan.blocked.as_ref().is_some_and(|blocked| blocked.unknown);
+    let if_known = |set| nan_if(is_state_unknown, flag(set));
     of_cluster("quorate_writable", cluster).set(if_known(is_writable(machine, &plan)));
     nodes(machine, &plan, &group, now);
     #[expect(clippy::cast_precision_loss, reason = "epochs stay far below 2^52")]
@@ -234,23 +234,23 @@ pub(crate) fn observe(machine: &mut Machine, group: Group, now: Moment) {
     of_cluster("quorate_paused", cluster).set(flag(state.paused.is_some()));
     of_cluster("quorate_writes_blocked", cluster).set(if_known(plan.blocked.is_some()));
     let has_successor = group.view.quorum && plan.forecast.successor.is_some();
-    let is_cut = plan.nodes.keys().any(|node| machine.is_cut_from(node, now));
-    let is_apart = group.is_left_out() || is_cut || (is_blind && !group.has_majority());
-    of_cluster("quorate_successor", cluster).set(unless(is_apart, flag(has_successor)));
+    let is_cut = plan.nodes.keys().any(|node| machine.is_partitioned_from(node, now));
+    let is_isolated = group.is_left_out() || is_cut || (is_state_unknown && !group.has_majority());
+    of_cluster("quorate_successor", cluster).set(nan_if(is_isolated, flag(has_successor)));
     routers(machine, now);
-    of_cluster("quorate_ack_set", cluster).set(unless(group.is_behind, count(state.ack_set.len())));
+    of_cluster("quorate_ack_set", cluster).set(nan_if(group.is_behind, count(state.ack_set.len())));
     of_cluster("quorate_held_back", cluster).set(count(machine.plan().map_or(0, |plan| plan.held_back.len())));
     let seen = machine.observations();
     disks(machine, now);
-    for (node, heard) in &seen.agents {
-        let progress = heard.value.rebuild.as_ref();
+    for (node, report) in &seen.agents {
+        let progress = report.value.rebuild.as_ref();
         let (copied, total) = progress.map_or((0, 0), |progress| (progress.copied, progress.total));
         of_node("quorate_rebuilding", cluster, node).set(flag(state.rebuilds.contains_key(node)));
         #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
         for (kind, bytes) in [("copied", copied as f64), ("total", total as f64)] {
             gauge!("quorate_rebuild_bytes", "cluster" => cluster.to_owned(), "node" => node.to_string(), "kind" => kind).set(bytes);
         }
-        let silence = now.since(heard.at).as_secs_f64();
+        let silence = now.since(report.at).as_secs_f64();
         of_node("quorate_node_silence_seconds", cluster, node).set(silence);
     }
     for (node, threshold) in &seen.thresholds {
@@ -272,7 +272,10 @@ fn is_writable(machine: &Machine, plan: &Plan) -> bool {
 /// Sets the gauges that show whether routers can reach the nodes.
 fn routers(machine: &Machine, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
-    let closed = machine.unreachable_doors(now).len().max(machine.refusing_doors(now));
+    let closed = machine
+        .unreachable_proxies(now)
+        .len()
+        .max(machine.refusing_proxies(now));
     of_cluster("quorate_doors_unreachable", cluster).set(count(closed));
     let silence = machine.routers_silence(now).map_or(f64::NAN, |span| span.as_secs_f64());
     of_cluster("quorate_routers_silence_seconds", cluster).set(silence);
@@ -283,12 +286,13 @@ fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
     let primary = machine.state().primary.as_ref();
     let replicas = plan.nodes.keys().filter(|node| Some(*node) != primary);
-    of_cluster("quorate_replicas", cluster).set(unless(group.is_behind, count(replicas.count())));
+    of_cluster("quorate_replicas", cluster).set(nan_if(group.is_behind, count(replicas.count())));
     for (node, verdict) in &plan.nodes {
         let healthy = verdict.state == NodeState::Healthy;
         let is_unheard = matches!(verdict.state, NodeState::Silent | NodeState::Unknown);
-        let is_unknown = group.is_behind || machine.is_cut_from(node, now) || (is_unheard && !group.has_majority());
-        of_node("quorate_node_healthy", cluster, node).set(unless(is_unknown, flag(healthy)));
+        let is_unknown =
+            group.is_behind || machine.is_partitioned_from(node, now) || (is_unheard && !group.has_majority());
+        of_node("quorate_node_healthy", cluster, node).set(nan_if(is_unknown, flag(healthy)));
         let age = verdict.age.map_or(f64::NAN, |age| age.as_secs_f64());
         of_node("quorate_node_answer_age_seconds", cluster, node).set(age);
         #[expect(clippy::cast_precision_loss, reason = "a lag of years needs no milliseconds")]
@@ -301,9 +305,11 @@ fn nodes(machine: &Machine, plan: &Plan, group: &Group, now: Moment) {
 #[expect(clippy::cast_precision_loss, reason = "a gauge needs no single bytes")]
 fn disks(machine: &Machine, now: Moment) {
     let cluster = machine.settings().spec.name.as_str();
-    for (node, heard) in &machine.observations().agents {
-        let Some(disk) = heard.value.probes.space else { continue };
-        let free = if now.since(heard.at) < LATELY {
+    for (node, report) in &machine.observations().agents {
+        let Some(disk) = report.value.probes.space else {
+            continue;
+        };
+        let free = if now.since(report.at) < MEASUREMENT_TTL {
             disk.free as f64
         } else {
             f64::NAN
@@ -350,7 +356,7 @@ pub(crate) fn seaweedfs(status: &SeaweedfsStatus) {
 
 /// The exposition text without the series of MariaDB clusters that were removed or renamed. The recorder never forgets one, and its last
 /// value would keep alerts firing.
-pub(crate) fn of_present(text: &str, names: &BTreeSet<&str>) -> String {
+pub(crate) fn without_removed_clusters(text: &str, names: &BTreeSet<&str>) -> String {
     let is_present = |line: &&str| {
         let other_engine = line.starts_with("quorate_redis_") || line.starts_with("quorate_seaweedfs_");
         let cluster = line
@@ -412,7 +418,7 @@ fn of_node(name: &'static str, cluster: &str, node: &NodeId) -> Gauge {
 }
 
 /// NaN if the value is unknown here. PromQL's `max` over the supervisors ignores NaN.
-const fn unless(is_unknown: bool, value: f64) -> f64 {
+const fn nan_if(is_unknown: bool, value: f64) -> f64 {
     if is_unknown { f64::NAN } else { value }
 }
 
@@ -430,6 +436,6 @@ mod tests {
     fn a_removed_cluster_leaves_no_series() {
         let kept = "quorate_quorum 1\nquorate_writable{cluster=\"main\"} 1\nquorate_redis_slots_served{cluster=\"cache\"} 16384\n";
         let all = format!("quorate_writable{{cluster=\"billing\"}} 0\n{kept}");
-        assert_eq!(super::of_present(&all, &["main"].into()), kept);
+        assert_eq!(super::without_removed_clusters(&all, &["main"].into()), kept);
     }
 }

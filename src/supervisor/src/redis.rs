@@ -29,4 +29,4 @@ mod status;
 pub use controller::RedisController;
 pub(crate) use credentials::client;
 pub(crate) use driver::build;
-pub use protocol::{Action, Failure, Observation, Outcome, Poll, Repaired, Request};
+pub use protocol::{Action, DriverReport, Failure, Outcome, Poll, Repaired, Request};

@@ -34,5 +34,5 @@ mod watch;
 
 pub(crate) use api::Api;
 pub use document::openapi;
-pub(crate) use keys::Keys;
+pub(crate) use keys::TokenStore;
 pub(crate) use server::serve;

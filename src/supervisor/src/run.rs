@@ -31,10 +31,10 @@ use crate::config::Config;
 use crate::engines::Engines;
 use crate::error::Error;
 use crate::kubernetes::{Mirror, Signer};
-use crate::link::{Dialler, Fanout, Gate, Rules, dial, listen};
+use crate::link::{AdmissionRules, Dialler, Fanout, LinkContext, dial, listen};
+use crate::mariadb::controllers::{ClusterControllers, Declared};
 use crate::mariadb::core::{Core, INPUTS_MAX, Input, Views};
-use crate::mariadb::lanes::{Declared, Lanes};
-use crate::rest::{self, Api, Keys};
+use crate::rest::{self, Api, TokenStore};
 use crate::runner::{Environment, Leadership, Settings};
 use crate::tier::TierMachine;
 
@@ -64,8 +64,8 @@ pub fn run_with_build(
         let tls = Tls::load(&config.tls)?;
         check_name(&config, &tls)?;
         let certificates = Certificates::new(tls.clone(), config.renewer().map_err(Error::Renewal)?);
-        let keys = Arc::new(Keys::load(config.tokens_file.clone())?);
-        let claim = claim::Claim::take(&config)?;
+        let keys = Arc::new(TokenStore::load(config.tokens_file.clone())?);
+        let claim = claim::DataDirLock::take(&config)?;
         start_resolver(&config);
         let links = bind("link", config.listen.link)?;
         let apis = bind("api", config.listen.api)?;
@@ -82,21 +82,21 @@ pub fn run_with_build(
             tasks: tasks.clone(),
             stop: stop.clone(),
         };
-        let lanes = start_clusters(&config, &environment)?;
+        let controllers = start_clusters(&config, &environment)?;
         let (core, inputs) = mpsc::channel(INPUTS_MAX);
-        let (views, told) = watch::channel(Views::new());
+        let (views, view_receiver) = watch::channel(Views::new());
         let builds = Builds::new(build.clone());
-        let gate = Gate {
+        let gate = LinkContext {
             tls: tls.clone(),
             certificates: certificates.clone(),
             builds: builds.clone(),
-            rules: rules(&config, &lanes),
+            rules: rules(&config, &controllers),
             core: core.clone(),
             routes: Fanout::new(tasks.clone()),
             ids: AtomicU64::new(0),
         };
         listen(links, gate, &tasks, stop.clone()).map_err(Error::Thread)?;
-        dial_peers((&config, &tls), build, &told, &lanes, &tasks, &stop);
+        dial_peers((&config, &tls), build, &view_receiver, &controllers, &tasks, &stop);
         tasks.spawn(keep_fresh(tls.clone(), stop.clone()));
         let node = raft.node().clone();
         let renewal = renew::renew(tls.clone(), certificates.clone(), keys.clone(), node, stop.clone());
@@ -104,18 +104,26 @@ pub fn run_with_build(
 
         tasks.spawn(disk::measure(config.data_dir.clone(), core.clone(), stop.clone()));
 
-        let signer = serve_pods(&config, &lanes, raft.node(), &core, &tasks, &stop)?;
+        let signer = serve_pods(&config, &controllers, raft.node(), &core, &tasks, &stop)?;
         let known = (keys, certificates, builds);
         let api = Api::new(
             &config,
             known,
             environment.node,
             core.clone(),
-            &lanes,
+            &controllers,
             signer,
             stop.clone(),
         );
-        let core = Core::new(&config, raft.node(), lanes, (core, inputs), views, confirmed, &tasks);
+        let core = Core::new(
+            &config,
+            raft.node(),
+            controllers,
+            (core, inputs),
+            views,
+            confirmed,
+            &tasks,
+        );
         info!(id = config.id, link = %config.listen.link, api = %config.listen.api, "supervisor runs");
         let ended = tokio::select! {
             ended = core.run(stop.clone()) => ended,
@@ -146,7 +154,7 @@ fn dial_peers(
     (config, tls): (&Config, &Arc<Tls>),
     build: BuildInfo,
     views: &watch::Receiver<Views>,
-    lanes: &Lanes,
+    controllers: &ClusterControllers,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) {
@@ -156,7 +164,7 @@ fn dial_peers(
         cluster: config.tier_id().into(),
         tls: tls.clone(),
         views: views.clone(),
-        engines: lanes.engines().clone(),
+        engines: controllers.engines().clone(),
     };
     for peer in config.peers.iter().filter(|peer| peer.id != config.id) {
         tasks.spawn(dial(dialler.clone(), peer.id.clone(), peer.link.clone(), stop.clone()));
@@ -167,7 +175,7 @@ fn dial_peers(
 /// section.
 fn serve_pods(
     config: &Config,
-    lanes: &Lanes,
+    controllers: &ClusterControllers,
     node: &Node,
     core: &mpsc::Sender<Input>,
     tasks: &TaskTracker,
@@ -182,9 +190,9 @@ fn serve_pods(
             kubernetes: kubernetes.clone(),
             config: wanted.clone(),
             node: node.clone(),
-            clusters: lanes.directory(),
+            clusters: controllers.directory(),
             tier: config.tier_id().into(),
-            engines: lanes.engines().clone(),
+            engines: controllers.engines().clone(),
             core: core.clone(),
         };
         tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(mirror.run())));
@@ -193,7 +201,7 @@ fn serve_pods(
         return Ok(None);
     };
     let signer = Signer::new(kubernetes, routers.clone())?;
-    tasks.spawn(stop.clone().run_until_cancelled_owned(signer.keep_keys()));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(signer.refresh_keys()));
     Ok(Some(signer))
 }
 
@@ -219,18 +227,18 @@ fn bind(what: &'static str, addr: SocketAddr) -> Result<TcpListener, Error> {
     Ok(listener)
 }
 
-fn rules(config: &Config, lanes: &Lanes) -> Rules {
-    Rules {
+fn rules(config: &Config, controllers: &ClusterControllers) -> AdmissionRules {
+    AdmissionRules {
         me: config.me(),
-        clusters: lanes.directory(),
+        clusters: controllers.directory(),
         tier: config.tier_id().into(),
-        engines: lanes.engines().clone(),
+        engines: controllers.engines().clone(),
         supervisors: config.peers.iter().map(|peer| peer.id.clone()).collect(),
     }
 }
 
 /// Creates the machines of the tier and of the MariaDB clusters, and starts the threads of the other clusters.
-fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, Error> {
+fn start_clusters(config: &Config, environment: &Environment) -> Result<ClusterControllers, Error> {
     let profile = quorate_raft::Profile::from(config.raft_profile);
     let settings = Settings {
         me: config.me(),
@@ -250,9 +258,9 @@ fn start_clusters(config: &Config, environment: &Environment) -> Result<Lanes, E
             routers: cluster.routers,
         }
     });
-    let lanes = Lanes::new(tier, declared.collect(), Arc::new(engines), Clock.now());
-    crate::traces::start(environment, &lanes);
-    Ok(lanes)
+    let controllers = ClusterControllers::new(tier, declared.collect(), Arc::new(engines), Clock.now());
+    crate::traces::start(environment, &controllers);
+    Ok(controllers)
 }
 
 /// A short hash for comparing declarations between supervisors.

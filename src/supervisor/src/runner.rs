@@ -36,7 +36,7 @@ pub use denied::{Denied, RequestId};
 pub use event::{Accepted, Event, Operation, Output, Submission};
 pub use handle::Snapshot;
 pub use proposals::ProposalOutcome;
-pub use voter::Standing;
+pub use voter::RaftStatus;
 
 pub(crate) use authority::Authority;
 pub(crate) use declaration::{differs, majority};

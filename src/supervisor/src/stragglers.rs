@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use quorate_raft::{NodeMetrics, RaftId};
 
 /// The number of checks, a second apart, within which a voter must respond and store an entry.
-const PATIENCE_CHECKS: usize = 3;
-const PATIENCE_MS: u64 = 3_000;
+const GRACE_CHECKS: usize = 3;
+const GRACE_MS: u64 = 3_000;
 
 /// Compares each voter's log position with the leader's of a few seconds ago. The result is only displayed.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ impl Stragglers {
             self.term = raft.term;
             self.log_ends.clear();
         }
-        if self.log_ends.len() > PATIENCE_CHECKS {
+        if self.log_ends.len() > GRACE_CHECKS {
             self.log_ends.pop_front();
         }
         self.log_ends.push_back(raft.last_log);
@@ -35,11 +35,11 @@ impl Stragglers {
 
     /// The other members that are behind or do not answer; none unless this node has led for some checks.
     pub(crate) fn of(&self, raft: &NodeMetrics) -> Vec<RaftId> {
-        if !self.still_leads(raft) || self.log_ends.len() <= PATIENCE_CHECKS {
+        if !self.still_leads(raft) || self.log_ends.len() <= GRACE_CHECKS {
             return Vec::new();
         }
         let due = self.log_ends.front().copied().flatten();
-        let answers = |id| raft.answered_ms.get(id).is_some_and(|ms| *ms < PATIENCE_MS);
+        let answers = |id| raft.answered_ms.get(id).is_some_and(|ms| *ms < GRACE_MS);
         let others = raft.matched.iter().filter(|(id, _)| **id != raft.id);
         let late = others.filter(|(id, matched)| **matched < due || !answers(id));
         late.map(|(id, _)| *id).collect()

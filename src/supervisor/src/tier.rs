@@ -128,8 +128,8 @@ impl TierMachine {
             Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.health.disk_hangs = true,
             Event::Outdated(why) => self.health.outdated = why,
-            Event::Standing(standing) if standing != self.health.standing => {
-                (self.health.standing, self.view_due) = (standing, now);
+            Event::Standing(standing) if standing != self.health.raft_status => {
+                (self.health.raft_status, self.view_due) = (standing, now);
             }
             Event::ProposalDone { key, outcome } => match self.proposals.complete(now, &key, outcome) {
                 Completion::Pending => {}

@@ -19,7 +19,7 @@ use tracing::Level;
 use self::observed::{RedisFailovers, SeaweedfsFailovers};
 use self::span::{Span, TARGET};
 use crate::engines::Engines;
-use crate::mariadb::lanes::{Directory, Lanes};
+use crate::mariadb::controllers::{ClusterControllers, Directory};
 use crate::runner::{Environment, Leadership};
 
 /// Half the interval at which a cluster's status is published.
@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const FOLLOWER_RETENTION_MS: u64 = 10_000;
 
 /// Starts the export, if the process collects traces.
-pub(crate) fn start(environment: &Environment, lanes: &Lanes) {
+pub(crate) fn start(environment: &Environment, lanes: &ClusterControllers) {
     if tracing::span_enabled!(target: TARGET, Level::INFO) {
         let (node, leadership) = (environment.node.clone(), environment.leadership.clone());
         let task = export(node, leadership, lanes.directory(), lanes.engines().clone());

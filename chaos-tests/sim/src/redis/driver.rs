@@ -3,7 +3,7 @@
 use quorate_model::redis::{Sights, Step, Task, Trouble};
 use quorate_planner::redis::{Offsets, switchover_target};
 use quorate_supervisor::redis::operation::{ErrorKind, OperationError};
-use quorate_supervisor::redis::{Action, Failure, Observation, Outcome, RedisController, Repaired};
+use quorate_supervisor::redis::{Action, DriverReport, Failure, Outcome, RedisController, Repaired};
 
 use super::Tier;
 use super::model::{Model, node, piece};
@@ -83,9 +83,16 @@ impl Driver {
                 .poll(at)
                 .filter(|poll| u128::from(tier.now.saturating_sub(*polled)) >= poll.interval().as_micros());
             if let Some(generation) = due.map(|poll| poll.generation) {
-                let sights = servers.poll(tier, at);
-                *polled = tier.now + latency(&sights);
-                tier.observe(at, latency(&sights), Observation::Polled { sights, generation });
+                let observations = servers.poll(tier, at);
+                *polled = tier.now + latency(&observations);
+                tier.observe(
+                    at,
+                    latency(&observations),
+                    DriverReport::Polled {
+                        observations,
+                        generation,
+                    },
+                );
             }
         }
     }
@@ -93,9 +100,9 @@ impl Driver {
     fn advance(&mut self, tier: &mut Tier, servers: &mut Servers, running: &mut Running) -> Option<Outcome> {
         let execution = running.started.execution;
         match &running.started.action {
-            Action::Repair { findings, sights } => {
+            Action::Repair { findings, observations } => {
                 if let Some(finding) = findings.get(running.results.len()) {
-                    let result = running.repair(tier, servers, finding, sights)?;
+                    let result = running.repair(tier, servers, finding, observations)?;
                     running.results.push(result);
                     running.since = tier.now;
                 }
@@ -103,13 +110,13 @@ impl Driver {
                     running.results.len() == findings.len() || tier.progress(execution) == Progress::Cancelled;
                 has_ended.then(|| Outcome::Repaired(running.results.clone()))
             }
-            Action::Bar { nodes, sights } => {
+            Action::Bar { nodes, observations } => {
                 let steps = nodes.iter().map(|node| Step::Bar {
                     node: node.clone(),
                     barred: true,
                 });
-                let barred =
-                    steps.filter(|step| servers.execute(tier, Actor::Supervisor, execution.supervisor, step, sights));
+                let barred = steps
+                    .filter(|step| servers.execute(tier, Actor::Supervisor, execution.supervisor, step, observations));
                 Some(Outcome::Done(barred.count() == nodes.len()))
             }
             Action::Job { .. } if tier.now < running.since + JOB_PACE => None,
@@ -122,14 +129,14 @@ impl Driver {
                     }
                     Task::Switchover { to, .. } if servers.model.leads(node(to)) => Ok(()),
                     Task::Switchover { from, to } => {
-                        let mut sights = servers.poll(tier, execution.supervisor);
-                        Offsets::default().exclude(&mut sights, eligibility);
-                        let step = switchover_target(&sights, from, Some(to)).map(|node| Step::HandOver {
+                        let mut observations = servers.poll(tier, execution.supervisor);
+                        Offsets::default().exclude(&mut observations, eligibility);
+                        let step = switchover_target(&observations, from, Some(to)).map(|node| Step::HandOver {
                             node,
                             from: from.clone(),
                         });
                         let is_done = step.is_ok_and(|step| {
-                            servers.execute(tier, Actor::Operator, execution.supervisor, &step, &sights)
+                            servers.execute(tier, Actor::Operator, execution.supervisor, &step, &observations)
                         });
                         is_done.then_some(()).ok_or_else(|| error(ErrorKind::Refused))
                     }

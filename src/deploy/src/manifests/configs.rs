@@ -115,7 +115,7 @@ fn store(answers: &Answers, previous: &Previous, store: &Seaweedfs, supervisor: 
             .default_policy
             .or_else(|| previous.default_policy(&store.name))
             .unwrap_or(true),
-        ..SeaweedfsConfig::usual(seaweedfs::masters(answers, store))
+        ..SeaweedfsConfig::with_masters(seaweedfs::masters(answers, store))
     }
 }
 

@@ -128,11 +128,11 @@ impl Config {
             }
             (None, _) => {}
         }
-        let (mut ids, mut doors) = (BTreeSet::new(), BTreeSet::new());
+        let (mut ids, mut proxy_addresses) = (BTreeSet::new(), BTreeSet::new());
         for (name, cluster) in &self.clusters {
             check_name("clusters", name)?;
             check_name("clusters: id", cluster.id(name))?;
-            cluster.check(&format!("clusters.{name}"), &mut doors)?;
+            cluster.check(&format!("clusters.{name}"), &mut proxy_addresses)?;
             if !ids.insert(cluster.id(name)) {
                 return Err(ConfigError::Duplicate {
                     field: "clusters: id",
@@ -201,13 +201,13 @@ fn without_grpc(master: &str) -> &str {
 }
 
 impl ClusterConfig {
-    /// `path` is the cluster's key in the file. `doors` has the proxy addresses of the clusters checked so far.
-    fn check<'a>(&'a self, path: &str, doors: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
+    /// `path` is the cluster's key in the file. `proxy_addresses` has the proxy addresses of the clusters checked so far.
+    fn check<'a>(&'a self, path: &str, proxy_addresses: &mut BTreeSet<&'a String>) -> Result<(), ConfigError> {
         let field = |field: &str| format!("{path}.{field}");
         for (id, node) in &self.nodes {
             check_name("clusters: nodes", id)?;
             check_address(&field(&format!("nodes.{id}.door")), &node.door)?;
-            if !doors.insert(&node.door) {
+            if !proxy_addresses.insert(&node.door) {
                 return Err(ConfigError::Duplicate {
                     field: "clusters: nodes: door",
                     value: node.door.clone(),

@@ -65,7 +65,7 @@ impl From<SeaweedfsTls> for Tls {
 impl SeaweedfsConfig {
     /// A configuration with these masters and default settings.
     #[must_use]
-    pub fn usual(masters: Vec<String>) -> Self {
+    pub fn with_masters(masters: Vec<String>) -> Self {
         Self {
             masters,
             repair: RepairConfig::default(),

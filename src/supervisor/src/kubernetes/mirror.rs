@@ -17,19 +17,19 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::apart;
-use super::news::{self, ROLE_LABEL};
+use super::anti_affinity;
 use super::sign::router_id;
+use super::updates::{self, ROLE_LABEL};
 use crate::config::KubernetesConfig;
 use crate::engines::Engines;
+use crate::mariadb::controllers::{ClusterControllers, Directory, DirectoryEntry};
 use crate::mariadb::core::Input;
-use crate::mariadb::lanes::{Directory, Lanes, Listed};
 use crate::runner::{Controller, Handle};
 
 /// The label selector for Quorate's pods.
-const OURS: &str = "app.kubernetes.io/part-of=quorate";
+const POD_SELECTOR: &str = "app.kubernetes.io/part-of=quorate";
 /// The label with a component's name; `CLUSTER-router` for the routers behind a cluster's Services.
-const PART: &str = "app.kubernetes.io/name";
+const COMPONENT_LABEL: &str = "app.kubernetes.io/name";
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// How often pods are listed, and the delay after a failure.
 const LIST_EVERY: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ pub(crate) struct Mirror {
 
 /// The state published for one cluster since this supervisor became the leader.
 #[derive(Debug, Default)]
-struct Told {
+struct PublishedState {
     /// Labels that were written since the pods were listed.
     roles: BTreeMap<String, &'static str>,
     /// Log index of the last decision that was published.
@@ -78,25 +78,28 @@ impl Mirror {
     }
 
     async fn while_leading(&self) {
-        let (begun, mut told, mut complaints) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
+        let (begun, mut progress, mut logged_errors) = (Clock.now(), BTreeMap::new(), BTreeSet::new());
         let mut stay_until = begun.after(LIST_EVERY);
         while self.leads() {
-            let failures = match self.kubernetes.discover(OURS).await {
+            let failures = match self.kubernetes.discover(POD_SELECTOR).await {
                 Ok(pods) => {
-                    if Clock.now() >= stay_until && self.give_way(&pods).await.is_some() {
+                    if Clock.now() >= stay_until && self.transfer_away_from_primaries(&pods).await.is_some() {
                         stay_until = Clock.now().after(HANDOVER_RETRY);
                     }
-                    self.rounds(&pods, &mut told, begun).await
+                    self.rounds(&pods, &mut progress, begun).await
                 }
                 Err(error) => vec![error],
             };
-            for error in failures.iter().filter(|error| !complaints.contains(&error.to_string())) {
+            for error in failures
+                .iter()
+                .filter(|error| !logged_errors.contains(&error.to_string()))
+            {
                 warn!(
                     error = chain(error),
                     "Kubernetes cannot be kept up to date; failover does not depend on it"
                 );
             }
-            complaints = failures.iter().map(ToString::to_string).collect();
+            logged_errors = failures.iter().map(ToString::to_string).collect();
             if !failures.is_empty() {
                 sleep(LIST_EVERY).await;
             }
@@ -108,53 +111,61 @@ impl Mirror {
     async fn rounds(
         &self,
         pods: &[PodView],
-        told: &mut BTreeMap<ClusterId, Told>,
+        progress: &mut BTreeMap<ClusterId, PublishedState>,
         begun: Moment,
     ) -> Vec<KubernetesError> {
         let (listed, clusters, mut failures) = (Clock.now(), self.clusters.load_full(), Vec::new());
-        told.values_mut().for_each(|told| told.roles.clear());
+        progress.values_mut().for_each(|progress| progress.roles.clear());
         while failures.is_empty() && Clock.now().since(listed) < LIST_EVERY {
             for (id, cluster) in clusters.iter() {
                 if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
                     return failures;
                 }
-                let told = told.entry(id.clone()).or_default();
+                let progress = progress.entry(id.clone()).or_default();
                 let nodes: Vec<&PodView> = pods
                     .iter()
                     .filter(|pod| cluster.nodes.contains(&pod.object.name))
                     .collect();
                 // A new leader may not have a report from every router yet.
                 if self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
-                    failures.extend(self.take_out(id, &cluster.name, pods, told).await.err());
+                    failures.extend(
+                        self.mark_silent_routers_unready(id, &cluster.name, pods, progress)
+                            .await
+                            .err(),
+                    );
                 }
                 if self.config.role_labels {
-                    failures.extend(self.label(cluster, &nodes, told).await.err());
+                    failures.extend(self.label(cluster, &nodes, progress).await.err());
                 }
                 if self.config.events && !nodes.is_empty() {
                     let state = self.node.state().mariadb(id).cloned().unwrap_or_default();
-                    failures.extend(self.publish(&state.journal, &nodes, told).await.err());
+                    failures.extend(self.publish(&state.journal, &nodes, progress).await.err());
                 }
             }
             if !self.leads() || failures.iter().any(KubernetesError::is_outage) {
                 return failures;
             }
             if clusters.is_empty() && self.config.endpoints && Clock.now().since(begun) > RouterReport::AGE_MAX {
-                let told = told.entry(self.tier.clone()).or_default();
-                failures.extend(self.take_out(&self.tier, self.tier.as_str(), pods, told).await.err());
+                let progress = progress.entry(self.tier.clone()).or_default();
+                failures.extend(
+                    self.mark_silent_routers_unready(&self.tier, self.tier.as_str(), pods, progress)
+                        .await
+                        .err(),
+                );
             }
             if self.config.events {
                 failures.extend(
-                    self.publish_records(|all, name| all.redis.get(name), pods, told)
+                    self.publish_records(|all, name| all.redis.get(name), pods, progress)
                         .await
                         .err(),
                 );
                 failures.extend(
-                    self.publish_records(|all, name| all.seaweedfs.get(name), pods, told)
+                    self.publish_records(|all, name| all.seaweedfs.get(name), pods, progress)
                         .await
                         .err(),
                 );
                 failures.extend(
-                    self.publish_records(|all, _| all.backup.as_ref(), pods, told)
+                    self.publish_records(|all, _| all.backup.as_ref(), pods, progress)
                         .await
                         .err(),
                 );
@@ -165,15 +176,20 @@ impl Mirror {
     }
 
     /// Updates the role labels. During a failover the old labels stay.
-    async fn label(&self, cluster: &Listed, nodes: &[&PodView], told: &mut Told) -> Result<(), KubernetesError> {
+    async fn label(
+        &self,
+        cluster: &DirectoryEntry,
+        nodes: &[&PodView],
+        progress: &mut PublishedState,
+    ) -> Result<(), KubernetesError> {
         let primary = cluster
             .routes
             .borrow()
             .as_ref()
             .and_then(|it| it.table.writable.clone());
         let Some(primary) = primary else { return Ok(()) };
-        for (pod, role) in news::roles(nodes, primary.node.as_str()) {
-            if told.roles.insert(pod.clone(), role) != Some(role) {
+        for (pod, role) in updates::roles(nodes, primary.node.as_str()) {
+            if progress.roles.insert(pod.clone(), role) != Some(role) {
                 self.kubernetes.label(&pod, ROLE_LABEL, role).await?;
             }
         }
@@ -185,7 +201,7 @@ impl Mirror {
         &self,
         find: for<'a> fn(&'a Engines, &str) -> Option<&'a Handle<C>>,
         pods: &[PodView],
-        told: &mut BTreeMap<ClusterId, Told>,
+        progress: &mut BTreeMap<ClusterId, PublishedState>,
     ) -> Result<(), KubernetesError> {
         let (tier, me) = (self.node.state(), self.node.leader().map(|(_, member)| member.name));
         for (name, record) in C::Engine::records(&tier) {
@@ -200,7 +216,7 @@ impl Mirror {
                 about.extend(pods.iter().find(|pod| Some(&pod.object.name) == me.as_ref()));
             }
             let key = ClusterId::new(format!("{}/{name}", C::Engine::KIND.as_str()));
-            self.publish(&record.events, &about, told.entry(key).or_default())
+            self.publish(&record.events, &about, progress.entry(key).or_default())
                 .await?;
         }
         Ok(())
@@ -211,55 +227,62 @@ impl Mirror {
         &self,
         journal: &VecDeque<JournalEntry>,
         nodes: &[&PodView],
-        told: &mut Told,
+        progress: &mut PublishedState,
     ) -> Result<(), KubernetesError> {
         let oldest = Clock.unix().0.saturating_sub(EVENT_AGE_MAX_MS);
-        let from =
-            journal.partition_point(|entry| told.published.map_or(entry.at.0 < oldest, |last| entry.index <= last));
+        let from = journal.partition_point(|entry| {
+            progress
+                .published
+                .map_or(entry.at.0 < oldest, |last| entry.index <= last)
+        });
         for entry in journal.range(from..).take(EVENTS_MAX) {
-            for event in news::events(nodes, entry) {
+            for event in updates::events(nodes, entry) {
                 self.kubernetes.publish(event).await?;
             }
-            told.published = Some(entry.index);
+            progress.published = Some(entry.index);
         }
         Ok(())
     }
 
     /// Marks silent routers unready. Kubernetes would otherwise send connections to a router on a dead machine for
     /// forty seconds.
-    async fn take_out(
+    async fn mark_silent_routers_unready(
         &self,
         id: &ClusterId,
         name: &str,
         pods: &[PodView],
-        told: &mut Told,
+        progress: &mut PublishedState,
     ) -> Result<(), KubernetesError> {
-        let part = format!("{name}-router");
-        let routers: Vec<&PodView> = pods.iter().filter(|pod| pod.labels.get(PART) == Some(&part)).collect();
-        let mut heard = self.heard(id.clone(), &routers).await.unwrap_or_default();
-        told.silent.retain(|pod| heard.get(pod) == Some(&false));
-        heard.retain(|name, _| routers.iter().any(|pod| pod.ready && pod.object.name == *name));
-        for pod in news::silent(&heard) {
-            if !told.silent.contains(pod) {
+        let component = format!("{name}-router");
+        let routers: Vec<&PodView> = pods
+            .iter()
+            .filter(|pod| pod.labels.get(COMPONENT_LABEL) == Some(&component))
+            .collect();
+        let mut reporting = self.reporting(id.clone(), &routers).await.unwrap_or_default();
+        progress.silent.retain(|pod| reporting.get(pod) == Some(&false));
+        reporting.retain(|name, _| routers.iter().any(|pod| pod.ready && pod.object.name == *name));
+        for pod in updates::silent(&reporting) {
+            if !progress.silent.contains(pod) {
                 self.kubernetes
                     .mark_unready(pod, "this router does not report to the supervisors")
                     .await?;
                 info!(pod, "removed an unresponsive router from its Services");
-                told.silent.insert(pod.clone());
+                progress.silent.insert(pod.clone());
             }
         }
         Ok(())
     }
 
     /// Whether the router in each of these pods reports. None while the supervisor stops.
-    async fn heard(&self, id: ClusterId, pods: &[&PodView]) -> Option<BTreeMap<String, bool>> {
+    async fn reporting(&self, id: ClusterId, pods: &[&PodView]) -> Option<BTreeMap<String, bool>> {
         let names: Vec<String> = pods.iter().map(|pod| pod.object.name.clone()).collect();
         let namespace = self.kubernetes.namespace().to_owned();
-        self.look(move |lanes, now| {
-            let routers = lanes
-                .get(&id)
-                .map_or_else(|| lanes.tier().routers(), |lane| &lane.machine.observations().routers);
-            let heard = names.into_iter().map(|pod| {
+        self.inspect(move |controllers, now| {
+            let routers = controllers.get(&id).map_or_else(
+                || controllers.tier().routers(),
+                |controller| &controller.machine.observations().routers,
+            );
+            let reporting = names.into_iter().map(|pod| {
                 let router = RouterId::from(router_id(&namespace, &pod).as_str());
                 let seen = routers.get(&router);
                 (
@@ -267,14 +290,14 @@ impl Mirror {
                     seen.is_some_and(|seen| now.since(seen.at) <= RouterReport::AGE_MAX),
                 )
             });
-            Some(heard.collect())
+            Some(reporting.collect())
         })
         .await
     }
 
     /// Transfers the leadership to a supervisor that shares its machine with fewer primaries. Returns none if no
     /// transfer was attempted.
-    async fn give_way(&self, pods: &[PodView]) -> Option<()> {
+    async fn transfer_away_from_primaries(&self, pods: &[PodView]) -> Option<()> {
         let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
         let voters: BTreeMap<String, _> = voters.map(|(id, member, _)| (member.name, id)).collect();
         let (me, names, pods) = (
@@ -283,7 +306,7 @@ impl Mirror {
             pods.to_vec(),
         );
         let to = self
-            .look(move |lanes, now| apart::successor(lanes, now, &pods, (&me, &names)))
+            .inspect(move |controllers, now| anti_affinity::successor(controllers, now, &pods, (&me, &names)))
             .await?;
         info!(
             to,
@@ -296,13 +319,14 @@ impl Mirror {
     }
 
     /// Runs a closure on the core task, with access to the controllers.
-    async fn look<T: Send + 'static>(
+    async fn inspect<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&mut Lanes, Moment) -> Option<T> + Send + 'static,
+        inspect: impl FnOnce(&mut ClusterControllers, Moment) -> Option<T> + Send + 'static,
     ) -> Option<T> {
         let (answer, answered) = oneshot::channel();
-        let look = Box::new(move |lanes: &mut Lanes, now| drop(answer.send(look(lanes, now))));
-        self.core.send(Input::Look(look)).await.ok()?;
+        let inspect =
+            Box::new(move |controllers: &mut ClusterControllers, now| drop(answer.send(inspect(controllers, now))));
+        self.core.send(Input::Inspect(inspect)).await.ok()?;
         answered.await.ok()?
     }
 }

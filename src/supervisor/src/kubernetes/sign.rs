@@ -58,7 +58,7 @@ impl Signer {
     }
 
     /// Caches the API server's token keys for use during its outages. Runs forever.
-    pub(crate) fn keep_keys(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn refresh_keys(&self) -> impl Future<Output = ()> + use<> {
         let (kubernetes, keys) = (self.kubernetes.clone(), self.keys.clone());
         async move {
             loop {

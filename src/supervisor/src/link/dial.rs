@@ -73,12 +73,12 @@ enum DialError {
 /// Keeps a link to one supervisor until `stop`.
 pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: CancellationToken) {
     let mut backoff = Backoff::new();
-    let mut said = String::new();
+    let mut last_error = String::new();
     loop {
         let mut up = None;
         let error = tokio::select! {
             () = stop.cancelled() => return,
-            error = tell(&dialler, &id, &addr, &mut up) => error,
+            error = run_link(&dialler, &id, &addr, &mut up) => error,
         };
         let error = match error {
             Ok(never) => match never {},
@@ -86,11 +86,11 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
             Err(error) => error.to_string(),
         };
         // Warn once for each cause, because a supervisor may be down for days.
-        if error == said {
+        if error == last_error {
             debug!(supervisor = id, addr, error, "no link to a supervisor");
         } else {
             warn!(supervisor = id, addr, error, "no link to a supervisor; retrying");
-            said = error;
+            last_error = error;
         }
         tokio::select! {
             () = stop.cancelled() => return,
@@ -99,7 +99,7 @@ pub(crate) async fn dial(dialler: Dialler, id: String, addr: String, stop: Cance
     }
 }
 
-async fn tell(
+async fn run_link(
     dialler: &Dialler,
     id: &str,
     addr: &str,
@@ -160,14 +160,14 @@ fn unsent<K: Clone + Ord, T: Clone>(
     sent: &mut BTreeMap<K, u64>,
     frame: fn(T) -> ToSupervisor,
 ) -> Vec<ToSupervisor> {
-    let mut news = Vec::new();
+    let mut frames = Vec::new();
     for (key, (number, value)) in all.borrow_and_update().iter() {
         if sent.get(key) != Some(number) {
             sent.insert(key.clone(), *number);
-            news.push(frame(value.clone()));
+            frames.push(frame(value.clone()));
         }
     }
-    news
+    frames
 }
 
 async fn connect_in_time(

@@ -12,8 +12,8 @@ use tokio::task::{unconstrained, yield_now};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::outlet::Outlet;
-use crate::mariadb::lanes::Issued;
+use super::frame_writer::FrameWriter;
+use crate::mariadb::controllers::EncodedRouteTable;
 
 /// Links that are written to before the thread's other tasks get a turn: a few milliseconds.
 const BATCH: usize = 512;
@@ -28,9 +28,9 @@ pub(crate) struct Fanout {
 /// The routers of one cluster.
 #[derive(Debug)]
 pub(super) struct Subscribers {
-    tables: watch::Receiver<Option<Issued>>,
+    tables: watch::Receiver<Option<EncodedRouteTable>>,
     /// By connection ID.
-    outlets: Mutex<BTreeMap<u64, Arc<Outlet>>>,
+    outlets: Mutex<BTreeMap<u64, Arc<FrameWriter>>>,
     /// The cluster was removed.
     closed: CancellationToken,
 }
@@ -47,7 +47,11 @@ impl Fanout {
     }
 
     /// The subscribers to a cluster's `tables`. The first call starts the broadcast task on the caller's thread.
-    pub(super) fn of(&self, cluster: &ClusterId, tables: &watch::Receiver<Option<Issued>>) -> Arc<Subscribers> {
+    pub(super) fn of(
+        &self,
+        cluster: &ClusterId,
+        tables: &watch::Receiver<Option<EncodedRouteTable>>,
+    ) -> Arc<Subscribers> {
         let mut clusters = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
         let subscribers = clusters.entry(cluster.clone()).or_insert_with(|| {
             let subscribers = Arc::new(Subscribers {
@@ -64,7 +68,7 @@ impl Fanout {
 
 impl Subscribers {
     /// Sends a link the current table and every later one, until the future is dropped or the cluster is removed.
-    pub(super) async fn serve(self: Arc<Self>, id: u64, outlet: Arc<Outlet>) {
+    pub(super) async fn serve(self: Arc<Self>, id: u64, outlet: Arc<FrameWriter>) {
         self.outlets().insert(id, outlet.clone());
         let _subscription = Subscription(&self, id);
         self.clone().send_newest(outlet).await;
@@ -90,13 +94,13 @@ impl Subscribers {
         self.closed.cancel();
     }
 
-    async fn send_newest(self: Arc<Self>, outlet: Arc<Outlet>) {
+    async fn send_newest(self: Arc<Self>, outlet: Arc<FrameWriter>) {
         outlet
             .send(|| self.tables.borrow().as_ref().map(|issued| issued.frame.clone()))
             .await;
     }
 
-    fn outlets(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Outlet>>> {
+    fn outlets(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<FrameWriter>>> {
         self.outlets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -116,7 +120,7 @@ mod tests {
 
     use super::*;
 
-    fn table(epoch: u64) -> Option<Issued> {
+    fn table(epoch: u64) -> Option<EncodedRouteTable> {
         let table = RouteTable {
             cluster: "main".into(),
             epoch: Epoch(epoch),
@@ -128,7 +132,7 @@ mod tests {
             standby: Vec::new(),
             nobody_waits: true,
         };
-        Issued::new(table).ok()
+        EncodedRouteTable::new(table).ok()
     }
 
     async fn next_epoch(router: &mut DuplexStream) -> Option<u64> {
@@ -144,7 +148,7 @@ mod tests {
         let subscribers = Fanout::new(tasks.clone()).of(&"main".into(), &tables);
         let [mut slow, mut quick] = [(1, 8), (2, 4096)].map(|(id, room)| {
             let (router, link) = duplex(room);
-            tasks.spawn(subscribers.clone().serve(id, Arc::new(Outlet::new(link))));
+            tasks.spawn(subscribers.clone().serve(id, Arc::new(FrameWriter::new(link))));
             router
         });
         assert_eq!(next_epoch(&mut quick).await, Some(1));

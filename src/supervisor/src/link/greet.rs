@@ -10,7 +10,7 @@ use quorate_model::cluster::EngineKind;
 use quorate_model::{ClusterId, SupervisorId};
 
 use crate::engines::Engines;
-use crate::mariadb::lanes::Directory;
+use crate::mariadb::controllers::Directory;
 
 /// The longest name of a SeaweedFS agent, which no certificate limits.
 const NODE_BYTES_MAX: usize = 255;
@@ -25,7 +25,7 @@ pub(super) struct Identity {
 
 /// The configuration against which a peer is checked.
 #[derive(Debug, Clone)]
-pub(crate) struct Rules {
+pub(crate) struct AdmissionRules {
     /// This supervisor.
     pub(crate) me: SupervisorId,
     /// The clusters, with their nodes and routers.
@@ -38,7 +38,7 @@ pub(crate) struct Rules {
     pub(crate) supervisors: BTreeSet<String>,
 }
 
-impl Rules {
+impl AdmissionRules {
     /// Accepts or refuses a peer with this certificate.
     pub(super) fn identify(&self, hello: &Hello, certificate: &Certificate) -> Result<Identity, (RefusalCode, String)> {
         self.check(hello, certificate)?;
@@ -174,13 +174,13 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::mariadb::lanes::Listed;
+    use crate::mariadb::controllers::DirectoryEntry;
 
-    fn listed(node: &str) -> Listed {
-        Listed {
+    fn listed(node: &str) -> DirectoryEntry {
+        DirectoryEntry {
             name: "test".to_owned(),
             nodes: [node.to_owned()].into(),
-            doors: [].into(),
+            proxies: [].into(),
             routers: Some(["r1".to_owned()].into()),
             routes: watch::channel(None).1,
         }
@@ -188,7 +188,7 @@ mod tests {
 
     fn answer(change: impl FnOnce(&mut Hello, &mut PeerName)) -> Option<RefusalCode> {
         let clusters = Directory::from([("lab".into(), listed("m1")), ("billing".into(), listed("m4"))]);
-        let rules = Rules {
+        let rules = AdmissionRules {
             me: "s1".into(),
             tier: "lab".into(),
             engines: Arc::default(),

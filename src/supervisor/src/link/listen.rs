@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::frame_writer::End;
 use super::greet::Identity;
-use super::outlet::End;
-use super::{Gate, LinkEvent, Live, session, thread};
+use super::{LinkContext, LinkEvent, LiveLink, session, thread};
 use crate::mariadb::core::Input;
 
 /// The limit on links other than routers': enough for a thousand clusters of three nodes.
@@ -30,7 +30,7 @@ const SERVERS_MAX: usize = 4096;
 /// The separate limit on routers' links. There is one router beside each application.
 const ROUTERS_MAX: usize = 16_384;
 /// The limit on unauthenticated connections. After a restart all peers connect at once, and many may share one address.
-const STRANGERS: Places = Places {
+const PRE_AUTH_LIMITS: Places = Places {
     total: 512,
     per_address: 256,
 };
@@ -46,20 +46,26 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// If the thread does not start.
 pub(crate) fn listen(
     listener: std::net::TcpListener,
-    gate: Gate,
+    gate: LinkContext,
     tasks: &TaskTracker,
     stop: CancellationToken,
 ) -> io::Result<()> {
-    let decider = Handle::current();
+    let core_runtime = Handle::current();
     thread::spawn(listener, tasks, |listener| {
-        accept(listener, Arc::new(gate), decider, tasks.clone(), stop)
+        accept(listener, Arc::new(gate), core_runtime, tasks.clone(), stop)
     })
 }
 
-async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: TaskTracker, stop: CancellationToken) {
+async fn accept(
+    listener: TcpListener,
+    gate: Arc<LinkContext>,
+    core_runtime: Handle,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+) {
     let servers = Arc::new(Semaphore::new(SERVERS_MAX));
     let routers = Arc::new(Semaphore::new(ROUTERS_MAX));
-    let strangers = Strangers::new(STRANGERS);
+    let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
     let acceptor = TlsAcceptor::from(gate.tls.server_mutual());
     loop {
         let accepted = tokio::select! {
@@ -74,24 +80,24 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                 continue;
             }
         };
-        let Some(stranger) = strangers.admit(from.ip()) else {
+        let Some(pre_auth_slot) = pre_auth.admit(from.ip()) else {
             debug!(%from, "link dropped: too many unauthenticated connections");
             continue;
         };
         let (gate, acceptor, stop) = (gate.clone(), acceptor.clone(), stop.clone());
         let (servers, routers) = (servers.clone(), routers.clone());
-        let (decider, tracker) = (decider.clone(), tasks.clone());
+        let (core_runtime, tracker) = (core_runtime.clone(), tasks.clone());
         tasks.spawn(async move {
             let greeted = tokio::select! {
                 greeted = timeout(GREETING_TIMEOUT, greet(&gate, &acceptor, stream)) => greeted,
-                () = stranger.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
+                () = pre_auth_slot.evicted() => return debug!(%from, "link dropped: idle while other connections wait"),
             };
             match greeted {
                 Ok(Ok((hello, identity, certificate, mut stream))) => {
-                    stranger.proven();
+                    pre_auth_slot.proven();
                     let is_router = certificate.holder.role == Role::Router;
-                    let places = if is_router { routers } else { servers };
-                    let Ok(place) = places.try_acquire_owned() else {
+                    let permits = if is_router { routers } else { servers };
+                    let Ok(permit) = permits.try_acquire_owned() else {
                         return warn!(peer = %certificate.holder, "link dropped: too many peers of this role are linked");
                     };
                     let is_urgent = matches!(certificate.holder.role, Role::Agent | Role::Supervisor);
@@ -100,9 +106,9 @@ async fn accept(listener: TcpListener, gate: Arc<Gate>, decider: Handle, tasks: 
                             warn!(%error, peer = %certificate.holder, "the link stays on the routers' thread");
                         }
                         run(&gate, hello, identity, certificate, stream, &stop).await;
-                        drop(place);
+                        drop(permit);
                     };
-                    tracker.spawn_on(link, &if is_urgent { decider } else { Handle::current() });
+                    tracker.spawn_on(link, &if is_urgent { core_runtime } else { Handle::current() });
                 }
                 Ok(Err(error @ GreetError::Refused { .. })) => warn!(%from, %error, "link refused"),
                 // Port scanners and plaintext probes end here. A peer with a wrong certificate logs the error itself.
@@ -128,7 +134,7 @@ enum GreetError {
 
 /// Authenticates the peer and sends a refusal if needed. [`run`] sends the welcome.
 async fn greet(
-    gate: &Gate,
+    gate: &LinkContext,
     acceptor: &TlsAcceptor,
     stream: TcpStream,
 ) -> Result<(Hello, Identity, Certificate, TlsStream<TcpStream>), GreetError> {
@@ -146,7 +152,7 @@ async fn greet(
 }
 
 async fn run(
-    gate: &Gate,
+    gate: &LinkContext,
     hello: Hello,
     Identity { cluster, peer }: Identity,
     certificate: Certificate,
@@ -156,7 +162,7 @@ async fn run(
     let id = gate.ids.fetch_add(1, Ordering::Relaxed);
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
     let due = certificate.life.is_due(Clock.unix());
-    let _shown = gate.certificates.show(id, certificate);
+    let _shown = gate.certificates.register(id, certificate);
     let _registered = gate.builds.register(
         id,
         &Hello {
@@ -166,7 +172,7 @@ async fn run(
     );
     let stop = stop.child_token();
     let (outbox, sources) = session::queues(peer.role, id, &cluster, gate);
-    let live = Live::new(id, stop.clone(), outbox, due);
+    let live = LiveLink::new(id, stop.clone(), outbox, due);
     if gate
         .core
         .send(Input::Link(LinkEvent::Up {

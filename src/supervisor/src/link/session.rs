@@ -18,17 +18,17 @@ use tokio::sync::watch;
 use tokio::time::{Instant, interval_at, sleep, timeout};
 
 use super::fanout::Subscribers;
-use super::outlet::{End, Outlet};
-use super::{Gate, LinkEvent, Outbox};
+use super::frame_writer::{End, FrameWriter};
+use super::{LinkContext, LinkEvent, Outbox};
+use crate::mariadb::controllers::Directory;
 use crate::mariadb::core::Input;
-use crate::mariadb::lanes::Directory;
 
 /// A peer that is silent for this long is considered lost. Agents, routers and supervisors all report far more often.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// How often an open link's certificate is checked for renewal.
 const RENEW_EVERY: Duration = Duration::from_hours(1);
 /// How often an agent is sent the other nodes' proxy addresses.
-const DOORS_EVERY: Duration = Duration::from_secs(10);
+const ADDRESSES_EVERY: Duration = Duration::from_secs(10);
 
 /// The sources of a peer's outgoing messages. Only the newest value of each is sent.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub(super) enum Sources {
 }
 
 /// The queues of a new session; the core gets the writing end of an agent's.
-pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &Gate) -> (Option<Outbox>, Sources) {
+pub(super) fn queues(role: Role, id: u64, cluster: &ClusterId, gate: &LinkContext) -> (Option<Outbox>, Sources) {
     let engines = &gate.rules.engines;
     match role {
         Role::Agent => {
@@ -106,11 +106,11 @@ pub(super) async fn run(
     stream: impl AsyncRead + AsyncWrite + Send + 'static,
     sources: Sources,
     renewal: impl Fn() -> Option<String> + Send,
-    gate: &Gate,
+    gate: &LinkContext,
     ended: impl Future<Output = End> + Send,
 ) -> End {
     let (from, to) = split(stream);
-    let to = Arc::new(Outlet::new(to));
+    let to = Arc::new(FrameWriter::new(to));
     // Both directions end together, so a frame that is cut off when the race ends does no harm.
     let mut race = FuturesUnordered::from_iter([
         read((cluster, peer), from, gate).boxed(),
@@ -122,7 +122,7 @@ pub(super) async fn run(
     race.next().await.unwrap_or_else(End::stopping)
 }
 
-async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead + Unpin, gate: &Gate) -> End {
+async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead + Unpin, gate: &LinkContext) -> End {
     loop {
         let frame = match timeout(SILENCE_MAX, receive_known::<ToSupervisor>(&mut from)).await {
             Ok(Ok(frame)) => frame,
@@ -134,7 +134,7 @@ async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead
                 };
             }
         };
-        if !speaks_for(peer, &frame) {
+        if !is_from(peer, &frame) {
             return End {
                 reset: false,
                 why: "it reported under another identity".to_owned(),
@@ -155,13 +155,13 @@ async fn read((cluster, peer): (&ClusterId, &PeerName), mut from: impl AsyncRead
     }
 }
 
-fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
+fn is_from(peer: &PeerName, frame: &ToSupervisor) -> bool {
     let (role, name) = match frame {
         ToSupervisor::Agent(report) => (Role::Agent, report.node.as_str()),
         ToSupervisor::Router(report) => (Role::Router, report.router.as_str()),
         ToSupervisor::Inference(report) => (Role::Router, report.router.as_str()),
-        ToSupervisor::Redis(opinion) => (Role::Supervisor, opinion.voter.as_str()),
-        ToSupervisor::Seaweedfs(opinion) => (Role::Supervisor, opinion.voter.as_str()),
+        ToSupervisor::Redis(vote) => (Role::Supervisor, vote.voter.as_str()),
+        ToSupervisor::Seaweedfs(vote) => (Role::Supervisor, vote.voter.as_str()),
         ToSupervisor::RedisAgent(report) => (Role::Redis, report.node.as_str()),
         ToSupervisor::SeaweedfsAgent(report) => (Role::Seaweedfs, report.node.as_str()),
         ToSupervisor::Backup(report) => (Role::Backup, report.worker.as_str()),
@@ -171,7 +171,7 @@ fn speaks_for(peer: &PeerName, frame: &ToSupervisor) -> bool {
     role == peer.role && name == peer.name
 }
 
-async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sources) -> End {
+async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: Sources) -> End {
     match sources {
         Sources::Orders {
             mut orders,
@@ -179,18 +179,18 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sourc
             directory,
         } => {
             // The first tick is immediate: the agent must resolve its peers before a failover needs them.
-            let mut due = interval_at(Instant::now(), DOORS_EVERY);
+            let mut due = interval_at(Instant::now(), ADDRESSES_EVERY);
             loop {
-                let news = tokio::select! {
+                let message = tokio::select! {
                     biased;
                     ordered = orders.changed() => match ordered {
                         Ok(()) => orders.borrow_and_update().clone().map(FromSupervisor::Order),
                         Err(_) => break,
                     },
                     Ok(()) = leases.changed() => leases.borrow_and_update().clone().map(FromSupervisor::Lease),
-                    _ = due.tick() => directory.load().get(cluster).map(|listed| FromSupervisor::Doors(listed.doors.clone())),
+                    _ = due.tick() => directory.load().get(cluster).map(|listed| FromSupervisor::Doors(listed.proxies.clone())),
                 };
-                if let Err(error) = send(to, news).await {
+                if let Err(error) = send(to, message).await {
                     return error.into();
                 }
             }
@@ -211,7 +211,7 @@ async fn write(to: &Arc<Outlet>, cluster: &ClusterId, node: &str, sources: Sourc
 
 /// Sends an agent its current order, and each later one.
 async fn forward<O: Clone + PartialEq>(
-    to: &Outlet,
+    to: &FrameWriter,
     node: &str,
     mut orders: watch::Receiver<BTreeMap<String, O>>,
     frame: fn(Box<O>) -> FromSupervisor,
@@ -231,7 +231,7 @@ async fn forward<O: Clone + PartialEq>(
 }
 
 /// Sends a router the maps of the Redis Clusters.
-async fn publish(to: &Outlet, mut maps: watch::Receiver<PublishedMaps>) -> Result<(), LinkError> {
+async fn publish(to: &FrameWriter, mut maps: watch::Receiver<PublishedMaps>) -> Result<(), LinkError> {
     if !maps.borrow().is_empty() {
         maps.mark_changed();
     }
@@ -243,7 +243,7 @@ async fn publish(to: &Outlet, mut maps: watch::Receiver<PublishedMaps>) -> Resul
 }
 
 /// Offers the peer a renewed certificate when one is due. A peer that accepts it reconnects.
-async fn renew(to: &Outlet, renewal: impl Fn() -> Option<String>) -> End {
+async fn renew(to: &FrameWriter, renewal: impl Fn() -> Option<String>) -> End {
     loop {
         let offer = renewal().map(FromSupervisor::Certificate);
         if let Err(error) = send(to, offer).await {
@@ -253,7 +253,7 @@ async fn renew(to: &Outlet, renewal: impl Fn() -> Option<String>) -> End {
     }
 }
 
-async fn send(to: &Outlet, message: Option<FromSupervisor>) -> Result<(), LinkError> {
+async fn send(to: &FrameWriter, message: Option<FromSupervisor>) -> Result<(), LinkError> {
     let frame = message.as_ref().map(encode).transpose()?;
     to.send(|| frame.map(Bytes::from)).await;
     Ok(())

@@ -2,7 +2,7 @@
 
 mod lead;
 mod perform;
-mod wake;
+mod suspend;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,15 +25,15 @@ use tracing::info;
 use crate::config::{Config, PeerConfig};
 use crate::error::Error;
 use crate::group::Group;
-use crate::link::{LinkEvent, Live};
-use crate::mariadb::lanes::Lanes;
-use crate::mariadb::machine::{Asked, Denied, Done, Event, ProposalOutcome, Request, RequestId};
+use crate::link::{LinkEvent, LiveLink};
+use crate::mariadb::controllers::ClusterControllers;
+use crate::mariadb::machine::{Denied, Done, Event, OperatorRequest, ProposalOutcome, Request, RequestId};
 use crate::metric;
 use crate::runner::Leadership;
 use crate::stragglers::Stragglers;
 use crate::tier::TierRequest;
 
-use wake::Wake;
+use suspend::SuspendDetector;
 
 /// The capacity of the input queue. Senders wait when it is full.
 pub(crate) const INPUTS_MAX: usize = 1024;
@@ -62,7 +62,7 @@ pub(crate) enum Input {
         outcome: ProposalOutcome,
     },
     /// An operator's request for one cluster.
-    Ask {
+    Request {
         /// The cluster.
         cluster: ClusterId,
         /// The operator.
@@ -73,7 +73,7 @@ pub(crate) enum Input {
         answer: oneshot::Sender<Result<Done, Denied>>,
     },
     /// An operator's request for the tier.
-    AskTier {
+    RequestTier {
         by: String,
         request: TierRequest,
         answer: oneshot::Sender<Result<Done, Denied>>,
@@ -83,11 +83,11 @@ pub(crate) enum Input {
     /// A write to that disk has not returned for seconds. The next measurement ends it.
     DiskHangs,
     /// Another task needs access to the machines.
-    Look(Look),
+    Inspect(Inspect),
 }
 
 /// A closure that runs on the core task with access to the machines.
-pub(crate) type Look = Box<dyn FnOnce(&mut Lanes, Moment) + Send>;
+pub(crate) type Inspect = Box<dyn FnOnce(&mut ClusterControllers, Moment) + Send>;
 
 /// This supervisor's view of each cluster, for its peers. The number distinguishes a new view from one already sent.
 /// The tier's view has the empty id.
@@ -102,9 +102,9 @@ impl fmt::Debug for Input {
             Self::Link(_) => "Link",
             Self::Leading { .. } => "Leading",
             Self::Proposed { .. } => "Proposed",
-            Self::Ask { .. } | Self::AskTier { .. } => "Ask",
+            Self::Request { .. } | Self::RequestTier { .. } => "Ask",
             Self::Disk(_) | Self::DiskHangs => "Disk",
-            Self::Look(_) => "Look",
+            Self::Inspect(_) => "Look",
         })
     }
 }
@@ -115,7 +115,7 @@ pub(crate) struct Core {
     /// This supervisor's id.
     me: String,
     /// The controller of each cluster.
-    lanes: Lanes,
+    controllers: ClusterControllers,
     /// The Raft term in which this supervisor leads.
     term: Option<u64>,
     /// The Raft node.
@@ -125,7 +125,7 @@ pub(crate) struct Core {
     /// The input queue.
     inputs: mpsc::Receiver<Input>,
     /// The sender with which spawned tasks report their results.
-    back: mpsc::Sender<Input>,
+    input_sender: mpsc::Sender<Input>,
     /// The views to send to the other supervisors.
     views: watch::Sender<Views>,
     /// The leadership, for the threads of Redis and SeaweedFS clusters.
@@ -137,39 +137,39 @@ pub(crate) struct Core {
     /// The clusters of the configuration file.
     declared: Vec<ClusterId>,
     /// The live connections.
-    live: BTreeMap<LiveKey, Live>,
+    live: BTreeMap<LiveKey, LiveLink>,
     /// The reply channels of pending requests.
     answers: BTreeMap<RequestId, oneshot::Sender<Result<Done, Denied>>>,
     /// Detects a suspend of the host.
-    wake: Wake,
+    suspend_detector: SuspendDetector,
     /// The last request id.
     requests: RequestId,
     /// Consecutive checks that found another supervisor better connected than this leader.
-    outheard: u32,
+    better_peer_checks: u32,
     stragglers: Stragglers,
     /// Ticks so far.
     ticks: u64,
 }
 
 impl Core {
-    /// Creates the core. `back` and `inputs` are the two ends of its input queue.
+    /// Creates the core. `input_sender` and `inputs` are the two ends of its input queue.
     pub(crate) fn new(
         config: &Config,
         node: &Node,
-        lanes: Lanes,
-        (back, inputs): (mpsc::Sender<Input>, mpsc::Receiver<Input>),
+        controllers: ClusterControllers,
+        (input_sender, inputs): (mpsc::Sender<Input>, mpsc::Receiver<Input>),
         views: watch::Sender<Views>,
         confirmed: watch::Sender<Leadership>,
         tasks: &TaskTracker,
     ) -> Self {
         Self {
             me: config.id.clone(),
-            lanes,
+            controllers,
             term: None,
             node: node.clone(),
             peers: config.peers.clone(),
             inputs,
-            back,
+            input_sender,
             views,
             confirmed,
             tasks: tasks.clone(),
@@ -177,9 +177,9 @@ impl Core {
             declared: config.cluster_ids().map(ClusterId::from).collect(),
             live: BTreeMap::new(),
             answers: BTreeMap::new(),
-            wake: Wake::new(Clock.now()),
+            suspend_detector: SuspendDetector::new(Clock.now()),
             requests: 0,
-            outheard: 0,
+            better_peer_checks: 0,
             stragglers: Stragglers::default(),
             ticks: 0,
         }
@@ -234,14 +234,14 @@ impl Core {
             if let Some(raft) = self.node.metrics() {
                 self.stragglers.note(&raft);
             }
-            self.tell_standing(&group);
-            for machine in self.lanes.machines() {
+            self.report_standing(&group);
+            for machine in self.controllers.machines() {
                 metric::observe(machine, group.clone(), Clock.now());
             }
-            if !self.lanes.has_mariadb() {
-                metric::observe_tier(self.lanes.tier(), group, Clock.now());
+            if !self.controllers.has_mariadb() {
+                metric::observe_tier(self.controllers.tier(), group, Clock.now());
             }
-            self.lanes.engines().export();
+            self.controllers.engines().export();
         }
         self.ticks += 1;
     }
@@ -249,24 +249,24 @@ impl Core {
     /// Feeds an event to a cluster's machine and executes the effects.
     fn feed(&mut self, cluster: &ClusterId, event: Event) {
         // The cluster may have been removed meanwhile.
-        let Some(lane) = self.lanes.get_mut(cluster) else {
+        let Some(controller) = self.controllers.get_mut(cluster) else {
             return;
         };
-        let effects = lane.machine.handle(Clock.now(), event);
+        let effects = controller.machine.handle(Clock.now(), event);
         for effect in effects {
             self.perform(cluster, effect);
         }
     }
 
     fn feed_tier(&mut self, event: Event) {
-        for effect in self.lanes.tier_mut().handle(Clock.now(), event) {
+        for effect in self.controllers.tier_mut().handle(Clock.now(), event) {
             self.perform(&ClusterId::default(), effect);
         }
     }
 
     /// A router belongs to a MariaDB cluster, or else to the tier.
     fn feed_from_router(&mut self, cluster: &ClusterId, event: Event) {
-        if self.lanes.get(cluster).is_some() {
+        if self.controllers.get(cluster).is_some() {
             self.feed(cluster, event);
         } else {
             self.feed_tier(event);
@@ -276,7 +276,7 @@ impl Core {
     /// Feeds an event about the supervisors to every machine.
     fn feed_all(&mut self, event: &Event) {
         self.feed_tier(event.clone());
-        for cluster in self.lanes.ids() {
+        for cluster in self.controllers.ids() {
             self.feed(&cluster, event.clone());
         }
     }
@@ -290,13 +290,16 @@ impl Core {
                 self.feed_tier(done.clone());
                 self.feed(&cluster, done);
             }
-            Input::AskTier { by, request, answer } => {
+            Input::RequestTier { by, request, answer } => {
                 self.requests += 1;
                 self.answers.insert(self.requests, answer);
-                let effect = self.lanes.tier_mut().request(Clock.now(), self.requests, by, request);
+                let effect = self
+                    .controllers
+                    .tier_mut()
+                    .request(Clock.now(), self.requests, by, request);
                 self.perform(&ClusterId::default(), effect);
             }
-            Input::Ask {
+            Input::Request {
                 cluster,
                 by,
                 request,
@@ -305,11 +308,11 @@ impl Core {
                 self.requests += 1;
                 let id = self.requests;
                 self.answers.insert(id, answer);
-                self.feed(&cluster, Event::Request(Asked { id, by, request }));
+                self.feed(&cluster, Event::Request(OperatorRequest { id, by, request }));
             }
             Input::Disk(space) => self.feed_all(&Event::Disk(space)),
             Input::DiskHangs => self.feed_all(&Event::DiskHangs),
-            Input::Look(look) => look(&mut self.lanes, Clock.now()),
+            Input::Inspect(inspect) => inspect(&mut self.controllers, Clock.now()),
         }
     }
 
@@ -352,7 +355,7 @@ impl Core {
                 } else if peer.role == Role::Router && reset {
                     self.feed_from_router(&cluster, Event::RouterLeft(RouterId::new(&peer.name)));
                 } else {
-                    self.lanes.engines().disconnected(cluster.as_str(), peer);
+                    self.controllers.engines().disconnected(cluster.as_str(), peer);
                 }
             }
             LinkEvent::Frame { cluster, frame } => self.frame(&cluster, frame),
@@ -364,14 +367,14 @@ impl Core {
             ToSupervisor::Agent(report) => self.feed(cluster, Event::Report(report)),
             ToSupervisor::Router(report) => self.feed_from_router(cluster, Event::RouterReport(report)),
             ToSupervisor::Tier(view) => self.feed_tier(Event::VoterView(view)),
-            ToSupervisor::Declarations(declarations) => self.lanes.tier_mut().declare(declarations),
-            ToSupervisor::Inference(report) => self.lanes.tier_mut().inference.receive(Clock.now(), report),
+            ToSupervisor::Declarations(declarations) => self.controllers.tier_mut().declare(declarations),
+            ToSupervisor::Inference(report) => self.controllers.tier_mut().inference.receive(Clock.now(), report),
             ToSupervisor::Voter(view) => {
                 // Older supervisors send no view of the tier.
                 if view.understands < RECORD_FORMAT {
                     self.feed_tier(Event::VoterView(view.clone()));
                 }
-                self.lanes.hear_of(&view, Clock.now());
+                self.controllers.record_peer_view(&view, Clock.now());
                 self.feed(&view.cluster.clone(), Event::VoterView(view));
             }
             // The links deliver these to their clusters' threads.

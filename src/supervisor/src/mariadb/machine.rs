@@ -13,9 +13,12 @@
 //! leader needs nothing from its predecessor's memory: it plans again from the log (I17 in docs/protocol.md). At most one
 //! proposal is in flight, so each change is planned on a state that includes all earlier ones.
 
+mod connectivity;
 mod decide;
 mod declaration;
+mod duplicate_ids;
 mod event;
+mod heartbeat_stats;
 mod lease;
 mod observe;
 mod orders;
@@ -23,10 +26,7 @@ mod preview;
 mod propose;
 mod request;
 mod requests;
-mod rhythm;
-mod rivals;
 mod routes;
-mod vantage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -38,14 +38,14 @@ use quorate_planner::Violation;
 
 use crate::runner::{self, Authority, Health, Proposals, Voter};
 
-pub use crate::runner::{Denied, ProposalOutcome, RequestId, Standing};
+pub use crate::runner::{Denied, ProposalOutcome, RaftStatus, RequestId};
 pub use event::{Effect, Event};
-pub use request::{Asked, Done, RebuildPreview, Request, SwitchoverPreview};
+pub use request::{Done, OperatorRequest, RebuildPreview, Request, SwitchoverPreview};
 
+use duplicate_ids::DuplicateIdDetector;
+use heartbeat_stats::HeartbeatStats;
 use orders::Sent;
 use propose::Proposed;
-use rhythm::Rhythm;
-use rivals::Rivalry;
 use routes::Published;
 
 /// The maximum age of the plan shown to operators. A leader plans at least this often, at each tick.
@@ -59,7 +59,7 @@ pub struct Settings {
     /// The cluster as this supervisor's file declares it. A leader commits it once a majority declares the same.
     pub spec: ClusterSpec,
     /// The digest of that declaration; none if the file lacks the cluster, in which case `spec` is the committed one.
-    pub declares: Option<String>,
+    pub spec_digest: Option<String>,
     /// How many supervisors there are.
     pub supervisors: usize,
     /// A number unique to this start of this supervisor, which makes command keys unique.
@@ -74,11 +74,11 @@ pub struct Machine {
     settings: Settings,
     state: Arc<State>,
     seen: Observations,
-    rhythms: BTreeMap<NodeId, Rhythm>,
+    heartbeats: BTreeMap<NodeId, HeartbeatStats>,
     /// When recent failovers without proof of death began, newest last.
     suspicions: VecDeque<Moment>,
     /// When this supervisor last sent its view, and whether all agents were reporting then.
-    viewed: Option<(Moment, bool)>,
+    last_view: Option<(Moment, bool)>,
     authority: Authority,
     /// When all leases granted under an earlier, longer `lease_ttl` have expired.
     longer_leases_until: Moment,
@@ -87,14 +87,14 @@ pub struct Machine {
     shown: Option<(Moment, Arc<Plan>)>,
     violations: Vec<Violation>,
     proposals: Proposals<Proposed>,
-    waiting: VecDeque<Asked>,
+    waiting: VecDeque<OperatorRequest>,
     sent: BTreeMap<NodeId, Sent>,
     published: Option<Published>,
-    rivalry: Rivalry,
+    duplicate_ids: DuplicateIdDetector,
     /// Routers that have closed their link since their last report.
     left: BTreeSet<RouterId>,
     /// When any router last reported. This outlasts the individual reports, which expire.
-    router_heard: Option<Moment>,
+    last_router_report: Option<Moment>,
     health: Health,
 }
 
@@ -131,9 +131,9 @@ impl Machine {
             settings,
             state: Arc::default(),
             seen,
-            rhythms: BTreeMap::new(),
+            heartbeats: BTreeMap::new(),
             suspicions: VecDeque::new(),
-            viewed: None,
+            last_view: None,
             proposals: Proposals::new(&group, "", now),
             authority: Authority::new(group),
             longer_leases_until: Moment::ZERO,
@@ -143,9 +143,9 @@ impl Machine {
             waiting: VecDeque::new(),
             sent: BTreeMap::new(),
             published: None,
-            rivalry: Rivalry::default(),
+            duplicate_ids: DuplicateIdDetector::default(),
             left: BTreeSet::new(),
-            router_heard: None,
+            last_router_report: None,
             health: Health {
                 started: now,
                 ..Health::default()
@@ -162,7 +162,7 @@ impl Machine {
             Event::QuorumAcked { age } => self.quorum_acked(now, age, &mut effects),
             Event::AgentConnected { node } => self.agent_connected(now, &node, &mut effects),
             Event::AgentDisconnected { node, reset } => self.agent_disconnected(now, node, reset, &mut effects),
-            Event::Replaced { peer } => self.rivalry.replaced(now, peer),
+            Event::Replaced { peer } => self.duplicate_ids.replaced(now, peer),
             Event::Report(report) => self.report(now, *report, &mut effects),
             Event::RouterReport(report) => self.router_report(now, report, &mut effects),
             Event::RouterLeft(router) => drop(self.left.insert(router)),
@@ -170,7 +170,7 @@ impl Machine {
             Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.health.disk_hangs = true,
             Event::Outdated(why) => self.health.outdated = why,
-            Event::Standing(standing) => self.stand(now, standing, &mut effects),
+            Event::Standing(standing) => self.update_standing(now, standing, &mut effects),
             Event::ProposalDone { key, outcome } => self.proposal_done(now, &key, outcome, &mut effects),
             Event::Request(asked) => self.request(now, asked, &mut effects),
             Event::Tick { unix } => self.tick(now, unix, &mut effects),
@@ -186,14 +186,14 @@ impl Machine {
 
     /// The full names of peers that appear to run twice: see [`Event::Replaced`].
     #[must_use]
-    pub fn rivals(&self, now: Moment) -> Vec<&str> {
-        self.rivalry.names(now)
+    pub fn duplicate_peers(&self, now: Moment) -> Vec<&str> {
+        self.duplicate_ids.names(now)
     }
 
     /// The time since any router last reported; none if none ever has.
     #[must_use]
     pub fn routers_silence(&self, now: Moment) -> Option<Duration> {
-        self.router_heard.map(|at| now.since(at))
+        self.last_router_report.map(|at| now.since(at))
     }
 
     /// Whether a router has shut down: see [`Event::RouterLeft`].
@@ -218,7 +218,7 @@ impl Machine {
     ///
     /// It is cached for one tick, so any number of dashboards cost at most one plan per tick and cannot slow a
     /// failover.
-    pub fn look(&mut self, now: Moment) -> Arc<Plan> {
+    pub fn cached_plan(&mut self, now: Moment) -> Arc<Plan> {
         let shown = self.shown.as_ref();
         if let Some((_, plan)) = shown.filter(|(at, _)| now.since(*at) < SHOWN_MAX) {
             return plan.clone();
@@ -267,7 +267,7 @@ impl Machine {
 
     fn tick(&mut self, now: Moment, unix: UnixMillis, effects: &mut Vec<Effect>) {
         self.proposals.tick(now, unix);
-        self.view_if_due(now, effects);
+        self.send_view_if_due(now, effects);
         self.decide(now, effects);
     }
 }

@@ -20,7 +20,7 @@ use super::jobs::{self, Jobs};
 use super::journal::{Journal, has_room, report_outage};
 use super::repairs::Repairs;
 use super::status::{Availability, status};
-use super::{Action, Observation, Outcome, Poll, Request};
+use super::{Action, DriverReport, Outcome, Poll, Request};
 use crate::runner::{ActionId, Context, Controller, Denied, Effect, Input, Prepared};
 
 pub(super) type Cx<'a> = Context<'a, RedisController>;
@@ -44,7 +44,7 @@ pub struct RedisController {
 /// An examined poll.
 #[derive(Debug)]
 pub(super) struct Polled {
-    pub(super) sights: Arc<Sights>,
+    pub(super) observations: Arc<Sights>,
     pub(super) found: Examination,
     /// The last known members, even if too few nodes are reachable now.
     pub(super) members: Members,
@@ -93,7 +93,7 @@ pub(super) fn committed_map(cx: &Cx<'_>) -> Option<Arc<Map>> {
 
 impl Controller for RedisController {
     type Engine = Redis;
-    type Observation = Observation;
+    type Observation = DriverReport;
     type Poll = Poll;
     type Action = Action;
     type Outcome = Outcome;
@@ -107,8 +107,11 @@ impl Controller for RedisController {
         self.jobs.expire_consent(cx, &mut self.out);
         match input {
             Input::Tick => {}
-            Input::Observed(Observation::Polled { sights, generation }) => self.observe(cx, sights, generation),
-            Input::Observed(Observation::Migrated { done, left }) => self.jobs.progress(done, left),
+            Input::Observed(DriverReport::Polled {
+                observations,
+                generation,
+            }) => self.observe(cx, observations, generation),
+            Input::Observed(DriverReport::Migrated { done, left }) => self.jobs.progress(done, left),
             Input::Replicated { local } => self.unrecorded.extend(local.state.lagging.iter().cloned()),
             Input::RecordChanged | Input::LeadershipChanged => {
                 cx.agents.keys().for_each(|agent| self.order(cx, agent));
@@ -138,7 +141,7 @@ impl Controller for RedisController {
             name: node.to_owned(),
         };
         let latest = self.latest.as_ref().ok_or_else(unknown)?;
-        let id = (find(&latest.sights, node).ok())
+        let id = (find(&latest.observations, node).ok())
             .or_else(|| {
                 latest
                     .members
@@ -155,7 +158,7 @@ impl Controller for RedisController {
                 .iter()
                 .any(|shard| shard.master == id && shard.answers)
         {
-            switchover_target(&latest.sights, &id, None).map_err(|why| Denied::Unfit {
+            switchover_target(&latest.observations, &id, None).map_err(|why| Denied::Unfit {
                 why,
                 hint: "wait for its replica, or add one with `quorate redis add`".to_owned(),
             })?;
@@ -175,15 +178,15 @@ impl Controller for RedisController {
 }
 
 impl RedisController {
-    fn observe(&mut self, cx: &Cx<'_>, mut sights: Sights, generation: u64) {
-        self.polls.observe(&mut sights, cx.record.policy(), cx.now);
-        let found = self.assess(cx, &mut sights);
+    fn observe(&mut self, cx: &Cx<'_>, mut observations: Sights, generation: u64) {
+        self.polls.observe(&mut observations, cx.record.policy(), cx.now);
+        let found = self.assess(cx, &mut observations);
         let map = committed_map(cx);
         let members = (found.members.clone())
             .or_else(|| self.latest.take().map(|it| it.members).filter(|it| !it.is_empty()))
             .or_else(|| map.as_ref().map(|map| map.members.clone()));
         let polled = Polled {
-            sights: Arc::new(sights),
+            observations: Arc::new(observations),
             found,
             members: members.unwrap_or_default(),
             at: cx.now,
@@ -206,19 +209,19 @@ impl RedisController {
         self.steer(cx);
     }
 
-    fn assess(&self, cx: &Cx<'_>, sights: &mut Sights) -> Examination {
+    fn assess(&self, cx: &Cx<'_>, observations: &mut Sights) -> Examination {
         let mut eligibility = cx.record.eligibility();
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
-        self.polls.offsets.exclude(sights, &eligibility);
-        let mut found = assess(cx.record, sights);
-        await_creation(&mut found, sights, committed_map(cx).as_deref());
+        self.polls.offsets.exclude(observations, &eligibility);
+        let mut found = assess(cx.record, observations);
+        await_creation(&mut found, observations, committed_map(cx).as_deref());
         found
     }
 
     /// Examines the latest poll again, because no step may be planned under an older record than the one in force.
     fn reassess(&mut self, cx: &Cx<'_>) {
         if let Some(mut latest) = self.latest.take() {
-            latest.found = self.assess(cx, Arc::make_mut(&mut latest.sights));
+            latest.found = self.assess(cx, Arc::make_mut(&mut latest.observations));
             self.latest = Some(latest);
         }
     }
@@ -234,7 +237,7 @@ impl RedisController {
                 known.insert(node.clone());
             }
         }
-        let mut lagging = self.polls.lagging(&known, members, &polled.sights, cx.now);
+        let mut lagging = self.polls.lagging(&known, members, &polled.observations, cx.now);
         if polled.found.members.is_none() {
             // An incomplete poll is not evidence for a readmission.
             lagging.extend(known);

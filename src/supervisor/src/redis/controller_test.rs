@@ -13,7 +13,7 @@ use quorate_model::{Moment, OperationId, Tier, UnixMillis};
 use scene::{Scene, address, id};
 
 use super::operation::OperationError;
-use super::{Action, Failure, Observation, Outcome, RedisController, Repaired};
+use super::{Action, DriverReport, Failure, Outcome, RedisController, Repaired};
 use crate::runner::{ActionId, Context, Controller as _, Effect, Input};
 
 struct Supervisor {
@@ -111,8 +111,8 @@ impl Supervisor {
 
     fn poll(&mut self, generation: u64) {
         self.now = self.now.after(Duration::from_millis(250));
-        self.handle(Input::Observed(Observation::Polled {
-            sights: self.scene.observations.clone(),
+        self.handle(Input::Observed(DriverReport::Polled {
+            observations: self.scene.observations.clone(),
             generation,
         }));
         self.handle(Input::Voted);
@@ -427,7 +427,7 @@ fn the_next_leader_resumes_a_job_and_can_cancel_it() {
     let [(action, Action::Job { resumed: true, .. })] = it.actions[..] else {
         panic!("{:?}", it.actions)
     };
-    it.handle(Input::Observed(Observation::Migrated { done: 16, left: 30 }));
+    it.handle(Input::Observed(DriverReport::Migrated { done: 16, left: 30 }));
     assert_eq!(it.record.jobs[&job].done, 70);
     it.commit(&RecordChange::JobCancelRequested { id: job });
     it.run(1);

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use super::job_host::JobHost;
 use super::operation::Supervision;
 use super::probes::{Probes, Targets};
-use super::{Action, Observation, Outcome, Poll, RedisController, credentials, executor};
+use super::{Action, DriverReport, Outcome, Poll, RedisController, credentials, executor};
 use crate::config::RedisConfig;
 use crate::runner::{Driver, Execution};
 use crate::{Config, metric};
@@ -65,7 +65,7 @@ impl Driver<RedisController> for RedisDriver {
     /// The repair of a torn slot and a job's open slots must be completed, which can take minutes.
     const CANCEL_TIMEOUT: Duration = Duration::from_mins(10);
 
-    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<Observation>) -> Infallible {
+    async fn observe(&self, poll: watch::Receiver<Poll>, observations: mpsc::Sender<DriverReport>) -> Infallible {
         let (targets, probes) = (watch::Sender::new(None), watch::Sender::default());
         tokio::select! {
             never = Box::pin(self.poll(poll, &observations, &targets, probes.subscribe())) => never,
@@ -76,15 +76,22 @@ impl Driver<RedisController> for RedisDriver {
     async fn execute(&self, action: Action, execution: Execution<RedisController>) -> Outcome {
         let client = self.client.borrow().clone();
         match action {
-            Action::Repair { findings, sights } => {
-                Outcome::Repaired(executor::repair(&self.name, &client, &findings, &sights, &execution).await)
-            }
-            Action::Bar { nodes, sights } => {
-                let barred = join_all(nodes.into_iter().map(|node| self.bar(&client, node, &sights))).await;
+            Action::Repair {
+                findings,
+                observations: polled,
+            } => Outcome::Repaired(executor::repair(&self.name, &client, &findings, &polled, &execution).await),
+            Action::Bar {
+                nodes,
+                observations: polled,
+            } => {
+                let barred = join_all(nodes.into_iter().map(|node| self.bar(&client, node, &polled))).await;
                 Outcome::Done(!barred.contains(&false))
             }
-            Action::Search { shard, sights } => {
-                let searched = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &sights)).await;
+            Action::Search {
+                shard,
+                observations: polled,
+            } => {
+                let searched = Box::pin(client.mark_orphans(&shard.master, &shard.slots, &polled)).await;
                 if let Err(error) = &searched {
                     warn!(cluster = self.name, error = %chain(error), "a new master was not searched for stranded keys");
                 }
@@ -130,7 +137,7 @@ impl RedisDriver {
     async fn poll(
         &self,
         mut wanted: watch::Receiver<Poll>,
-        observations: &mpsc::Sender<Observation>,
+        observations: &mpsc::Sender<DriverReport>,
         targets: &watch::Sender<Targets>,
         probes: watch::Receiver<Probes>,
     ) -> Infallible {
@@ -145,16 +152,16 @@ impl RedisDriver {
             let (client, poll) = (self.client.borrow().clone(), wanted.borrow().clone());
             targets.send_replace(poll.probed.map(|shards| (client.clone(), shards)));
             round = round.wrapping_add(1);
-            let mut sights = if poll.all_views {
+            let mut polled = if poll.all_views {
                 client.poll(&seeds).await
             } else {
                 client.sample(&seeds, round).await
             };
-            probes.borrow().complete(&mut sights);
-            seeds = self.seeds(&client, &sights, poll.known).await;
+            probes.borrow().complete(&mut polled);
+            seeds = self.seeds(&client, &polled, poll.known).await;
             if observations
-                .send(Observation::Polled {
-                    sights,
+                .send(DriverReport::Polled {
+                    observations: polled,
                     generation: poll.generation,
                 })
                 .await
@@ -171,14 +178,14 @@ impl RedisDriver {
 
     /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have
     /// been replaced.
-    async fn seeds(&self, client: &Client, sights: &Sights, known: Option<Published>) -> Vec<String> {
-        let answering = sights
+    async fn seeds(&self, client: &Client, polled: &Sights, known: Option<Published>) -> Vec<String> {
+        let answering = polled
             .iter()
-            .filter(|(_, sight)| matches!(sight, Sight::Answers(_)))
+            .filter(|(_, observation)| matches!(observation, Sight::Answers(_)))
             .map(|(address, _)| address);
         let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
-        if let Some(known) = known.filter(|_| reachable_views(sights).all(|view| view.nodes.len() < 2)) {
-            let unseen = known.nodes.iter().filter(|(address, _)| !sights.contains_key(*address));
+        if let Some(known) = known.filter(|_| reachable_views(polled).all(|view| view.nodes.len() < 2)) {
+            let unseen = known.nodes.iter().filter(|(address, _)| !polled.contains_key(*address));
             let polls = unseen.map(async |(address, id)| {
                 is_at_address(id, &client.poll_address(address).await).then(|| address.clone())
             });
@@ -187,14 +194,14 @@ impl RedisDriver {
         seeds.into_iter().collect()
     }
 
-    async fn bar(&self, client: &Client, node: NodeId, sights: &Sights) -> bool {
+    async fn bar(&self, client: &Client, node: NodeId, polled: &Sights) -> bool {
         let step = Step::Bar { node, barred: true };
-        let Err(error) = Box::pin(client.execute(&step, sights)).await else {
+        let Err(error) = Box::pin(client.execute(&step, polled)).await else {
             info!(cluster = self.name, %step, "barred a lagging Redis replica");
             return true;
         };
-        if let Some(left_out) = self.warnings.due("bar", Clock.now()) {
-            warn!(cluster = self.name, error = %chain(&error), left_out, "cannot bar a lagging Redis replica from elections");
+        if let Some(suppressed) = self.warnings.due("bar", Clock.now()) {
+            warn!(cluster = self.name, error = %chain(&error), left_out = suppressed, "cannot bar a lagging Redis replica from elections");
         }
         false
     }
@@ -202,8 +209,8 @@ impl RedisDriver {
     /// Without the password the nodes refuse the login, which becomes a finding.
     async fn account(&self) -> Account {
         credentials::account(&self.config).await.unwrap_or_else(|error| {
-            if let Some(left_out) = self.warnings.due("password", Clock.now()) {
-                warn!(cluster = self.name, file = ?self.config.password_file, %error, left_out, "no password for Redis");
+            if let Some(suppressed) = self.warnings.due("password", Clock.now()) {
+                warn!(cluster = self.name, file = ?self.config.password_file, %error, left_out = suppressed, "no password for Redis");
             }
             Account::default()
         })

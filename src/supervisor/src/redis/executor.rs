@@ -16,7 +16,7 @@ pub(super) async fn repair(
     cluster: &str,
     client: &Client,
     findings: &[Trouble],
-    sights: &Sights,
+    observations: &Sights,
     execution: &Execution<RedisController>,
 ) -> Vec<Repaired> {
     let mut results = Vec::new();
@@ -30,7 +30,7 @@ pub(super) async fn repair(
                 continue;
             }
             let executed = if is_owed || execution.confirm_leadership().await {
-                execute(client, finding, step, sights, execution).await
+                execute(client, finding, step, observations, execution).await
             } else {
                 Err(Failure::NoQuorum)
             };
@@ -58,13 +58,13 @@ async fn execute(
     client: &Client,
     finding: &Trouble,
     step: &Step,
-    sights: &Sights,
+    observations: &Sights,
     execution: &Execution<RedisController>,
 ) -> Result<(), Failure> {
     // Dropping the step closes its connections, which releases the migration lock.
     tokio::select! {
         biased;
         () = execution.cancel.cancelled(), if moves_keys(step) && !is_atomic(finding) => Err(Failure::Interrupted),
-        done = Box::pin(client.execute(step, sights)) => done.map_err(|error| Failure::Server(chain(&error))),
+        done = Box::pin(client.execute(step, observations)) => done.map_err(|error| Failure::Server(chain(&error))),
     }
 }

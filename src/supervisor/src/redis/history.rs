@@ -104,7 +104,7 @@ impl History {
 
     /// Drops the incidents that are committed. If another supervisor leads, it has observed the same takeovers and
     /// committed its own descriptions of them.
-    pub(super) fn settle(&mut self, map: &Map, another_leads: bool) {
+    pub(super) fn drop_committed(&mut self, map: &Map, another_leads: bool) {
         self.pending.retain(|it| {
             let is_mapped = it.takeover.as_ref().is_some_and(|(id, _)| id.is_in(&map.members));
             !is_mapped && map.incidents.iter().all(|committed| *committed != it.incident)
@@ -139,16 +139,16 @@ impl History {
 
     /// Records the current members and detects takeovers. `gap` returns the offset gap between a former and a new
     /// master. Returns the bytes that each new takeover has certainly lost.
-    pub(super) fn note(
+    pub(super) fn record_members(
         &mut self,
         members: &Members,
         now: UnixMillis,
         gap: impl Fn(&NodeId, &NodeId) -> Option<Gap>,
     ) -> Vec<u64> {
         let before = std::mem::replace(&mut self.members, members.clone());
-        let (led, lead) = (masters(&before), masters(members));
+        let (old_masters, new_masters) = (masters(&before), masters(members));
         let mut lost = Vec::new();
-        for new in lead.difference(&led) {
+        for new in new_masters.difference(&old_masters) {
             let shares = |old: &&&NodeId| {
                 before[**old]
                     .slots
@@ -161,7 +161,11 @@ impl History {
                     .get(*new)
                     .is_some_and(|it| it.role == Role::Replica { of: (***old).clone() })
             };
-            let Some(former) = led.difference(&lead).chain(led.iter().filter(followed)).find(shares) else {
+            let Some(former) = old_masters
+                .difference(&new_masters)
+                .chain(old_masters.iter().filter(followed))
+                .find(shares)
+            else {
                 continue;
             };
             let gap = gap(former, new);
@@ -242,7 +246,7 @@ mod tests {
         let (mut members, id) = (led_by([(master, "0-5"), ("b", "6-19")]), NodeId::new(master));
         let highest = history.members.values().map(|it| it.config_epoch).max().unwrap_or(0);
         members.get_mut(&id).unwrap().config_epoch = highest + u64::from(!history.members.contains_key(&id));
-        history.note(&members, NOW, |_, _| None);
+        history.record_members(&members, NOW, |_, _| None);
     }
 
     fn shown(history: &History, map: Option<&Map>) -> Vec<Incident> {
@@ -251,7 +255,7 @@ mod tests {
 
     fn commit(leader: &mut History, map: &mut Map) {
         map.apply(map.index + 1, &leader.update(map).unwrap()).unwrap();
-        leader.settle(map, false);
+        leader.drop_committed(map, false);
         assert_eq!(leader.update(map), None);
     }
 
@@ -267,7 +271,7 @@ mod tests {
     #[test]
     fn a_takeover_that_others_did_is_noted_once_and_moved_slots_are_none() {
         let mut history = History::default();
-        history.note(&led_by([("a", "0-9"), ("b", "10-19")]), NOW, |_, _| None);
+        history.record_members(&led_by([("a", "0-9"), ("b", "10-19")]), NOW, |_, _| None);
         sees(&mut history, "a");
         assert_eq!(shown(&history, None), []);
         sees(&mut history, "c");
@@ -285,7 +289,10 @@ mod tests {
             Some(&NodeId::new("d")),
         );
         let gap = |_: &NodeId, _: &NodeId| Some(Gap { seen: 90, kept: 60 });
-        assert_eq!(history.note(&led_by([("d", "0-5"), ("b", "6-19")]), NOW, gap), [30]);
+        assert_eq!(
+            history.record_members(&led_by([("d", "0-5"), ("b", "6-19")]), NOW, gap),
+            [30]
+        );
         let incidents = shown(&history, None);
         assert!(incidents[1].steps[1].starts_with("offset gap: 30 bytes"));
         assert_eq!(incidents.len(), 2, "it was told already");
@@ -323,7 +330,7 @@ mod tests {
         commit(&mut leader, &mut map);
         sees(&mut woken, "c");
         woken.pending.iter_mut().for_each(|it| it.incident.at.0 += 5000);
-        woken.settle(&map, false);
+        woken.drop_committed(&map, false);
         assert_eq!(shown(&woken, Some(&map)).len(), 1);
     }
 
@@ -335,7 +342,7 @@ mod tests {
         let mut amid = led_by([("a", "0-5"), ("c", "0-5")]);
         amid.get_mut(&new).unwrap().slots = quorate_model::redis::SlotSet::default();
         assert!(!history.had_no_slots(&new), "an adopted cluster is left alone");
-        history.note(&amid, NOW, |_, _| None);
+        history.record_members(&amid, NOW, |_, _| None);
         assert!(history.had_no_slots(&new));
         sees(&mut history, "c");
         assert!(!history.had_no_slots(&new));
@@ -347,11 +354,11 @@ mod tests {
         let mut follower = History::default();
         sees(&mut follower, "a");
         sees(&mut follower, "c");
-        follower.settle(&map, true);
+        follower.drop_committed(&map, true);
         assert_eq!(shown(&follower, Some(&map)).len(), 1, "not committed yet");
         sees(&mut leader, "c");
         commit(&mut leader, &mut map);
-        follower.settle(&map, true);
+        follower.drop_committed(&map, true);
         assert_eq!(shown(&leader, Some(&map)).len(), 1);
         assert_eq!(shown(&follower, Some(&map)), shown(&leader, Some(&map)));
         assert_eq!(follower.update(&map), None, "it would commit it again when it leads");
@@ -364,7 +371,7 @@ mod tests {
         let mut follower = History::default();
         for master in ["a", "c", "a"] {
             sees(&mut follower, master);
-            follower.settle(&map, true);
+            follower.drop_committed(&map, true);
         }
         assert_eq!(follower.update(&map).unwrap().incidents.len(), 2);
     }
@@ -378,7 +385,7 @@ mod tests {
         let first = leader.update(&map).unwrap();
         assert_eq!((first.incidents.len(), &first.members), (AT_ONCE_MAX, &None));
         map.apply(map.index + 1, &first).unwrap();
-        leader.settle(&map, false);
+        leader.drop_committed(&map, false);
         commit(&mut leader, &mut map);
         assert_eq!(shown(&History::default(), Some(&map)).len(), AT_ONCE_MAX + 1);
         assert_eq!(map.members, leader.members);

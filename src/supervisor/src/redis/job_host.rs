@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::operation::{self, Host, Session, Supervision};
-use super::{Observation, Outcome, RedisController, credentials};
+use super::{DriverReport, Outcome, RedisController, credentials};
 use crate::config::RedisConfig;
 use crate::runner::Execution;
 
@@ -107,7 +107,7 @@ impl Host for JobHost<'_> {
     }
 
     fn progress(&self, done: usize, total: usize, _: usize) {
-        let report = Observation::Migrated {
+        let report = DriverReport::Migrated {
             done: done as u64,
             left: total.saturating_sub(done) as u64,
         };

@@ -102,10 +102,9 @@ impl Jobs {
     }
 
     fn start(&mut self, cx: &Cx<'_>, job: &Job<Task>, latest: &Polled, out: &mut Effects) {
-        let answering = latest
-            .sights
-            .iter()
-            .filter(|(_, sight)| matches!(sight, Sight::Answers(view) if view.brief || view.nodes.len() > 1));
+        let answering = latest.observations.iter().filter(
+            |(_, observation)| matches!(observation, Sight::Answers(view) if view.brief || view.nodes.len() > 1),
+        );
         let eligibility = cx.record.eligibility();
         let maintenance = eligibility.maintenance.clone();
         let action = out.execute(Action::Job {

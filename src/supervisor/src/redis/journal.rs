@@ -52,8 +52,11 @@ impl Journal {
 
     pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, offsets: &Offsets, out: &mut Effects) {
         let is_silent = polled.found.shards.iter().any(|shard| {
-            let sight = shard.address.as_ref().and_then(|address| polled.sights.get(address));
-            sight == Some(&Sight::Silent) && self.history.had_no_slots(&shard.master)
+            let observation = shard
+                .address
+                .as_ref()
+                .and_then(|address| polled.observations.get(address));
+            observation == Some(&Sight::Silent) && self.history.had_no_slots(&shard.master)
         });
         self.successor_silent_since = is_silent.then(|| self.successor_silent_since.unwrap_or(cx.now));
         let waits = self
@@ -61,9 +64,12 @@ impl Journal {
             .is_some_and(|since| cx.now.since(since) < SUCCESSOR_MAX);
         if let Some(members) = polled.found.members.as_ref().filter(|_| !waits) {
             let gap = |former: &NodeId, new: &NodeId| {
-                offsets.gap(former, reachable_views(&polled.sights).find(|view| view.id == *new)?)
+                offsets.gap(
+                    former,
+                    reachable_views(&polled.observations).find(|view| view.id == *new)?,
+                )
             };
-            let lost = self.history.note(members, cx.unix, gap);
+            let lost = self.history.record_members(members, cx.unix, gap);
             if !lost.is_empty() {
                 out.execute(Action::CountTakeovers(lost));
             }
@@ -75,7 +81,7 @@ impl Journal {
     /// The events go first: once the map shows a takeover, no later leader reports it.
     fn commit(&mut self, cx: &Cx<'_>, out: &mut Effects) {
         let Some(map) = committed_map(cx) else { return };
-        self.history.settle(&map, cx.has_leader && cx.term.is_none());
+        self.history.drop_committed(&map, cx.has_leader && cx.term.is_none());
         if !cx.leads {
             return;
         }

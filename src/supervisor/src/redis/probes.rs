@@ -14,7 +14,7 @@ use tokio::time::sleep;
 /// The interval between test writes.
 const WRITE_EVERY: Duration = Duration::from_secs(2);
 /// The rounds between checks of the agents. `CLIENT LIST` takes several milliseconds on a server with many clients.
-const PARENTS_EVERY: usize = 30;
+const AGENTS_EVERY: usize = 30;
 /// The rounds between those checks while a disk is filling, so that an operator who frees space sees the effect soon.
 const FILLING_EVERY: usize = 5;
 /// The number of nodes probed concurrently.
@@ -30,7 +30,7 @@ pub(super) struct Probes {
     /// The reasons that masters refuse writes, by address.
     refusals: BTreeMap<String, WriteRefusal>,
     /// The addresses of servers without an agent.
-    unattended: BTreeSet<String>,
+    without_agent: BTreeSet<String>,
     /// The usage of filling disks in percent, by address. One probe suffices.
     disks: BTreeMap<String, u64>,
     /// The addresses of servers with `cluster-require-full-coverage yes`. One probe suffices.
@@ -54,35 +54,35 @@ impl Probes {
                 found.refusals.retain(|address, _| last.refusals.contains_key(address));
             });
             last.refusals = refusals;
-            let is_unconfirmed = last.unattended != found.borrow().unattended;
+            let is_unconfirmed = last.without_agent != found.borrow().without_agent;
             let every = if last.disks.is_empty() {
-                PARENTS_EVERY
+                AGENTS_EVERY
             } else {
                 FILLING_EVERY
             };
             if round.is_multiple_of(every) || is_unconfirmed {
-                let parents = parents(&client, &shards).await;
-                let unattended = parents.iter().filter(|(_, parent)| !parent.is_connected);
-                let unattended = unattended.map(|(address, _)| address.clone()).collect();
-                let disk = |(address, parent): (String, AgentPresence)| Some((address, parent.disk_percent?));
+                let parents = agents(&client, &shards).await;
+                let without_agent = parents.iter().filter(|(_, agent)| !agent.is_connected);
+                let without_agent = without_agent.map(|(address, _)| address.clone()).collect();
+                let disk = |(address, agent): (String, AgentPresence)| Some((address, agent.disk_percent?));
                 last.disks = parents.into_iter().filter_map(disk).collect();
                 let requiring_coverage = requiring_coverage(&client, &shards).await;
                 found.send_modify(|found| {
                     found.requiring_coverage = requiring_coverage;
-                    found.unattended = &unattended & &last.unattended;
+                    found.without_agent = &without_agent & &last.without_agent;
                     found.disks.clone_from(&last.disks);
                 });
-                last.unattended = unattended;
+                last.without_agent = without_agent;
             }
             round = round.wrapping_add(1);
         }
     }
 
     /// Adds the probe results to a poll.
-    pub(super) fn complete(&self, sights: &mut Sights) {
-        for (address, sight) in sights {
-            if let Sight::Answers(view) = sight {
-                view.unattended = self.unattended.contains(address);
+    pub(super) fn complete(&self, observations: &mut Sights) {
+        for (address, observation) in observations {
+            if let Sight::Answers(view) = observation {
+                view.unattended = self.without_agent.contains(address);
                 view.requires_coverage = self.requiring_coverage.contains(address);
                 view.disk_percent = self.disks.get(address).copied();
                 if let Some(refusal) = self.refusals.get(address).filter(|_| view.refuses.is_none()) {
@@ -102,19 +102,19 @@ async fn refusals(client: &Client, shards: &[Shard]) -> BTreeMap<String, WriteRe
             client.refused_write(&address, &slots).await.map(|why| (address, why))
         }
     };
-    ask_all(shards.iter().map(write).collect()).await.collect()
+    query_all(shards.iter().map(write).collect()).await.collect()
 }
 
-async fn parents(client: &Client, shards: &[Shard]) -> BTreeMap<String, AgentPresence> {
-    let ask = |address: String| async move { client.agent_presence(&address).await.map(|parent| (address, parent)) };
-    ask_all(addresses(shards).into_iter().map(ask).collect())
+async fn agents(client: &Client, shards: &[Shard]) -> BTreeMap<String, AgentPresence> {
+    let query = |address: String| async move { client.agent_presence(&address).await.map(|agent| (address, agent)) };
+    query_all(addresses(shards).into_iter().map(query).collect())
         .await
         .collect()
 }
 
 async fn requiring_coverage(client: &Client, shards: &[Shard]) -> BTreeSet<String> {
-    let ask = |address: String| async move { client.requires_coverage(&address).await?.then_some(address) };
-    ask_all(addresses(shards).into_iter().map(ask).collect())
+    let query = |address: String| async move { client.requires_coverage(&address).await?.then_some(address) };
+    query_all(addresses(shards).into_iter().map(query).collect())
         .await
         .collect()
 }
@@ -131,7 +131,7 @@ fn addresses(shards: &[Shard]) -> Vec<String> {
         .collect()
 }
 
-async fn ask_all<T>(questions: Vec<impl Future<Output = Option<T>>>) -> impl Iterator<Item = T> {
-    let answers: Vec<Option<T>> = stream::iter(questions).buffer_unordered(AT_ONCE).collect().await;
-    answers.into_iter().flatten()
+async fn query_all<T>(queries: Vec<impl Future<Output = Option<T>>>) -> impl Iterator<Item = T> {
+    let replies: Vec<Option<T>> = stream::iter(queries).buffer_unordered(AT_ONCE).collect().await;
+    replies.into_iter().flatten()
 }

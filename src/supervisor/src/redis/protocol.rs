@@ -33,11 +33,11 @@ impl Poll {
 
 /// A report from the driver to the controller.
 #[derive(Debug, Clone)]
-pub enum Observation {
+pub enum DriverReport {
     /// The replies of all nodes.
     Polled {
         /// The observation of each address.
-        sights: Sights,
+        observations: Sights,
         /// [`Poll::generation`] when the poll began.
         generation: u64,
     },
@@ -58,21 +58,21 @@ pub enum Action {
         /// The findings.
         findings: Vec<Trouble>,
         /// The poll that they are based on.
-        sights: Arc<Sights>,
+        observations: Arc<Sights>,
     },
     /// Bars replicas from Redis's own elections. It needs no leadership.
     Bar {
         /// The replicas.
         nodes: Vec<NodeId>,
         /// The poll in which they answered.
-        sights: Arc<Sights>,
+        observations: Arc<Sights>,
     },
     /// Searches a new master for keys of other masters' slots, and marks those slots for the next poll.
     Search {
         /// The master's shard.
         shard: Shard,
         /// The poll in which it answered.
-        sights: Arc<Sights>,
+        observations: Arc<Sights>,
     },
     /// Runs an operator's job.
     Job {

@@ -75,11 +75,11 @@ impl Repairs {
                 .drain(..)
                 .for_each(|(steps, from)| self.due.postpone(&steps, from));
         }
-        let nodes = urgent_bars(cx.record, &polled.sights);
+        let nodes = urgent_bars(cx.record, &polled.observations);
         if !nodes.is_empty() && self.barring.is_none() && self.bar_after <= Some(cx.now) {
             self.barring = Some(out.execute(Action::Bar {
                 nodes,
-                sights: polled.sights.clone(),
+                observations: polled.observations.clone(),
             }));
         }
         for step in cx
@@ -138,7 +138,7 @@ impl Repairs {
             ready.truncate(ready.iter().position(is_atomic).map_or(usize::MAX, |at| at + 1));
             let id = out.execute(Action::Repair {
                 findings: ready.clone(),
-                sights: polled.sights.clone(),
+                observations: polled.observations.clone(),
             });
             (self.running, self.is_cancelled) = (Some((id, ready)), false);
         }
@@ -158,7 +158,7 @@ impl Repairs {
         ) {
             let (finding, hold) = (planned.finding, planned.hold);
             let mut audited = finding.next_steps().iter().filter(|_| hold.is_none());
-            let violation = audited.find_map(|step| audit(cx.record, &polled.sights, step).err());
+            let violation = audited.find_map(|step| audit(cx.record, &polled.observations, step).err());
             if may_act && hold.is_none() && violation.is_none() {
                 ready.push(finding.clone());
                 continue;
@@ -187,7 +187,7 @@ impl Repairs {
         let shards = &polled.found.shards;
         let may_act = cx.leads && cx.record.spec.automatic && cx.record.paused.is_none();
         let is_calm =
-            shards.iter().all(|shard| shard.serves) && reachable_views(&polled.sights).all(|view| !view.moving);
+            shards.iter().all(|shard| shard.serves) && reachable_views(&polled.observations).all(|view| !view.moving);
         let is_idle = self.running.is_none() && self.searching.is_none() && polled.generation == self.generation;
         if may_act
             && is_calm
@@ -196,7 +196,7 @@ impl Repairs {
         {
             let id = out.execute(Action::Search {
                 shard: shard.clone(),
-                sights: polled.sights.clone(),
+                observations: polled.observations.clone(),
             });
             self.searching = Some((id, shard.master.clone()));
         }

@@ -50,7 +50,9 @@ pub(super) fn status(
     availability: &Availability,
 ) -> RedisStatus {
     let (found, map) = (&polled.found, committed_map(cx));
-    let views: Views<'_> = reachable_views(&polled.sights).map(|view| (&view.id, view)).collect();
+    let views: Views<'_> = reachable_views(&polled.observations)
+        .map(|view| (&view.id, view))
+        .collect();
     let gap = availability.earlier
         + availability
             .blocked_since
@@ -61,7 +63,7 @@ pub(super) fn status(
         .map(|(id, member)| server(cx, polled, &views, id, member))
         .collect();
     members.sort_by(|one, other| one.name.cmp(&other.name));
-    let findings = found.troubles.iter().map(|it| shown(it, &polled.members));
+    let findings = found.troubles.iter().map(|it| finding_view(it, &polled.members));
     let unprotected = found
         .shards
         .iter()
@@ -149,7 +151,7 @@ fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
 
 fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
     let (view, address) = (views.get(id).copied(), member.address.clone().unwrap_or_default());
-    let state = match (view, polled.sights.get(&address)) {
+    let state = match (view, polled.observations.get(&address)) {
         (Some(view), _) if view.master().is_none() && (!view.ok || view.refuses.is_some()) => NodeStateView::Stuck,
         (Some(view), _) if view.replication.syncing => NodeStateView::Joining,
         (Some(view), _)
@@ -259,12 +261,12 @@ fn shard(shard: &Shard) -> RedisShardView {
     }
 }
 
-fn shown(trouble: &Trouble, members: &Members) -> TroubleView {
-    let repair = trouble.describe_repair(members);
+fn finding_view(finding: &Trouble, members: &Members) -> TroubleView {
+    let repair = finding.describe_repair(members);
     TroubleView {
-        code: trouble.code.clone(),
-        severity: trouble.severity.into(),
-        problem: trouble.problem.clone(),
+        code: finding.code.clone(),
+        severity: finding.severity.into(),
+        problem: finding.problem.clone(),
         repair,
     }
 }

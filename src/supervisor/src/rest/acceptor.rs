@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tower::Layer as _;
 
 /// The limit on connections that have not presented a token. A browser opens six, a monitoring system one.
-const STRANGERS: Places = Places {
+const PRE_AUTH_LIMITS: Places = Places {
     total: 256,
     per_address: 128,
 };
@@ -26,16 +26,16 @@ type Tls = RustlsAcceptor<NoDelayAcceptor>;
 
 /// A connection's peer address and pre-authentication slot. Handlers find it in the request's extensions.
 #[derive(Debug)]
-pub(super) struct Visit {
+pub(super) struct ConnectionInfo {
     pub(super) from: SocketAddr,
-    pub(super) stranger: Stranger,
+    pub(super) pre_auth_slot: Stranger,
 }
 
 /// A TLS acceptor that limits unauthenticated connections.
 #[derive(Clone)]
 pub(super) struct LimitedAcceptor {
     tls: Tls,
-    strangers: Arc<Strangers>,
+    pre_auth: Arc<Strangers>,
 }
 
 impl LimitedAcceptor {
@@ -45,34 +45,34 @@ impl LimitedAcceptor {
             .acceptor(NoDelayAcceptor::new());
         Self {
             tls,
-            strangers: Strangers::new(STRANGERS),
+            pre_auth: Strangers::new(PRE_AUTH_LIMITS),
         }
     }
 
-    fn visit(&self, stream: &TcpStream) -> io::Result<Visit> {
+    fn connection_info(&self, stream: &TcpStream) -> io::Result<ConnectionInfo> {
         let from = stream.peer_addr()?;
-        let stranger = self.strangers.admit(from.ip());
-        let stranger = stranger.ok_or_else(|| io::Error::other("too many connections without a token"))?;
-        Ok(Visit { from, stranger })
+        let pre_auth_slot = self.pre_auth.admit(from.ip());
+        let pre_auth_slot = pre_auth_slot.ok_or_else(|| io::Error::other("too many connections without a token"))?;
+        Ok(ConnectionInfo { from, pre_auth_slot })
     }
 }
 
 impl<S: Send + 'static> Accept<TcpStream, S> for LimitedAcceptor {
     type Stream = Evictable<<Tls as Accept<TcpStream, S>>::Stream>;
-    type Service = AddExtension<<Tls as Accept<TcpStream, S>>::Service, Arc<Visit>>;
+    type Service = AddExtension<<Tls as Accept<TcpStream, S>>::Service, Arc<ConnectionInfo>>;
     type Future = Pin<Box<dyn Future<Output = io::Result<(Self::Stream, Self::Service)>> + Send>>;
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
-        let visit = self.visit(&stream);
+        let connection_info = self.connection_info(&stream);
         let accepted = self.tls.accept(stream, service);
         Box::pin(async move {
-            let visit = visit?;
+            let connection_info = connection_info?;
             let (stream, service) = tokio::select! {
                 accepted = accepted => accepted?,
-                () = visit.stranger.evicted() => return Err(io::ErrorKind::ConnectionAborted.into()),
+                () = connection_info.pre_auth_slot.evicted() => return Err(io::ErrorKind::ConnectionAborted.into()),
             };
-            let stream = Evictable::new(stream, &visit.stranger);
-            Ok((stream, Extension(Arc::new(visit)).layer(service)))
+            let stream = Evictable::new(stream, &connection_info.pre_auth_slot);
+            Ok((stream, Extension(Arc::new(connection_info)).layer(service)))
         })
     }
 }

@@ -42,15 +42,15 @@ pub(super) type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
 pub(super) async fn switchover(
     caller: Operator,
     State(api): State<Arc<Api>>,
-    Body(asked): Body<SwitchoverRequest>,
+    Body(body): Body<SwitchoverRequest>,
 ) -> Answer {
-    let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
+    let cluster = api.cluster(&caller, body.cluster.as_deref())?;
     // Refuse if full disks threaten the quorum: a supervisor could stop halfway, after the old primary has been given
     // up.
     let group = api.group();
-    let at_risk = api.look(cluster.clone(), move |machine, now| {
-        let (group, _) = group.seen_by(machine, now);
-        group.powerless().filter(|_| group.only_disks)
+    let at_risk = api.inspect(cluster.clone(), move |machine, now| {
+        let (group, _) = group.with_reachability(machine, now);
+        group.no_quorum_reason().filter(|_| group.only_disks_in_doubt)
     });
     if let Some(why) = at_risk.await? {
         let hint = "make room on these disks first; the primary serves meanwhile";
@@ -61,12 +61,12 @@ pub(super) async fn switchover(
         ));
     }
     let request = Request::Switchover {
-        to: asked.to.map(NodeId::new),
-        why: reason(asked.why)?,
-        epoch: asked.epoch.map(Epoch),
-        dry_run: asked.dry_run,
+        to: body.to.map(NodeId::new),
+        why: reason(body.why)?,
+        epoch: body.epoch.map(Epoch),
+        dry_run: body.dry_run,
     };
-    answer(api.ask(cluster, caller.name, request).await?)
+    answer(api.request_change(cluster, caller.name, request).await?)
 }
 
 /// Replace a node's data directory with a copy of another node's, or cancel such a rebuild.
@@ -78,16 +78,12 @@ pub(super) async fn switchover(
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
     (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn rebuild(
-    caller: Operator,
-    State(api): State<Arc<Api>>,
-    Body(asked): Body<RebuildRequest>,
-) -> Answer {
-    let cluster = api.cluster(&caller, asked.cluster.as_deref())?;
-    let (node, why) = (NodeId::new(asked.node), reason(asked.why)?);
+pub(super) async fn rebuild(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RebuildRequest>) -> Answer {
+    let cluster = api.cluster(&caller, body.cluster.as_deref())?;
+    let (node, why) = (NodeId::new(body.node), reason(body.why)?);
     let request = match (
-        asked.cancel,
-        asked.dry_run || asked.unprotected || asked.accept_loss || asked.from.is_some(),
+        body.cancel,
+        body.dry_run || body.unprotected || body.accept_loss || body.from.is_some(),
     ) {
         (true, true) => {
             return Err(ApiError::new(
@@ -99,14 +95,14 @@ pub(super) async fn rebuild(
         (true, false) => Request::CancelRebuild { node, why },
         (false, _) => Request::Rebuild {
             node,
-            from: asked.from.map(NodeId::new),
-            unprotected: asked.unprotected,
-            accept_loss: asked.accept_loss,
+            from: body.from.map(NodeId::new),
+            unprotected: body.unprotected,
+            accept_loss: body.accept_loss,
             why,
-            dry_run: asked.dry_run,
+            dry_run: body.dry_run,
         },
     };
-    answer(api.ask(cluster, caller.name, request).await?)
+    answer(api.request_change(cluster, caller.name, request).await?)
 }
 
 /// Record a step of `quorate adopt --from` as an audit event.
@@ -129,7 +125,7 @@ pub(super) async fn adopt_event(
         what: format!("adopt: {step}"),
         why: reason(event.why)?,
     };
-    answer(api.ask(cluster, caller.name, request).await?)
+    answer(api.request_change(cluster, caller.name, request).await?)
 }
 
 /// Hand Raft leadership to another supervisor.
@@ -137,7 +133,7 @@ pub(super) async fn adopt_event(
     (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
     (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(asked): Body<TransferRequest>) -> Answer {
+pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<TransferRequest>) -> Answer {
     api.must_lead()?;
     let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
     if api.visible(&caller).len() < clusters {
@@ -150,11 +146,13 @@ pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(as
     let members = api.node.members();
     let target = members
         .iter()
-        .find(|(_, member, votes)| member.name == asked.to && *votes);
-    let (id, _, _) = target.ok_or_else(|| ApiError::unknown("voting supervisor", &asked.to))?;
-    let what = format!("Raft leadership handed to {}", asked.to);
-    let why = reason(asked.why)?;
-    let noted = api.ask_tier(caller.name, TierRequest::Note { what, why }).await?;
+        .find(|(_, member, votes)| member.name == body.to && *votes);
+    let (id, _, _) = target.ok_or_else(|| ApiError::unknown("voting supervisor", &body.to))?;
+    let what = format!("Raft leadership handed to {}", body.to);
+    let why = reason(body.why)?;
+    let noted = api
+        .request_tier_change(caller.name, TierRequest::Note { what, why })
+        .await?;
     api.node.transfer_leadership(*id).await.map_err(|error| match error {
         MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "check /v1/raft"),
         _ => ApiError::new(ErrorCode::Refused, error.to_string(), "check /v1/raft"),

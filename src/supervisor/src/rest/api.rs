@@ -15,21 +15,21 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::ApiError;
 use super::history::History;
-use super::keys::Keys;
+use super::keys::TokenStore;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, PeerConfig};
 use crate::engines::Engines;
 use crate::group::Group;
 use crate::kubernetes::Signer;
+use crate::mariadb::controllers::{ClusterControllers, Directory, EncodedRouteTable};
 use crate::mariadb::core::Input;
-use crate::mariadb::lanes::{Directory, Issued, Lanes};
 use crate::mariadb::machine::{Denied, Done, Machine, Request};
 use crate::metric;
 use crate::tier::TierRequest;
 
 /// How long a request waits for its change to be committed.
-const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Streams that may be open at once.
 pub(super) const STREAMS_MAX: usize = 128;
@@ -43,7 +43,7 @@ pub(crate) struct Api {
     pub(super) tier_id: String,
     pub(super) history: History,
     pub(super) peers: Vec<PeerConfig>,
-    pub(super) keys: Arc<Keys>,
+    pub(super) keys: Arc<TokenStore>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) builds: Arc<Builds>,
     pub(super) node: Node,
@@ -58,17 +58,17 @@ pub(crate) struct Api {
 impl Api {
     pub(crate) fn new(
         config: &Config,
-        (keys, certificates, builds): (Arc<Keys>, Arc<Certificates>, Arc<Builds>),
+        (keys, certificates, builds): (Arc<TokenStore>, Arc<Certificates>, Arc<Builds>),
         node: Node,
         core: mpsc::Sender<Input>,
-        lanes: &Lanes,
+        controllers: &ClusterControllers,
         signer: Option<Signer>,
         stop: CancellationToken,
     ) -> Self {
         Self {
             me: config.id.clone(),
-            clusters: lanes.directory(),
-            engines: lanes.engines().clone(),
+            clusters: controllers.directory(),
+            engines: controllers.engines().clone(),
             tier_id: config.tier_id().to_owned(),
             history: History::default(),
             peers: config.peers.clone(),
@@ -86,37 +86,43 @@ impl Api {
     }
 
     /// Runs a closure on a MariaDB cluster's machine, on the core's thread.
-    pub(super) async fn look<T: Send + 'static>(
+    pub(super) async fn inspect<T: Send + 'static>(
         &self,
         cluster: ClusterId,
-        look: impl FnOnce(&mut Machine, Moment) -> T + Send + 'static,
+        inspect: impl FnOnce(&mut Machine, Moment) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let gone = ApiError::unknown("cluster", cluster.as_str());
-        let seen = self.look_at_all(move |lanes, now| {
-            let lane = lanes.get_mut(&cluster)?;
-            Some(look(&mut lane.machine, now))
+        let seen = self.inspect_all(move |controllers, now| {
+            let controller = controllers.get_mut(&cluster)?;
+            Some(inspect(&mut controller.machine, now))
         });
         seen.await?.ok_or(gone)
     }
 
     /// Runs a closure on the machines of all MariaDB clusters and the tier, on the core's thread.
-    pub(super) async fn look_at_all<T: Send + 'static>(
+    pub(super) async fn inspect_all<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&mut Lanes, Moment) -> T + Send + 'static,
+        inspect: impl FnOnce(&mut ClusterControllers, Moment) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let (answer, answered) = oneshot::channel();
         // The send fails only if the caller has gone, and then no reply is needed.
-        let look = Box::new(move |lanes: &mut Lanes, now| drop(answer.send(look(lanes, now))));
+        let inspect =
+            Box::new(move |controllers: &mut ClusterControllers, now| drop(answer.send(inspect(controllers, now))));
         self.core
-            .send(Input::Look(look))
+            .send(Input::Inspect(inspect))
             .await
             .map_err(|_| ApiError::stopping())?;
         answered.await.map_err(|_| ApiError::stopping())
     }
 
     /// Requests a change from a MariaDB cluster's machine.
-    pub(super) async fn ask(&self, cluster: ClusterId, by: String, request: Request) -> Result<Done, ApiError> {
-        self.ask_core(|answer| Input::Ask {
+    pub(super) async fn request_change(
+        &self,
+        cluster: ClusterId,
+        by: String,
+        request: Request,
+    ) -> Result<Done, ApiError> {
+        self.request_from_core(|answer| Input::Request {
             cluster,
             by,
             request,
@@ -126,11 +132,12 @@ impl Api {
     }
 
     /// Requests a change that belongs to no running cluster.
-    pub(super) async fn ask_tier(&self, by: String, request: TierRequest) -> Result<Done, ApiError> {
-        self.ask_core(|answer| Input::AskTier { by, request, answer }).await
+    pub(super) async fn request_tier_change(&self, by: String, request: TierRequest) -> Result<Done, ApiError> {
+        self.request_from_core(|answer| Input::RequestTier { by, request, answer })
+            .await
     }
 
-    async fn ask_core(
+    async fn request_from_core(
         &self,
         input: impl FnOnce(oneshot::Sender<Result<Done, Denied>>) -> Input,
     ) -> Result<Done, ApiError> {
@@ -142,10 +149,10 @@ impl Api {
 
     /// Waits for the result of a submitted change.
     pub(super) async fn outcome<T>(&self, result: impl Future<Output = Result<T, Denied>>) -> Result<T, ApiError> {
-        let result = timeout(ASK_TIMEOUT, result).await.map_err(|_| {
+        let result = timeout(COMMIT_TIMEOUT, result).await.map_err(|_| {
             ApiError::new(
                 ErrorCode::Uncertain,
-                format!("the change was not committed within {ASK_TIMEOUT:?}, but it may still be"),
+                format!("the change was not committed within {COMMIT_TIMEOUT:?}, but it may still be"),
                 "check `quorate events` before you repeat it",
             )
         })?;
@@ -177,7 +184,7 @@ impl Api {
     }
 
     /// The cluster's route table, as sent to its routers.
-    pub(super) fn routes(&self, cluster: &ClusterId) -> Result<watch::Receiver<Option<Issued>>, ApiError> {
+    pub(super) fn routes(&self, cluster: &ClusterId) -> Result<watch::Receiver<Option<EncodedRouteTable>>, ApiError> {
         let clusters = self.clusters.load();
         let listed = clusters.get(cluster);
         let listed = listed.ok_or_else(|| ApiError::unknown("cluster", cluster.as_str()))?;

@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use quorate_api::rest::{AccessRole, ErrorCode};
 use quorate_model::OperationId;
 
-use super::acceptor::Visit;
+use super::acceptor::ConnectionInfo;
 use super::api::Api;
 use super::error::ApiError;
 use super::idempotency::operation_key;
@@ -52,13 +52,14 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
     async fn from_request_parts(parts: &mut Parts, api: &Arc<Api>) -> Result<Self, ApiError> {
         let token = bearer(&parts.headers)?;
         let tokens = api.keys.tokens.load();
-        let visit = parts.extensions.get::<Arc<Visit>>().map(AsRef::as_ref);
+        let connection_info = parts.extensions.get::<Arc<ConnectionInfo>>().map(AsRef::as_ref);
         let Some(record) = tokens.find(token) else {
-            api.keys.note_refusal(visit, parts.uri.path(), "it is not known");
+            api.keys
+                .note_refusal(connection_info, parts.uri.path(), "it is not known");
             return Err(unauthenticated("the token is not known"));
         };
-        if let Some(visit) = visit {
-            visit.stranger.proven();
+        if let Some(connection_info) = connection_info {
+            connection_info.pre_auth_slot.proven();
         }
         let caller = Self {
             name: record.name.clone(),
@@ -68,8 +69,8 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
         };
         let needed = [AccessRole::Viewer, AccessRole::Operator, AccessRole::Admin][usize::from(ROLE.min(2))];
         caller.require(needed).inspect_err(|_| {
-            let why = format!("`{}` has the role {}", record.name, word(record.role));
-            api.keys.note_refusal(visit, parts.uri.path(), &why);
+            let why = format!("`{}` has the role {}", record.name, role_name(record.role));
+            api.keys.note_refusal(connection_info, parts.uri.path(), &why);
         })?;
         Ok(caller)
     }
@@ -86,8 +87,8 @@ impl<const ROLE: u8> Caller<ROLE> {
             format!(
                 "`{}` has the role {}, this needs {}",
                 self.name,
-                word(self.role),
-                word(needed)
+                role_name(self.role),
+                role_name(needed)
             ),
             "use a token with that role",
         ))
@@ -111,7 +112,7 @@ fn unauthenticated(message: &str) -> ApiError {
     )
 }
 
-const fn word(role: AccessRole) -> &'static str {
+const fn role_name(role: AccessRole) -> &'static str {
     match role {
         AccessRole::Viewer => "viewer",
         AccessRole::Operator => "operator",

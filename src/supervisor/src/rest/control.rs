@@ -20,7 +20,7 @@ use super::extract::Body;
 use super::keys::Access as _;
 use super::operation::{self, Envelope, OperationResponses, reason, submit_shared};
 use super::views::EngineClusters;
-use crate::mariadb::machine::{Asked, Denied, Done, Request};
+use crate::mariadb::machine::{Denied, Done, OperatorRequest, Request};
 use crate::runner::{Accepted, Operation};
 use crate::tier::TierRequest;
 
@@ -33,16 +33,16 @@ const PAUSE_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(asked): Body<PauseRequest>) -> Answer {
+pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<PauseRequest>) -> Answer {
     let PauseRequest {
         cluster,
         why,
         for_ms,
         dry_run,
-    } = asked;
+    } = body;
     let target = api.any_cluster(&caller, cluster.as_deref())?;
-    let lasts = for_ms.map(Duration::from_millis);
-    if lasts.is_some_and(|lasts| lasts.is_zero() || lasts > PAUSE_MAX) {
+    let duration = for_ms.map(Duration::from_millis);
+    if duration.is_some_and(|duration| duration.is_zero() || duration > PAUSE_MAX) {
         return Err(ApiError::new(
             ErrorCode::Invalid,
             format!("`for_ms` is not between 1 and {}", PAUSE_MAX.as_millis()),
@@ -51,10 +51,10 @@ pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(as
     }
     let why = reason(why)?;
     let reply = if target.is_mariadb() {
-        ask_mariadb(&api, &target.id, caller.name, Request::Pause { why, lasts }, dry_run).await?
+        request_mariadb(&api, &target.id, caller.name, Request::Pause { why, duration }, dry_run).await?
     } else {
         let envelope = Envelope { cluster, why, dry_run };
-        from_runner(submit_shared(&api, caller, &target, envelope, Operation::Pause { lasts }).await)?
+        from_runner(submit_shared(&api, caller, &target, envelope, Operation::Pause { lasts: duration }).await)?
     };
     let effect = match target.engine {
         EngineView::Mariadb => "while paused, a failed primary is not replaced and no node is rebuilt",
@@ -71,12 +71,12 @@ pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(as
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(asked): Body<ReasonRequest>) -> Answer {
-    let ReasonRequest { cluster, why, dry_run } = asked;
+pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<ReasonRequest>) -> Answer {
+    let ReasonRequest { cluster, why, dry_run } = body;
     let target = api.any_cluster(&caller, cluster.as_deref())?;
     let why = reason(why)?;
     let reply = if target.is_mariadb() {
-        ask_mariadb(&api, &target.id, caller.name, Request::Resume { why }, dry_run).await?
+        request_mariadb(&api, &target.id, caller.name, Request::Resume { why }, dry_run).await?
     } else {
         let envelope = Envelope { cluster, why, dry_run };
         from_runner(submit_shared(&api, caller, &target, envelope, Operation::Resume).await)?
@@ -97,13 +97,13 @@ pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(a
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(asked): Body<ReasonRequest>) -> Answer {
-    let wanted = asked.cluster.as_deref();
+pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<ReasonRequest>) -> Answer {
+    let wanted = body.cluster.as_deref();
     let target = api.any_cluster(&caller, wanted).or_else(|unknown| {
         let recorded = wanted.and_then(|wanted| recorded(&api, wanted));
         recorded.filter(|it| caller.may_see(&it.name)).ok_or(unknown)
     })?;
-    let (why, name) = (reason(asked.why)?, target.name.clone());
+    let (why, name) = (reason(body.why)?, target.name.clone());
     let engine = match target.engine {
         EngineView::Redis => EngineKind::Redis,
         EngineView::Seaweedfs => EngineKind::Seaweedfs,
@@ -116,21 +116,21 @@ pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(aske
             ));
         }
         EngineView::Mariadb => {
-            let reply = ask_mariadb(&api, &target.id, caller.name, Request::Remove { why }, asked.dry_run).await?;
+            let reply = request_mariadb(&api, &target.id, caller.name, Request::Remove { why }, body.dry_run).await?;
             let effect =
                 "its data is kept and its id cannot be reused; also delete it from the supervisors' configuration";
             return respond(reply, &target, effect);
         }
     };
-    let reply = if asked.dry_run {
+    let reply = if body.dry_run {
         api.must_lead()?;
-        let checked = api.look_at_all(move |lanes, _| lanes.tier().check_removal(engine, &name));
+        let checked = api.inspect_all(move |controllers, _| controllers.tier().check_removal(engine, &name));
         checked
             .await?
             .map_err(|denied| ApiError::denied(denied, api.leader()))?;
         ActionReply::default()
     } else {
-        let done = api.ask_tier(caller.name, TierRequest::Remove { engine, name, why });
+        let done = api.request_tier_change(caller.name, TierRequest::Remove { engine, name, why });
         action_reply(done.await.map_err(ApiError::for_older_clients)?)
     };
     respond(
@@ -148,7 +148,7 @@ pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(aske
 pub(super) async fn maintenance(
     caller: Operator,
     State(api): State<Arc<Api>>,
-    Body(asked): Body<MaintenanceRequest>,
+    Body(body): Body<MaintenanceRequest>,
 ) -> operation::Answer {
     let MaintenanceRequest {
         cluster,
@@ -156,7 +156,7 @@ pub(super) async fn maintenance(
         on,
         why,
         dry_run,
-    } = asked;
+    } = body;
     let why = reason(why)?;
     let mut candidates = api.select(&caller, cluster.as_deref())?;
     api.must_lead()?;
@@ -170,20 +170,20 @@ pub(super) async fn maintenance(
         let accepted = submit_shared(&api, caller, &target, Envelope { cluster, why, dry_run }, request).await?;
         return operation::reply(&api, target, accepted);
     }
-    let ask = |dry_run| {
+    let submit = |dry_run| {
         let (node, why) = (NodeId::new(&node), why.clone());
-        api.ask(
+        api.request_change(
             target.id.clone(),
             caller.name.clone(),
             Request::Maintenance { node, on, why, dry_run },
         )
     };
     let mut accepted = Accepted::default();
-    if let Done::Plan(plan) = ask(true).await? {
+    if let Done::Plan(plan) = submit(true).await? {
         accepted.plan = plan;
     }
     if !dry_run {
-        accepted.index = action_reply(ask(false).await?).index;
+        accepted.index = action_reply(submit(false).await?).index;
     }
     operation::reply(&api, target, accepted)
 }
@@ -206,7 +206,7 @@ fn recorded(api: &Api, wanted: &str) -> Option<ClusterRef> {
         .find(|it| it.engine.selects(&it.name, wanted))
 }
 
-async fn ask_mariadb(
+async fn request_mariadb(
     api: &Api,
     cluster: &ClusterId,
     by: String,
@@ -214,10 +214,10 @@ async fn ask_mariadb(
     dry_run: bool,
 ) -> Result<ActionReply, ApiError> {
     if !dry_run {
-        return api.ask(cluster.clone(), by, request).await.map(action_reply);
+        return api.request_change(cluster.clone(), by, request).await.map(action_reply);
     }
     api.must_lead()?;
-    let checked = api.look(cluster.clone(), move |machine, now| {
+    let checked = api.inspect(cluster.clone(), move |machine, now| {
         if !machine.may_act(now) {
             return Err(Denied::NoQuorum);
         }
@@ -225,7 +225,7 @@ async fn ask_mariadb(
             let why = "the cluster is not paused".to_owned();
             return Err(Denied::Refused { why });
         }
-        machine.change_for(now, &Asked { id: 0, by, request })?;
+        machine.change_for(now, &OperatorRequest { id: 0, by, request })?;
         Ok(machine.state().epoch.0)
     });
     Ok(ActionReply {

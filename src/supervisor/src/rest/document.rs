@@ -26,7 +26,7 @@ use super::{act, backup, control, health, jobs, read, redis, seaweedfs, sign, wa
         (name = "health", description = "Probes and metrics; no token needed"),
     )
 )]
-struct Described;
+struct ApiDoc;
 
 struct Bearer;
 
@@ -42,7 +42,7 @@ impl Modify for Bearer {
 
 /// Every documented route.
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
-    OpenApiRouter::with_openapi(Described::openapi())
+    OpenApiRouter::with_openapi(ApiDoc::openapi())
         .routes(routes!(read::whoami))
         .routes(routes!(read::status))
         .routes(routes!(read::history))
@@ -82,7 +82,7 @@ pub fn openapi() -> Document {
 }
 
 /// This API as an OpenAPI document.
-pub(super) async fn answer() -> impl IntoResponse {
+pub(super) async fn serve_document() -> impl IntoResponse {
     Json(openapi())
 }
 

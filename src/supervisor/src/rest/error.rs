@@ -69,7 +69,7 @@ impl ApiError {
             ),
             Denied::NotOpen { phase } => Self::new(
                 ErrorCode::WrongPhase,
-                format!("a change of primary is in progress ({})", word(phase)),
+                format!("a change of primary is in progress ({})", phase_name(phase)),
                 "wait until the epoch is open; `quorate explain` shows what it waits for",
             ),
             Denied::StaleEpoch { current } => Self::new(
@@ -135,7 +135,7 @@ impl IntoResponse for ApiError {
     }
 }
 
-const fn word(phase: Phase) -> &'static str {
+const fn phase_name(phase: Phase) -> &'static str {
     match phase {
         Phase::Forming => "forming",
         Phase::Revoking => "revoking",

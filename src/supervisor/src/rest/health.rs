@@ -22,7 +22,7 @@ pub(super) async fn healthz() -> &'static str {
     (status = 200, body = str), (status = 503, body = quorate_api::rest::ErrorBody)))]
 pub(super) async fn readyz(State(api): State<Arc<Api>>) -> Result<&'static str, ApiError> {
     let ready = api
-        .look_at_all(|lanes, now| !lanes.tier().leads() || lanes.tier().may_act(now))
+        .inspect_all(|controllers, now| !controllers.tier().leads() || controllers.tier().may_act(now))
         .await?;
     if ready && api.node.leader().is_some() {
         return Ok("ready\n");
@@ -40,7 +40,7 @@ pub(super) async fn metrics(State(api): State<Arc<Api>>) -> impl IntoResponse {
     let text = api.metrics.as_ref().map_or_else(String::new, |metrics| {
         metrics.run_upkeep();
         let clusters = api.clusters.load();
-        crate::metric::of_present(
+        crate::metric::without_removed_clusters(
             &metrics.render(),
             &clusters
                 .values()

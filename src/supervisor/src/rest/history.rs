@@ -56,8 +56,8 @@ impl History {
 /// Samples until the future is dropped.
 pub(super) async fn sample(api: &Api) {
     loop {
-        let mariadb = api.look_at_all(|lanes, now| {
-            let named = lanes.machines().map(|machine| {
+        let mariadb = api.inspect_all(|controllers, now| {
+            let named = controllers.machines().map(|machine| {
                 let name = machine.settings().spec.name.clone();
                 (
                     (EngineView::Mariadb, name),
@@ -91,7 +91,7 @@ pub(super) async fn sample(api: &Api) {
 
 impl Reading {
     fn of_mariadb(machine: &mut Machine, now: Moment, unix: UnixMillis) -> Self {
-        let plan = machine.look(now);
+        let plan = machine.cached_plan(now);
         let of = |role| plan.nodes.values().filter(move |node| node.role == role);
         // Sequence numbers jump with each epoch.
         let commits = of(NodeRole::Primary).filter_map(|node| node.gtid.seq(HISTORY_DOMAIN));

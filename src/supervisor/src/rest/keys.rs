@@ -10,20 +10,20 @@ use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_api::rest::{TokenError, Tokens};
 
-use super::acceptor::Visit;
+use super::acceptor::ConnectionInfo;
 
 /// Refused tokens are logged at most once for each source address in this interval.
 const REFUSALS_EVERY: Duration = Duration::from_secs(60);
 
 /// The known tokens, replaceable while the API runs.
 #[derive(Debug)]
-pub(crate) struct Keys {
+pub(crate) struct TokenStore {
     path: PathBuf,
     pub(super) tokens: ArcSwap<Tokens>,
     refusals: LogLimit<IpAddr>,
 }
 
-impl Keys {
+impl TokenStore {
     pub(crate) fn load(path: PathBuf) -> Result<Self, TokenError> {
         let tokens = ArcSwap::from_pointee(Tokens::load(&path)?);
         let refusals = LogLimit::new(REFUSALS_EVERY);
@@ -31,8 +31,10 @@ impl Keys {
     }
 
     /// Logs the use of an unknown token, or of one with too low a role. It may be a mistake or an attack.
-    pub(super) fn note_refusal(&self, visit: Option<&Visit>, path: &str, why: &str) {
-        let Some(Visit { from, .. }) = visit else { return };
+    pub(super) fn note_refusal(&self, connection_info: Option<&ConnectionInfo>, path: &str, why: &str) {
+        let Some(ConnectionInfo { from, .. }) = connection_info else {
+            return;
+        };
         if let Some(left_out) = self.refusals.due(from.ip(), Clock.now()) {
             tracing::warn!(%from, path, why, left_out, "an API token was refused");
         }

@@ -38,7 +38,7 @@ pub(super) async fn index(State(api): State<Arc<Api>>) -> Response {
 }
 
 /// Serves one of the page's scripts or style sheets.
-pub(super) async fn part(Path(name): Path<String>, uri: Uri) -> Response {
+pub(super) async fn asset(Path(name): Path<String>, uri: Uri) -> Response {
     match name.as_str() {
         "style.css" => file(CSS, quorate_api::page::STYLE),
         "activity.js" => file(SCRIPT, include_str!("page/activity.js")),
@@ -67,7 +67,7 @@ fn file(kind: &'static str, text: &'static str) -> Response {
 }
 
 /// A CORS layer that allows only the origins of `peers`.
-pub(super) fn for_pages_of(peers: &[PeerConfig]) -> CorsLayer {
+pub(super) fn cors_for_peers(peers: &[PeerConfig]) -> CorsLayer {
     let origins = peers.iter().filter_map(|peer| HeaderValue::from_str(base(peer)).ok());
     CorsLayer::new()
         .allow_origin(origins.collect::<Vec<_>>())

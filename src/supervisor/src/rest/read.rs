@@ -42,7 +42,8 @@ pub(super) async fn whoami(caller: Viewer) -> Json<CallerView> {
 pub(super) async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Answer<StatusView> {
     let engines = EngineClusters::read(&api.engines, &api.visible(&caller));
     let (group, is_restricted) = (api.group(), caller.is_restricted());
-    let status = api.look_at_all(move |lanes, now| views::status(lanes, now, &group, |name| caller.may_see(name)));
+    let status =
+        api.inspect_all(move |controllers, now| views::status(controllers, now, &group, |name| caller.may_see(name)));
     let (mut status, group) = status.await?;
     status.inference.take_if(|_| is_restricted);
     let status = api.certificates.with_alarms(api.builds.annotate(status));
@@ -114,10 +115,10 @@ pub(super) async fn explain(
     let group = api.group();
     let mut view = if clusters.iter().any(ClusterRef::is_mariadb) {
         let cluster = api.cluster(&caller, query.cluster.as_deref())?;
-        api.look(cluster, move |machine, now| views::explain(machine, now, group))
+        api.inspect(cluster, move |machine, now| views::explain(machine, now, group))
             .await?
     } else {
-        api.look_at_all(move |lanes, now| views::explain_supervisors(lanes.tier(), now, group))
+        api.inspect_all(move |controllers, now| views::explain_supervisors(controllers.tier(), now, group))
             .await?
     };
     let engines = EngineClusters::read(&api.engines, &clusters);
@@ -144,17 +145,19 @@ pub(super) async fn doctor(
     let clusters = api.scope(&caller, query.cluster.as_deref())?;
     let engines = EngineClusters::read(&api.engines, &clusters);
     let group = api.group();
-    let doctor = api.look_at_all(move |lanes, now| {
-        let mut doctor = views::doctor(lanes, now, &group, &clusters);
+    let doctor = api.inspect_all(move |controllers, now| {
+        let mut doctor = views::doctor(controllers, now, &group, &clusters);
         views::add_undeclared(
             &mut doctor,
-            lanes.undeclared(now).filter(|(id, _)| caller.may_see(id.as_str())),
+            controllers
+                .undeclared(now)
+                .filter(|(id, _)| caller.may_see(id.as_str())),
         );
         views::add_removed(
             &mut doctor,
-            lanes.removed().filter(|id| caller.may_see(id.as_str())).cloned(),
+            controllers.removed().filter(|id| caller.may_see(id.as_str())).cloned(),
         );
-        let unconfigured = lanes.tier().findings();
+        let unconfigured = controllers.tier().findings();
         let visible = unconfigured.iter().filter(|(name, _)| caller.may_see(name));
         views::extend(
             &mut doctor,
@@ -163,7 +166,7 @@ pub(super) async fn doctor(
         if query.cluster.is_none() && !caller.is_restricted() {
             views::extend(
                 &mut doctor,
-                lanes
+                controllers
                     .tier()
                     .inference
                     .status(now)
@@ -173,7 +176,7 @@ pub(super) async fn doctor(
         }
         doctor
     });
-    Ok(Json(api.certificates.complete(doctor.await?)))
+    Ok(Json(api.certificates.add_findings(doctor.await?)))
 }
 
 /// The events of all engines in log order. As server-sent events with `Accept: text/event-stream`.
@@ -202,7 +205,7 @@ pub(super) async fn events(
     (status = 200, body = RaftView), (status = 401, body = ErrorBody)))]
 pub(super) async fn raft(_: Viewer, State(api): State<Arc<Api>>) -> Answer<RaftView> {
     let group = api.group();
-    let seen = api.look_at_all(move |lanes, now| group.seen_by(lanes.tier(), now).0.view);
+    let seen = api.inspect_all(move |controllers, now| group.with_reachability(controllers.tier(), now).0.view);
     seen.await.map(Json)
 }
 

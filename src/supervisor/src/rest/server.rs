@@ -36,12 +36,12 @@ const REDIS_TIMEOUT: Duration = Duration::from_secs(25);
 const GRACE: Duration = Duration::from_secs(1);
 /// All routes of the API, with their middleware.
 fn router(api: Arc<Api>) -> Router {
-    let pages = page::for_pages_of(&api.peers);
+    let pages = page::cors_for_peers(&api.peers);
     let (documented, _) = document::routes().split_for_parts();
     documented
-        .route("/openapi.json", get(document::answer))
+        .route("/openapi.json", get(document::serve_document))
         .route("/", get(page::index))
-        .route("/page/{name}", get(page::part))
+        .route("/page/{name}", get(page::asset))
         .fallback(async |uri: Uri| {
             ApiError::new(
                 ErrorCode::NotFound,

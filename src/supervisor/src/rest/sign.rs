@@ -29,7 +29,7 @@ const TURN_MAX: Duration = Duration::from_secs(2);
 pub(super) async fn router_certificate(
     State(api): State<Arc<Api>>,
     headers: HeaderMap,
-    Body(asked): Body<RouterCertificateRequest>,
+    Body(body): Body<RouterCertificateRequest>,
 ) -> Result<Json<RouterCertificate>, ApiError> {
     let token = bearer(&headers)?;
     let signer = api.signer.as_ref().ok_or_else(|| {
@@ -39,13 +39,13 @@ pub(super) async fn router_certificate(
             "set `kubernetes.routers` in its configuration, or make the router's certificate with `quorate pki issue`",
         )
     })?;
-    if asked.cluster != api.tier_id && !api.clusters.load().keys().any(|id| id.as_str() == asked.cluster) {
-        return Err(ApiError::unknown("cluster", &asked.cluster));
+    if body.cluster != api.tier_id && !api.clusters.load().keys().any(|id| id.as_str() == body.cluster) {
+        return Err(ApiError::unknown("cluster", &body.cluster));
     }
     let busy = || ApiError::new(ErrorCode::Busy, "too many certificate requests", "try again");
     let turn = timeout(TURN_MAX, api.reviews.acquire()).await.map_err(|_| busy())?;
     let _turn = turn.map_err(|_| ApiError::stopping())?;
-    let signed = signer.sign(token, &asked.cluster, &asked.request).await;
+    let signed = signer.sign(token, &body.cluster, &body.request).await;
     signed.map(Json).map_err(|error| refusal(&error))
 }
 

@@ -73,7 +73,7 @@ pub(super) fn route(table: &RouteTable) -> RouteView {
 }
 
 pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> ExplainView {
-    let (group, _, plan) = group.look(machine, now);
+    let (group, _, plan) = group.assess(machine, now);
     let behind = group.is_behind.then(|| ReasonView {
         about: "supervisors".to_owned(),
         because: plan.forecast.note.clone(),
@@ -83,7 +83,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
         redis: Vec::new(),
         seaweedfs: Vec::new(),
         epoch: machine.state().epoch.0,
-        may_act: machine.may_act(now) && group.hindrance != Some(Hindrance::Uncommitted),
+        may_act: machine.may_act(now) && group.blocker != Some(Hindrance::Uncommitted),
         changes: plan.changes.iter().map(change).collect(),
         orders: plan
             .orders
@@ -92,7 +92,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
             .collect(),
         leased: plan.lease.as_ref().map(|(node, _)| node.to_string()),
         reasons: group
-            .powerless()
+            .no_quorum_reason()
             .into_iter()
             .map(|why| ReasonView {
                 about: "supervisors".to_owned(),
@@ -113,13 +113,13 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
 
 /// The part of the explanation that needs no MariaDB cluster.
 pub(super) fn explain_supervisors(voter: &impl Voter, now: Moment, group: Group) -> ExplainView {
-    let (group, _) = group.seen_by(voter, now);
-    let reason = group.powerless().map(|because| ReasonView {
+    let (group, _) = group.with_reachability(voter, now);
+    let reason = group.no_quorum_reason().map(|because| ReasonView {
         about: "supervisors".to_owned(),
         because,
     });
     ExplainView {
-        may_act: voter.may_act(now) && group.hindrance != Some(Hindrance::Uncommitted),
+        may_act: voter.may_act(now) && group.blocker != Some(Hindrance::Uncommitted),
         reasons: reason.into_iter().collect(),
         ..ExplainView::default()
     }
@@ -200,7 +200,7 @@ fn task(task: &Task) -> String {
 
 fn held_back(held: &HeldBack, now: Moment, group: &Group) -> HeldBackView {
     // The planner assumes that its orders are sent, which needs a quorum.
-    let first = if group.view.quorum || group.hindrance.is_some() {
+    let first = if group.view.quorum || group.blocker.is_some() {
         ""
     } else {
         "a majority of the supervisors, and then for "
@@ -222,16 +222,16 @@ fn forecast(forecast: &Forecast, group: &Group) -> ForecastView {
             ..ForecastView::default()
         };
     }
-    if let Some(why) = group.powerless() {
+    if let Some(why) = group.no_quorum_reason() {
         // Full disks alone only make it uncertain.
-        let has_other_reason = group.only_disks && forecast.successor.is_none();
+        let has_other_reason = group.only_disks_in_doubt && forecast.successor.is_none();
         return ForecastView {
             note: if has_other_reason {
                 format!("{}; besides, {why}", forecast.note)
             } else {
                 why
             },
-            uncertain: group.only_disks && forecast.successor.is_some(),
+            uncertain: group.only_disks_in_doubt && forecast.successor.is_some(),
             silence_threshold_ms,
             ..ForecastView::default()
         };

@@ -20,14 +20,14 @@ struct Owner {
 
 /// The lock on the data directory, held until this is dropped.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct DataDirLock {
     _lock: File,
 }
 
-impl Claim {
+impl DataDirLock {
     /// Locks the directory. If it has no owner yet, records this supervisor as its owner.
     pub(super) fn take(config: &Config) -> Result<Self, Error> {
-        let folder = |source| Error::DataFolder {
+        let folder = |source| Error::DataDir {
             data_dir: config.data_dir.clone(),
             source,
         };

@@ -23,7 +23,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 const SNAPSHOT_EVERY: u64 = 2048;
 
 /// The limit on unauthenticated connections to Raft's listener. The two peers open only a few.
-const STRANGERS: Places = Places {
+const PRE_AUTH_LIMITS: Places = Places {
     total: 128,
     per_address: 64,
 };
@@ -93,20 +93,20 @@ async fn stop_node(node: &Node) {
 
 /// Converts the TLS configuration for Raft.
 pub(super) fn certificates(tls: &Arc<Tls>) -> quorate_raft::Tls {
-    let judge = tls.clone();
-    let strangers = Strangers::new(STRANGERS);
+    let verifier = tls.clone();
+    let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
     quorate_raft::Tls {
         client: tls.client(),
         server: tls.server_mutual(),
         revocations: Revocations::new(move |chain| {
-            let judge = judge.clone();
-            async move { judge.revoked(&chain).await }
+            let verifier = verifier.clone();
+            async move { verifier.revoked(&chain).await }
         }),
         handshakes: HandshakeLimit::new(move |from| {
-            let place = strangers.admit(from);
+            let slot = pre_auth.admit(from);
             async move {
-                if let Some(place) = place {
-                    place.evicted().await;
+                if let Some(slot) = slot {
+                    slot.evicted().await;
                 }
             }
         }),

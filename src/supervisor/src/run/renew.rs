@@ -11,7 +11,7 @@ use tracing::error;
 
 use super::raft::certificates;
 use crate::certificates::Certificates;
-use crate::rest::Keys;
+use crate::rest::TokenStore;
 
 /// How often the tokens file is reloaded.
 const EVERY: Duration = Duration::from_secs(10);
@@ -19,29 +19,29 @@ const EVERY: Duration = Duration::from_secs(10);
 /// Runs until `stop`. The old tokens stay in use while the file is unusable.
 pub(super) async fn renew(
     tls: Arc<Tls>,
-    shown: Arc<Certificates>,
-    keys: Arc<Keys>,
+    peer_certificates: Arc<Certificates>,
+    keys: Arc<TokenStore>,
     node: Node,
     stop: CancellationToken,
 ) {
     let mut tick = interval(EVERY);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut changes = tls.changes();
-    let mut said = String::new();
+    let mut last_problem = String::new();
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
             Ok(()) = changes.changed() => node.reload_tls(&certificates(&tls)),
             _ = tick.tick() => {}
         }
-        if let Some(pem) = shown.renewal(&tls.chain()) {
+        if let Some(pem) = peer_certificates.renewal(&tls.chain()) {
             tls.adopt(&pem);
         }
-        shown.observe();
+        peer_certificates.export_metrics();
         let problem = keys.reload().err().map(|error| error.to_string()).unwrap_or_default();
-        if problem != said && !problem.is_empty() {
+        if problem != last_problem && !problem.is_empty() {
             error!(problem, "cannot reload the tokens; the old ones stay in use");
         }
-        said = problem;
+        last_problem = problem;
     }
 }

@@ -120,7 +120,7 @@ impl<C: Controller> Runner<C> {
     /// The state for the API.
     pub fn snapshot(&self, now: Moment) -> Snapshot<C> {
         let cx = self.state.context(now);
-        let unlike = self
+        let differing = self
             .declared
             .iter()
             .filter(|(_, spec)| spec.as_ref() != Some(&self.own_spec));
@@ -128,7 +128,12 @@ impl<C: Controller> Runner<C> {
             status: self.controller.status(&cx),
             record: self.state.commits.record.clone(),
             is_replicated: cx.is_replicated,
-            findings: Vec::from_iter(differs(C::Engine::KIND, cx.name, cx.me, unlike.map(|(voter, _)| voter))),
+            findings: Vec::from_iter(differs(
+                C::Engine::KIND,
+                cx.name,
+                cx.me,
+                differing.map(|(voter, _)| voter),
+            )),
         }
     }
 

@@ -15,7 +15,7 @@ const COMMITTED_WITHIN: Duration = Duration::from_secs(3);
 
 /// A supervisor's status in the Raft group. It is only displayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct RaftStatus {
     /// It is in touch with a leader that can fail over.
     pub has_quorum: bool,
     /// Its own log has it as a voter.
@@ -32,7 +32,7 @@ pub(crate) struct Health {
     pub(crate) disk_hangs: bool,
     /// The first log entry that this build cannot decode.
     pub(crate) outdated: Option<String>,
-    pub(crate) standing: Standing,
+    pub(crate) raft_status: RaftStatus,
 }
 
 /// A state machine that exchanges views with the other supervisors.
@@ -60,7 +60,7 @@ pub(crate) trait Voter {
     }
 
     /// How long this supervisor has been observing.
-    fn watches_for(&self, now: Moment) -> Duration {
+    fn uptime(&self, now: Moment) -> Duration {
         now.since(self.health().started)
     }
 
@@ -76,7 +76,7 @@ pub(crate) trait Voter {
     }
 
     /// The condition that prevents a failover although this supervisor is acknowledged as the leader.
-    fn hindrance(&self, now: Moment) -> Option<Hindrance> {
+    fn failover_blocker(&self, now: Moment) -> Option<Hindrance> {
         if !self.is_acknowledged(now) {
             return None;
         }
@@ -91,7 +91,7 @@ pub(crate) trait Voter {
             .values()
             .filter(|seen| now.since(seen.at) < SILENT_AFTER)
             .count();
-        (linked * 2 <= self.authority().settings.supervisors && self.watches_for(now) >= SILENT_AFTER)
+        (linked * 2 <= self.authority().settings.supervisors && self.uptime(now) >= SILENT_AFTER)
             .then_some(Hindrance::Unlinked)
     }
 
@@ -148,10 +148,10 @@ pub(crate) trait Voter {
             outdated: health.outdated.clone(),
             understands: FORMAT,
             declares: None,
-            hindrance: self.hindrance(now),
-            stragglers: health.standing.stragglers.clone(),
-            has_quorum: health.standing.has_quorum,
-            lacks_vote: !health.standing.has_vote,
+            hindrance: self.failover_blocker(now),
+            stragglers: health.raft_status.stragglers.clone(),
+            has_quorum: health.raft_status.has_quorum,
+            lacks_vote: !health.raft_status.has_vote,
         }
     }
 }

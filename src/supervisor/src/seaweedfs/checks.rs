@@ -15,9 +15,9 @@ pub(super) async fn run_checks(
     starting: impl Fn(&Check),
 ) -> Vec<(Check, Result<Option<Damage>, String>)> {
     let of_server = async |server: &String| {
-        let (mut results, mut silent) = (Vec::new(), None::<String>);
+        let (mut results, mut server_error) = (Vec::new(), None::<String>);
         for check in checks.iter().filter(|check| check.at == *server) {
-            if let Some(why) = &silent {
+            if let Some(why) = &server_error {
                 results.push((check.clone(), Err(why.clone())));
                 continue;
             }
@@ -27,7 +27,7 @@ pub(super) async fn run_checks(
                 Depth::Objects => client.check_objects(topology, check.volume, server, rate).await,
             };
             if let Err(error @ (Error::Silent { .. } | Error::Unreachable { .. })) = &result {
-                silent = Some(chain(error));
+                server_error = Some(chain(error));
             }
             results.push((check.clone(), result.map_err(|error| chain(&error))));
         }

@@ -103,7 +103,7 @@ impl SeaweedfsController {
                 self.expire_view();
                 let servers = server_list::list(None, &self.members.roster, &self.frontends, &self.history.inventory);
                 self.status.without_masters(cx, why, servers);
-                self.journal.track(cx, self.status.troubles(), false, &mut self.effects);
+                self.journal.track(cx, self.status.findings(), false, &mut self.effects);
                 self.jobs
                     .advance(cx, None, &self.repairs, &self.scrubber, &mut self.effects);
             }
@@ -119,17 +119,17 @@ impl SeaweedfsController {
         let mut view = ClusterView::new(
             cx,
             survey,
-            &self.fencing.silence.lost(cx.now),
+            &self.fencing.detector.lost(cx.now),
             &disks,
             &mut self.scrubber.scrub,
         );
         self.fencing.measured(&disks);
-        self.policies.track_servers(&view.living, cx.now, &mut self.effects);
+        self.policies.track_servers(&view.usable, cx.now, &mut self.effects);
         view.policies = in_force(
             self.policies.file(cx),
             cx.record.spec.default_policy,
             self.policies.config(),
-            &view.living,
+            &view.usable,
         );
         let running = self.repairs.unobserved(survey.started);
         self.fencing.copying(&running, &view.all, cx.now);
@@ -141,7 +141,7 @@ impl SeaweedfsController {
             self.history.inventory.record(&view.all, cx.now);
             view.is_forced = self.jobs.forces_repair(cx);
             let situation = Situation {
-                topology: &view.living,
+                topology: &view.usable,
                 disks: &disks,
                 policies: &view.policies,
                 limits: Limits::new(cx.record.spec.grace_s, jobs::rate_mib(cx)),
@@ -165,7 +165,7 @@ impl SeaweedfsController {
     fn adopt_view(&mut self, cx: &Context<'_>, mut view: ClusterView) {
         let frontends = self
             .frontends
-            .findings(&self.members.roster, self.policies.unread().as_ref(), &view);
+            .findings(&self.members.roster, self.policies.read_error().as_ref(), &view);
         view.findings.extend(frontends);
         view.findings.extend(self.history.inventory.finding(&view.all));
         view.findings.extend(cx.record.state.broken.finding().map(Into::into));
@@ -179,8 +179,8 @@ impl SeaweedfsController {
         self.status
             .surveyed(cx, &view, &self.repairs, &self.policies, &self.frontends, servers);
         self.journal
-            .track(cx, self.status.troubles(), !view.is_partial, &mut self.effects);
-        self.remember(cx, &view);
+            .track(cx, self.status.findings(), !view.is_partial, &mut self.effects);
+        self.persist(cx, &view);
         if cx.leads {
             let is_calm = self.repairs.is_idle() && self.policies.is_stable(&view.policies, cx.now);
             self.inventory.provision(cx, &view, is_calm, &mut self.effects);
@@ -198,15 +198,15 @@ impl SeaweedfsController {
     }
 
     /// Stores the facts that the masters may forget.
-    fn remember(&mut self, cx: &Context<'_>, view: &ClusterView) {
-        let (memory, roster) = (&self.history.inventory, &self.members.roster);
-        self.inventory.observe(cx, view, memory, roster, &mut self.effects);
+    fn persist(&mut self, cx: &Context<'_>, view: &ClusterView) {
+        let (inventory, roster) = (&self.history.inventory, &self.members.roster);
+        self.inventory.observe(cx, view, inventory, roster, &mut self.effects);
         if !cx.leads || !cx.is_replicated {
             return;
         }
-        let fences = self.fencing.silence.fences(cx.now, cx.unix);
+        let fences = self.fencing.detector.fences(cx.now, cx.unix);
         self.inventory
-            .plan_deltas(cx, memory, &fences, &self.scrubber.corrupt());
+            .plan_deltas(cx, inventory, &fences, &self.scrubber.corrupt());
         if *roster != *cx.record.state.roster && !is_pending(cx, |it| matches!(it, Change::Roster(_))) {
             self.effects.propose(Change::Roster(roster.clone()), None);
         }
@@ -280,7 +280,7 @@ impl SeaweedfsController {
 
     /// Starts all actions that have become possible.
     fn act(&mut self, cx: &Context<'_>) {
-        for server in self.fencing.silence.agree(cx.votes, cx.others_needed) {
+        for server in self.fencing.detector.agree(cx.votes, cx.others_needed) {
             self.fencing.expedite();
             self.journal.fenced(cx, &server, &mut self.effects);
         }
@@ -313,7 +313,7 @@ impl SeaweedfsController {
                 .map(|(address, known)| (address.clone(), known.grpc))
                 .collect(),
             gateways: self.frontends.known_gateways(roster),
-            abandoned: self.fencing.silence.abort_targets(cx.now),
+            abandoned: self.fencing.detector.abort_targets(cx.now),
             refresh: self.poll.refresh + u64::from(std::mem::take(&mut self.wants_survey)),
         };
         if poll != self.poll {

@@ -85,7 +85,7 @@ pub struct Direct<F> {
     options: DirectOptions,
     scrub: Scrub,
     /// The findings that a repair does not change, after the first check.
-    lasting: Option<Vec<Finding>>,
+    cached_findings: Option<Vec<Finding>>,
     progress: F,
 }
 
@@ -96,7 +96,7 @@ impl<F: Fn(String)> Direct<F> {
             client,
             options,
             scrub: Scrub::default(),
-            lasting: None,
+            cached_findings: None,
             progress,
         }
     }
@@ -112,18 +112,18 @@ impl<F: Fn(String)> Direct<F> {
         let unchecked = self.check_copies(&topology).await;
         self.scrub.mark(&mut topology);
         let (client, mut compared) = (&self.client, AntiEntropyState::default());
-        let (config, room, text) = tokio::join!(
+        let (config, disk_space, text) = tokio::join!(
             Box::pin(client.filer_config()),
             client.disks(&topology),
             client.scripts()
         );
-        let room = room
+        let disk_space = disk_space
             .into_iter()
             .map(|(server, (free, total))| (server, Disk::new(free, total, self.options.min_free_percent)))
             .collect();
-        let full = disks(&mut topology, &room);
-        let unlike = client.unlike(&topology, compared.due(&topology, Clock.now())).await;
-        let (policies, unread) = match config {
+        let full = disks(&mut topology, &disk_space);
+        let differing = client.unlike(&topology, compared.due(&topology, Clock.now())).await;
+        let (policies, read_error) = match config {
             Ok(config) => (
                 in_force(
                     &config.file.clone().unwrap_or_default(),
@@ -141,22 +141,22 @@ impl<F: Fn(String)> Direct<F> {
         };
         let mut found = examine_with(&topology, &policies, &compared, &restrictions);
         let others = [
-            differ(unlike),
+            differ(differing),
             hangs(&hung),
             client.is_warming_up().await.then(new_leader),
             full,
             masters(&client.masters_silent().await, client.masters()),
             text.ok().and_then(|text| scripts(&text, servers)),
             unchecked.map(Into::into),
-            unread.map(|why| policies_unread(&why).into()),
+            read_error.map(|why| policies_unread(&why).into()),
         ];
         found.troubles.extend(others.into_iter().flatten());
-        let lasting = Box::pin(self.lasting_findings(&topology)).await;
-        found.troubles.extend(lasting.into_iter().map(Into::into));
-        found.troubles.sort_by_key(|trouble| Reverse(trouble.severity));
+        let cached_findings = Box::pin(self.lasting_findings(&topology)).await;
+        found.troubles.extend(cached_findings.into_iter().map(Into::into));
+        found.troubles.sort_by_key(|finding| Reverse(finding.severity));
         let situation = Situation {
             topology: &topology,
-            disks: &room,
+            disks: &disk_space,
             policies: &policies,
             limits: Limits::new(0, self.options.rate_mib),
             restrictions: &restrictions,
@@ -176,7 +176,7 @@ impl<F: Fn(String)> Direct<F> {
     }
 
     async fn lasting_findings(&mut self, topology: &Topology) -> Vec<Finding> {
-        if let Some(findings) = &self.lasting {
+        if let Some(findings) = &self.cached_findings {
             return findings.clone();
         }
         let version = self.client.oldest_gateway_version().await.ok().flatten();
@@ -185,7 +185,7 @@ impl<F: Fn(String)> Direct<F> {
             let rate = u64::from(self.options.rate_mib) << 20;
             findings.extend(search_broken(&self.client, topology, rate, &self.progress).await);
         }
-        self.lasting.insert(findings).clone()
+        self.cached_findings.insert(findings).clone()
     }
 
     fn admit(&self, found: &Examination, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {
@@ -205,7 +205,7 @@ impl<F: Fn(String)> Direct<F> {
         let steps: Vec<&Step> = found
             .troubles
             .iter()
-            .flat_map(|trouble| &trouble.steps)
+            .flat_map(|finding| &finding.steps)
             .filter(is_wanted)
             .collect();
         let mut space = SpaceBudget::of(situation.disks);
@@ -277,9 +277,9 @@ impl<F: Fn(String)> Direct<F> {
     pub async fn repair(&mut self) -> Result<(Inspection, usize), DirectError> {
         // No step runs twice, because the masters may list its result late.
         let (mut tried, mut failed) = (HashSet::new(), 0);
-        let mut seen = Box::pin(self.check()).await?;
+        let mut inspection = Box::pin(self.check()).await?;
         for _ in 0..ROUNDS_MAX {
-            let due: Vec<_> = seen
+            let due: Vec<_> = inspection
                 .due
                 .iter()
                 .filter(|(step, _)| !tried.contains(&identity(step)))
@@ -291,7 +291,7 @@ impl<F: Fn(String)> Direct<F> {
             let mut lock = self
                 .wait_for(async || self.client.lock("quorate storage repair").await)
                 .await?;
-            let round = self.client.carry_out_all(due, &seen.topology, &mut lock).await;
+            let round = self.client.carry_out_all(due, &inspection.topology, &mut lock).await;
             lock.release().await;
             let mut done = Vec::new();
             for (step, result) in round.ended {
@@ -318,9 +318,9 @@ impl<F: Fn(String)> Direct<F> {
                 }
             };
             let _ = timeout(LISTED_WITHIN, listed).await;
-            seen = Box::pin(self.check()).await?;
+            inspection = Box::pin(self.check()).await?;
         }
-        Ok((seen, failed))
+        Ok((inspection, failed))
     }
 
     /// Edits a policy and applies it, unless this is a dry run.

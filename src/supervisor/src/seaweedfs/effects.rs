@@ -79,11 +79,11 @@ impl Effects {
     }
 }
 
-/// Whether a change that matches `is_it` has been proposed and is not committed yet.
-pub(super) fn is_pending(cx: &Context<'_>, is_it: impl Fn(&Change) -> bool) -> bool {
+/// Whether a change that matches `predicate` has been proposed and is not committed yet.
+pub(super) fn is_pending(cx: &Context<'_>, predicate: impl Fn(&Change) -> bool) -> bool {
     cx.pending
         .iter()
-        .any(|pending| matches!(pending, RecordChange::Engine { change, .. } if is_it(change)))
+        .any(|pending| matches!(pending, RecordChange::Engine { change, .. } if predicate(change)))
 }
 
 /// Whether the cluster may be changed without an operator's request.

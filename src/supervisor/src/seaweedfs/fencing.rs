@@ -26,7 +26,7 @@ const PINGS_MIN: u8 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Fencing {
-    pub(super) silence: HangDetector,
+    pub(super) detector: HangDetector,
     topology: Arc<Topology>,
     observed: Moment,
     pings: u8,
@@ -56,28 +56,28 @@ impl Fencing {
         effects: &mut Effects,
     ) {
         self.pings = self.pings.saturating_add(u8::from(!self.topology.servers.is_empty()));
-        self.silence.pinged(missed, by_masters, cx.now);
-        effects.push(Effect::Vote(self.silence.vote()));
+        self.detector.pinged(missed, by_masters, cx.now);
+        effects.push(Effect::Vote(self.detector.vote()));
     }
 
     pub(super) fn observe(&mut self, cx: &Context<'_>, started: Moment, topology: &Arc<Topology>) {
         if started >= self.observed {
             (self.observed, self.topology) = (started, topology.clone());
-            self.silence.observe(topology, cx.now);
-            if self.silence.is_fenced_server_listed(topology) {
+            self.detector.observe(topology, cx.now);
+            if self.detector.is_fenced_server_listed(topology) {
                 self.expedite();
             }
         }
         if cx.term.is_some() && !self.is_restored {
-            self.silence.restore(&cx.record.state, &self.topology, cx.now, cx.unix);
+            self.detector.restore(&cx.record.state, &self.topology, cx.now, cx.unix);
             self.is_restored = !self.topology.servers.is_empty();
         } else if cx.term.is_some() {
-            self.silence.fence_replaced(&cx.record.state, topology, cx.now);
+            self.detector.fence_replaced(&cx.record.state, topology, cx.now);
         }
     }
 
     pub(super) fn measured(&mut self, disks: &BTreeMap<String, Disk>) {
-        self.silence.measured(exhausted(disks));
+        self.detector.measured(exhausted(disks));
     }
 
     /// Fences a volume as soon as its new copy is listed, so that the fence is committed no later than the location.
@@ -87,13 +87,13 @@ impl Fencing {
                 .copies(step.volume())
                 .any(|(at, _, _)| step.new_copies().0.contains(at))
         }) {
-            self.silence.step_attempted(step, now);
+            self.detector.step_attempted(step, now);
         }
     }
 
     pub(super) fn repaired(&mut self, step: &Step, result: &Result<bool, RepairError>, now: Moment) {
         if matches!(result, Ok(_) | Err(RepairError::Failed(_))) {
-            self.silence.step_attempted(step, now);
+            self.detector.step_attempted(step, now);
         }
     }
 
@@ -116,7 +116,7 @@ impl Fencing {
         let may_allocate =
             is_automatic(cx) && cx.now.since(self.observed) < FRESH_FOR && !effects.is_running(Purpose::Allocate);
         if let Some(policies) = policies.filter(|_| may_allocate) {
-            let allocations = self.silence.allocate(&self.topology, policies, cx.now);
+            let allocations = self.detector.allocate(&self.topology, policies, cx.now);
             if !allocations.is_empty() {
                 effects.execute(
                     Purpose::Allocate,
@@ -136,7 +136,7 @@ impl Fencing {
         let marked = self
             .marked
             .get_or_insert_with(|| topology.volumes().into_iter().filter(may_be_marked).collect());
-        let mut withheld = self.silence.withheld(topology, cx.now);
+        let mut withheld = self.detector.withheld(topology, cx.now);
         // Without automation no server is fenced. Volumes that a repair has moved still are, and marks are still cleared.
         if !is_automatic(cx) {
             withheld.retain(|id, _| marked.contains(id) || cx.record.state.fences.contains_key(id));
@@ -144,7 +144,7 @@ impl Fencing {
         self.releasing = released(topology, marked, &withheld);
         // A new leader has not yet collected the votes against a hung server.
         self.releasing.retain(|id| {
-            self.pings >= PINGS_MIN && !topology.copies(*id).any(|(at, _, _)| self.silence.is_undecided(at))
+            self.pings >= PINGS_MIN && !topology.copies(*id).any(|(at, _, _)| self.detector.is_undecided(at))
         });
         if !withheld.is_empty() || !self.releasing.is_empty() {
             marked.extend(withheld.keys());

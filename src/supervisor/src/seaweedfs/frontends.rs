@@ -17,18 +17,18 @@ const LAST_ONE_FOR: Duration = Duration::from_hours(24);
 /// The same while none is left.
 const NONE_LEFT_FOR: Duration = Duration::from_hours(7 * 24);
 
-type Answers = BTreeMap<String, bool>;
+type ProbeResults = BTreeMap<String, bool>;
 
 /// The servers of one role.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    last: Option<Answers>,
+    last: Option<ProbeResults>,
     /// Whether each server responded in either of the last two polls; none if these are not available.
-    pub(super) answers: Option<Answers>,
+    pub(super) answers: Option<ProbeResults>,
 }
 
 impl Group {
-    fn observe(&mut self, now: Option<Answers>) {
+    fn observe(&mut self, now: Option<ProbeResults>) {
         let before = now.clone().and_then(|now| self.last.replace(now));
         self.answers = now.zip(before).map(|(now, mut both)| {
             for (server, answers) in now {
@@ -38,7 +38,7 @@ impl Group {
         });
     }
 
-    fn answering(&self) -> impl Iterator<Item = &String> {
+    fn responsive(&self) -> impl Iterator<Item = &String> {
         self.last
             .iter()
             .flatten()
@@ -49,19 +49,19 @@ impl Group {
     /// Updates `known` to the largest set of servers that responded at the same time. It prefers the latest addresses,
     /// because they change.
     fn update(&self, known: &mut BTreeMap<String, UnixMillis>, now: UnixMillis) {
-        let answering: BTreeMap<String, UnixMillis> =
-            self.answering().map(|server| (server.clone(), rounded(now))).collect();
-        let missed_for = match answering.len() {
+        let responsive: BTreeMap<String, UnixMillis> =
+            self.responsive().map(|server| (server.clone(), rounded(now))).collect();
+        let missed_for = match responsive.len() {
             0 => NONE_LEFT_FOR,
             1 => LAST_ONE_FOR,
             _ => KNOWN_FOR,
         };
-        let room = known.len().saturating_sub(answering.len());
+        let room = known.len().saturating_sub(responsive.len());
         let dead = std::mem::take(known)
             .into_iter()
-            .filter(|(server, heard)| !answering.contains_key(server) && age(*heard, now) < missed_for);
+            .filter(|(server, last_seen)| !responsive.contains_key(server) && age(*last_seen, now) < missed_for);
         *known = dead.take(room).collect();
-        known.extend(answering);
+        known.extend(responsive);
     }
 }
 
@@ -87,7 +87,7 @@ impl FrontendHealth {
         if let Some(listed) = &self.gateways.answers {
             self.reached.retain(|gateway| listed.contains_key(gateway));
         }
-        self.reached.extend(self.gateways.answering().cloned());
+        self.reached.extend(self.gateways.responsive().cloned());
         self.scripts = seen.scripts;
         self.gateway_version = seen.gateway_version.or(self.gateway_version);
     }
@@ -99,19 +99,19 @@ impl FrontendHealth {
     pub(super) fn findings(
         &self,
         roster: &Roster,
-        unread: Option<&FilerReadError>,
+        read_error: Option<&FilerReadError>,
         view: &ClusterView,
     ) -> Vec<Trouble> {
-        let last = |front, answers: &Answers, known: &BTreeMap<String, UnixMillis>| {
+        let last = |front, answers: &ProbeResults, known: &BTreeMap<String, UnixMillis>| {
             single_frontend(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
         };
         // Filers and gateways have not registered with a new master yet either.
-        let is_telling = |answers: &&Answers| !view.is_partial || !answers.is_empty();
+        let is_conclusive = |answers: &&ProbeResults| !view.is_partial || !answers.is_empty();
         let mut found = Vec::new();
-        if let Some(answers) = self.filers.answers.as_ref().filter(is_telling) {
-            found.extend(filers(answers, unread).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)));
+        if let Some(answers) = self.filers.answers.as_ref().filter(is_conclusive) {
+            found.extend(filers(answers, read_error).or_else(|| last(FrontendKind::Filers, answers, &roster.filers)));
         }
-        if let Some(answers) = self.gateways.answers.as_ref().filter(is_telling) {
+        if let Some(answers) = self.gateways.answers.as_ref().filter(is_conclusive) {
             let (known, mut reachable) = (self.known_gateways(roster), answers.clone());
             reachable.retain(|gateway, _| known.contains(gateway));
             let all_gone = answers.is_empty() && !known.is_empty();

@@ -51,7 +51,7 @@ impl Inventory {
         &mut self,
         cx: &Context<'_>,
         view: &ClusterView,
-        memory: &VolumeInventory,
+        inventory: &VolumeInventory,
         roster: &Roster,
         effects: &mut Effects,
     ) {
@@ -62,13 +62,13 @@ impl Inventory {
         let local = LocalState {
             highest_id: self.highest_id,
             servers: roster.volume_servers.clone(),
-            volumes: memory.volumes().clone(),
+            volumes: inventory.volumes().clone(),
         };
         if !effects.is_running(Purpose::Save) && local != self.saved {
             self.saved = local.clone();
             effects.execute(Purpose::Save, Action::Save(local));
         }
-        let collections = memory.maybe_deleted();
+        let collections = inventory.maybe_deleted();
         if !collections.is_empty() {
             effects.execute(Purpose::FindDeleted, Action::FindDeleted(collections));
         }
@@ -77,7 +77,7 @@ impl Inventory {
     pub(super) fn plan_deltas(
         &mut self,
         cx: &Context<'_>,
-        memory: &VolumeInventory,
+        inventory: &VolumeInventory,
         fences: &VolumeMap<UnixMillis>,
         corrupt: &BTreeSet<VolumeId>,
     ) {
@@ -85,7 +85,7 @@ impl Inventory {
             highest_id: self.highest_id,
             fences,
             corrupt,
-            volumes: memory.volumes(),
+            volumes: inventory.volumes(),
         };
         self.deltas = deltas(&cx.record.state, &known).into();
     }
@@ -104,38 +104,38 @@ impl Inventory {
         }
     }
 
-    /// Makes the masters skip used ids, and creates spare volumes. `is_calm`: no repair runs, and the servers are
+    /// Makes the masters skip used ids, and creates spare volumes. `is_quiescent`: no repair runs, and the servers are
     /// stable.
-    pub(super) fn provision(&self, cx: &Context<'_>, view: &ClusterView, is_calm: bool, effects: &mut Effects) {
+    pub(super) fn provision(&self, cx: &Context<'_>, view: &ClusterView, is_quiescent: bool, effects: &mut Effects) {
         if !is_automatic(cx) {
             return;
         }
-        let (living, plan) = (&view.living, &view.plan);
-        let roomiest = living
+        let (usable, plan) = (&view.usable, &view.plan);
+        let roomiest = usable
             .servers
             .iter()
             .filter(|(_, it)| it.free > 0)
             .max_by_key(|(_, it)| it.free);
-        if let Some((server, _)) = roomiest.filter(|_| highest_listed(living) < self.highest_id) {
+        if let Some((server, _)) = roomiest.filter(|_| highest_listed(usable) < self.highest_id) {
             effects.execute(
                 Purpose::SkipIds,
-                Action::SkipIds(self.highest_id, server.clone(), living.clone()),
+                Action::SkipIds(self.highest_id, server.clone(), usable.clone()),
             );
         }
-        let is_whole = !view.is_partial
-            && living.servers.len() == view.all.servers.len()
+        let is_healthy = !view.is_partial
+            && usable.servers.len() == view.all.servers.len()
             && plan.due.is_empty()
             && plan.waiting.is_empty();
         // The masters would also choose servers that are out of service.
         let mut closed = view.restrictions.draining.iter().chain(&view.restrictions.maintenance);
-        let is_open = !closed.any(|server| living.servers.contains_key(server));
-        if is_calm
-            && is_whole
+        let is_open = !closed.any(|server| usable.servers.contains_key(server));
+        if is_quiescent
+            && is_healthy
             && is_open
             && view.started >= self.next_growth
-            && let Some(growth) = growth(living, &view.policies)
+            && let Some(growth) = growth(usable, &view.policies)
         {
-            effects.execute(Purpose::Grow, Action::Grow(growth, living.clone()));
+            effects.execute(Purpose::Grow, Action::Grow(growth, usable.clone()));
         }
     }
 

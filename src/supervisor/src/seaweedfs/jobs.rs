@@ -27,7 +27,7 @@ const SCRUB_BATCH: usize = 8;
 const SCRUB_ATTEMPTS_MAX: u32 = 5;
 const SCRUB_RETRY_AFTER: Duration = Duration::from_secs(3);
 /// A step that has run for this long has obtained the lock.
-const UNDER_WAY: Duration = Duration::from_secs(1);
+const LOCK_OBTAINED_AFTER: Duration = Duration::from_secs(1);
 
 /// The jobs that may start steps.
 fn running<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a Job<Task>> + use<'a> {
@@ -74,7 +74,7 @@ pub(super) fn permission(cx: &Context<'_>, view: &ClusterView) -> impl Fn(&Step)
     };
     let (draining, topology) = (
         running(cx).filter_map(drained_by).collect::<BTreeSet<_>>(),
-        view.living.clone(),
+        view.usable.clone(),
     );
     move |step| all || topology.copies(step.volume()).any(|(at, _, _)| draining.contains(at))
 }
@@ -150,10 +150,10 @@ impl Jobs {
                 .unscrubbed
                 .iter()
                 .take(SCRUB_BATCH)
-                .flat_map(|id| scrubber.scrub.verification(&view.living, *id));
+                .flat_map(|id| scrubber.scrub.verification(&view.usable, *id));
             let rate = u64::from(job.task.rate_mib.unwrap_or(cx.record.spec.rate_mib)) << 20;
             let action = if run.unscrubbed.is_empty() {
-                Action::FindBroken(rate, view.living.clone())
+                Action::FindBroken(rate, view.usable.clone())
             } else {
                 Action::Check(checks.collect(), rate, view.all.clone())
             };
@@ -200,7 +200,7 @@ impl Jobs {
             if is_suspended {
                 effects.cancel(Purpose::Scrub(id));
             }
-            let is_copying = repairs.active().any(|(_, at)| cx.now.since(at) >= UNDER_WAY);
+            let is_copying = repairs.active().any(|(_, at)| cx.now.since(at) >= LOCK_OBTAINED_AFTER);
             let is_busy =
                 is_suspended || is_copying || effects.is_running(Purpose::Scrub(id)) || scrubber.is_verifying(effects);
             run.last_progress = if is_busy {
@@ -275,7 +275,7 @@ impl Run {
             return unchanged("the cluster is paused");
         }
         let Some(view) =
-            view.filter(|view| self.adopted.is_some_and(|at| view.started > at) && !view.living.servers.is_empty())
+            view.filter(|view| self.adopted.is_some_and(|at| view.started > at) && !view.usable.servers.is_empty())
         else {
             return unchanged("waiting for the masters' list of volumes");
         };
@@ -292,7 +292,7 @@ impl Run {
         match &job.task.goal {
             Goal::Scrub => scrub_progress(cx, self.search_summary.as_deref(), scrubber),
             Goal::Repair => repair_progress(view, repairs, scrubber),
-            Goal::Drain(server) => match view.living.servers.get(server).map(|it| it.volumes.len()) {
+            Goal::Drain(server) => match view.usable.servers.get(server).map(|it| it.volumes.len()) {
                 None => unchanged(&format!("{server} does not answer")),
                 Some(0) if cx.record.state.drained.contains(server) => {
                     Progress::Ended(JobState::Succeeded, format!("{server} is empty and can be stopped"))
@@ -346,7 +346,7 @@ fn repair_progress(view: &ClusterView, repairs: &Repairs, scrubber: &Scrubber) -
     let unverified = scrubber
         .unverified
         .iter()
-        .filter(|id| view.living.volume(**id).is_some());
+        .filter(|id| view.usable.volume(**id).is_some());
     let left = volumes.len() + unverified.count();
     if left > 0 {
         return Progress::Left(left, activity(view, repairs));

@@ -62,11 +62,11 @@ impl Journal {
     pub(super) fn track(
         &mut self,
         cx: &Context<'_>,
-        troubles: &[TroubleView],
+        findings: &[TroubleView],
         is_complete: bool,
         effects: &mut Effects,
     ) {
-        let found = troubles.iter().map(|it| (it.code.as_str(), it.problem.as_str()));
+        let found = findings.iter().map(|it| (it.code.as_str(), it.problem.as_str()));
         let changes = self.ongoing.record(&found.collect(), is_complete, cx.now);
         if cx.term.is_none() {
             return;
@@ -138,7 +138,7 @@ fn append(cx: &Context<'_>, list: &mut VecDeque<RepairView>, kind: &str, report:
 }
 
 /// Describes the first `most` steps, and counts the rest.
-pub(super) fn first(steps: &[impl ToString], most: usize) -> Vec<String> {
+pub(super) fn summarize_steps(steps: &[impl ToString], most: usize) -> Vec<String> {
     let mut lines: Vec<String> = steps.iter().take(most).map(ToString::to_string).collect();
     if let Some(more @ 1..) = steps.len().checked_sub(most) {
         lines.push(format!("and {more} more such steps"));

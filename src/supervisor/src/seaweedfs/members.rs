@@ -27,8 +27,8 @@ pub(super) const fn rounded(time: UnixMillis) -> UnixMillis {
     UnixMillis(time.0.next_multiple_of(TIME_STEP_MS))
 }
 
-pub(super) const fn age(heard: UnixMillis, now: UnixMillis) -> Duration {
-    Duration::from_millis(now.0.abs_diff(heard.0))
+pub(super) const fn age(last_seen: UnixMillis, now: UnixMillis) -> Duration {
+    Duration::from_millis(now.0.abs_diff(last_seen.0))
 }
 
 #[derive(Debug, Default)]
@@ -73,7 +73,7 @@ impl Members {
     /// Records a survey, and returns the missing servers. None if the survey is older than the roster, and has not
     /// probed every known server.
     pub(super) fn observe(&mut self, cx: &Context<'_>, survey: &Survey) -> Option<Missing> {
-        let (listed, heard) = (&survey.topology.servers, rounded(cx.unix));
+        let (listed, last_seen) = (&survey.topology.servers, rounded(cx.unix));
         self.observe_agents(cx);
         self.observe_departure(survey);
         if !listed.keys().eq(&self.listed) {
@@ -87,7 +87,7 @@ impl Members {
                 address.clone(),
                 KnownServer {
                     grpc: server.grpc,
-                    heard,
+                    heard: last_seen,
                 },
             )
         }));

@@ -79,9 +79,9 @@ impl<'a> Observer<'a> {
         loop {
             let (interval, topology) = (sleep(PING_EVERY), self.topology.borrow().clone());
             let suspects = &*self.missed.borrow() - &by_masters;
-            let ask = async |server: String| self.client.masters_miss(&server, &topology).await.then_some(server);
+            let probe = async |server: String| self.client.masters_miss(&server, &topology).await.then_some(server);
             let (missed, confirmed) =
-                tokio::join!(self.client.silent(&topology), join_all(suspects.into_iter().map(ask)));
+                tokio::join!(self.client.silent(&topology), join_all(suspects.into_iter().map(probe)));
             by_masters.extend(confirmed.into_iter().flatten());
             by_masters.retain(|server| missed.contains(server));
             self.missed.send_replace(missed.clone());
@@ -200,8 +200,8 @@ impl<'a> Observer<'a> {
         let mut answers = self.client.gateways_answer().await?;
         let known = self.poll.borrow().gateways.clone();
         let unlisted = known.into_iter().filter(|gateway| !answers.contains_key(gateway));
-        let ask = async |gateway: String| self.client.gateway_answers(&gateway).await.then_some((gateway, true));
-        let running = join_all(unlisted.map(ask)).await;
+        let probe = async |gateway: String| self.client.gateway_answers(&gateway).await.then_some((gateway, true));
+        let running = join_all(unlisted.map(probe)).await;
         answers.extend(running.into_iter().flatten());
         Ok(answers)
     }

@@ -14,7 +14,7 @@ use quorate_model::seaweedfs::{Change, FilerConfig, FilerUpdate, Policies, Polic
 use quorate_planner::seaweedfs::{FilerReadError, RuleAdjustment, audit_rules, describe_rules, in_force, rule_changes};
 
 use super::effects::{Effects, Purpose, is_automatic, is_pending};
-use super::journal::{STEPS_MAX, first};
+use super::journal::{STEPS_MAX, summarize_steps};
 use super::survey::ClusterView;
 use super::{Action, Context, Outcome, Report};
 
@@ -79,21 +79,21 @@ impl PolicySync {
     }
 
     /// Why the settings cannot be read.
-    pub(super) fn unread(&self) -> Option<FilerReadError> {
+    pub(super) fn read_error(&self) -> Option<FilerReadError> {
         let lasting = self.failure.clone().filter(|_| self.failures >= FAILURES_MIN);
         lasting.or_else(|| self.config()?.file_error.clone().map(FilerReadError::Rules))
     }
 
-    pub(super) fn track_servers(&mut self, living: &Topology, now: Moment, effects: &mut Effects) {
+    pub(super) fn track_servers(&mut self, usable: &Topology, now: Moment, effects: &mut Effects) {
         // A running update that relies on a lost server would delay lowering the replication.
-        if self.servers.iter().any(|server| !living.servers.contains_key(server)) {
+        if self.servers.iter().any(|server| !usable.servers.contains_key(server)) {
             effects.cancel(Purpose::Configure);
         }
-        if !living.servers.keys().eq(&self.servers) {
-            (self.servers, self.servers_changed) = (living.servers.keys().cloned().collect(), now);
+        if !usable.servers.keys().eq(&self.servers) {
+            (self.servers, self.servers_changed) = (usable.servers.keys().cloned().collect(), now);
         }
-        if self.master.0 != living.leader {
-            self.master = (living.leader.clone(), now);
+        if self.master.0 != usable.leader {
+            self.master = (usable.leader.clone(), now);
         }
         self.is_due = true;
     }
@@ -120,7 +120,7 @@ impl PolicySync {
             return;
         }
         self.is_due = false;
-        if !view.living.servers.is_empty()
+        if !view.usable.servers.is_empty()
             && let Some((update, in_flight)) = self.plan(cx, view)
         {
             self.in_flight = Some(in_flight);
@@ -146,7 +146,7 @@ impl PolicySync {
             );
             let what = format!(
                 "imported from storage-policy.json: {}",
-                first(&imported, STEPS_MAX).join("; ")
+                summarize_steps(&imported, STEPS_MAX).join("; ")
             );
             let event = (!imported.is_empty()).then(|| Note::new("policy_imported", what));
             let index = state
@@ -159,7 +159,7 @@ impl PolicySync {
                 (!edited.is_empty() || !state.is_imported).then_some((Change::Projected { index, imported }, event));
             file = (merged != self.file).then(|| merged.clone());
         }
-        let policies = in_force(&merged, cx.record.spec.default_policy, Some(config), &view.living);
+        let policies = in_force(&merged, cx.record.spec.default_policy, Some(config), &view.usable);
         let follow = if !is_automatic(cx) || cx.now.since(self.master.1) < WARM_UP {
             RuleAdjustment::Edits
         } else if self.is_stable(&policies, cx.now) {
@@ -167,9 +167,9 @@ impl PolicySync {
         } else {
             RuleAdjustment::Down
         };
-        let rules = rule_changes(&view.living, &policies, config, &edited, follow);
+        let rules = rule_changes(&view.usable, &policies, config, &edited, follow);
         audit_rules(&policies, &rules).ok()?;
-        let mut steps = first(&describe_rules(&rules), STEPS_MAX);
+        let mut steps = summarize_steps(&describe_rules(&rules), STEPS_MAX);
         if config.file.is_none() && file.is_some() && state.pending.is_empty() {
             steps.push("restore the missing storage-policy.json".to_owned());
         }

@@ -16,7 +16,7 @@ use quorate_model::seaweedfs::{Busy, Change, Removal, Step, Topology, VolumeId};
 use quorate_planner::seaweedfs::{History, RETRY_AFTER};
 
 use super::effects::{Effects, Purpose, is_pending};
-use super::journal::{STEPS_MAX, first};
+use super::journal::{STEPS_MAX, summarize_steps};
 use super::status::millis;
 use super::survey::ClusterView;
 use super::{Action, Context, Outcome, RepairError, Report, jobs};
@@ -37,7 +37,7 @@ const APPROVALS_MAX: usize = 64;
 pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
     started: BTreeMap<VolumeId, Started>,
-    busy: Busy,
+    slots: Busy,
     busy_since: Moment,
     is_due: bool,
     not_before: Moment,
@@ -108,7 +108,7 @@ impl Repairs {
             .started
             .extract_if(.., |_, it| it.ended.is_some_and(|at| surveyed.since(at) >= SETTLING))
         {
-            self.busy.release(volume);
+            self.slots.release(volume);
         }
         self.started
             .iter()
@@ -147,16 +147,16 @@ impl Repairs {
         let mut due: Vec<(Step, u64)> = due.cloned().collect();
         self.approve(cx, &due, effects);
         due.retain(|(step, _)| Removal::of(step).is_none_or(|removal| cx.record.state.approved.contains(&removal)));
-        for (step, rate) in self.busy.begin_all(&mut due) {
+        for (step, rate) in self.slots.begin_all(&mut due) {
             let finding = view
                 .plan
                 .found
                 .troubles
                 .iter()
-                .find(|trouble| trouble.steps.contains(&step));
+                .find(|candidate| candidate.steps.contains(&step));
             let unequal = || (String::new(), "copies differed after an outage or a move".to_owned());
             let problem = finding.map_or_else(unequal, |it| (it.code.clone(), it.problem.clone()));
-            let topology = view.living.clone();
+            let topology = view.usable.clone();
             effects.execute(
                 Purpose::Repair(step.volume()),
                 Action::Repair(step.clone(), rate, topology.clone()),
@@ -185,7 +185,7 @@ impl Repairs {
         if (has_new || next.is_empty() && !approved.is_empty())
             && !is_pending(cx, |it| matches!(it, Change::Approved(_)))
         {
-            let event = has_new.then(|| Note::new("repair_approved", first(&steps, STEPS_MAX).join("; ")));
+            let event = has_new.then(|| Note::new("repair_approved", summarize_steps(&steps, STEPS_MAX).join("; ")));
             effects.propose(Change::Approved(next), event);
         }
     }
@@ -195,7 +195,7 @@ impl Repairs {
             return;
         };
         started.ended = Some(now);
-        self.busy.end(&started.step);
+        self.slots.end(&started.step);
         let Outcome::Repaired(step, result) = outcome else {
             return;
         };
@@ -245,7 +245,7 @@ impl Repairs {
         }
         self.reported = now;
         let problem = Vec::from_iter(std::mem::take(&mut self.problems).into_values()).join("; ");
-        let steps = first(&std::mem::take(&mut self.changed), STEPS_MAX);
+        let steps = summarize_steps(&std::mem::take(&mut self.changed), STEPS_MAX);
         let repaired = (!steps.is_empty()).then_some(Report {
             problem,
             steps,

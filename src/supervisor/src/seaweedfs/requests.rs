@@ -11,7 +11,7 @@ use quorate_planner::seaweedfs::{
 };
 use serde_json::json;
 
-use super::journal::{STEPS_MAX, first};
+use super::journal::{STEPS_MAX, summarize_steps};
 use super::policies::PolicySync;
 use super::survey::ClusterView;
 use super::{Context, Request, jobs};
@@ -99,7 +99,7 @@ fn policy(
         ));
     }
     let (mut file, by_default) = (sync.file(cx).clone(), cx.record.spec.default_policy);
-    let before = in_force(&file, by_default, Some(config), &view.living);
+    let before = in_force(&file, by_default, Some(config), &view.usable);
     file.apply(edit);
     if file.buckets.len() > POLICIES_MAX.max(before.own.len()) {
         return Err(unfit(
@@ -107,8 +107,8 @@ fn policy(
             "use the default policy for most buckets",
         ));
     }
-    let after = in_force(&file, by_default, Some(config), &view.living);
-    let effect = forecast(edit, &before, &after, config, &view.living).map_err(invalid)?;
+    let after = in_force(&file, by_default, Some(config), &view.usable);
+    let effect = forecast(edit, &before, &after, config, &view.usable).map_err(invalid)?;
     let event = Some(Note::new("policy_changed", edit.to_string()));
     Ok(Prepared {
         plan: effect.lines(),
@@ -141,7 +141,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         Goal::Scrub => ("scrub", Vec::new()),
         Goal::Drain(server) => (
             "drain",
-            drain_steps(&view.living, server, &jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
+            drain_steps(&view.usable, server, &jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
         ),
         Goal::Repair => {
             let waiting = view
@@ -164,7 +164,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
     let (mut plan, mut total) = (Vec::new(), steps.len());
     if task.scrub_from.is_some() {
         let bytes = view
-            .living
+            .usable
             .servers
             .values()
             .flat_map(|it| it.volumes.values())
@@ -174,9 +174,9 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         plan.push(format!("verify all copies of {total} volumes ({})", Bytes(bytes)));
     }
     let limits = Limits::new(0, task.rate_mib.unwrap_or(cx.record.spec.rate_mib));
-    let rate = |step: &Step| limits.of(step, &view.living, &view.policies).bytes_per_second;
+    let rate = |step: &Step| limits.of(step, &view.usable, &view.policies).bytes_per_second;
     let cost = estimate(&steps.iter().collect::<Vec<_>>(), rate);
-    plan.extend(first(&steps, STEPS_MAX));
+    plan.extend(summarize_steps(&steps, STEPS_MAX));
     plan.extend((cost.bytes > 0).then(|| cost.to_string()));
     if let Goal::Drain(server) = &task.goal {
         plan.push(format!("unmount the copies on {server}; their files stay"));

@@ -64,13 +64,13 @@ impl Scrubber {
         &mut self,
         cx: &Context<'_>,
         view: &ClusterView,
-        memory: &VolumeInventory,
+        inventory: &VolumeInventory,
         effects: &mut Effects,
     ) {
         let due = |depth| {
             let mut due = self.scrub.due(&view.all, depth, cx.now);
             due.retain(|check| {
-                view.living.servers.contains_key(&check.at) && !view.restrictions.maintenance.contains(&check.at)
+                view.usable.servers.contains_key(&check.at) && !view.restrictions.maintenance.contains(&check.at)
             });
             if due.iter().any(|check| check.is_urgent) {
                 due.retain(|check| check.is_urgent);
@@ -90,17 +90,17 @@ impl Scrubber {
             due(Depth::Objects)
         };
         self.plan_search(cx, view, effects);
-        self.unverified.retain(|id| memory.volumes().contains_key(id));
+        self.unverified.retain(|id| inventory.volumes().contains_key(id));
         if is_paused {
             effects.cancel(Purpose::CheckObjects);
         } else if let Some(id) = self
             .unverified
             .iter()
-            .find(|id| !view.is_partial && view.living.volume(**id).is_some())
+            .find(|id| !view.is_partial && view.usable.volume(**id).is_some())
         {
             effects.execute(
                 Purpose::Verify(*id),
-                Action::Check(self.scrub.verification(&view.living, *id), rate(cx), view.all.clone()),
+                Action::Check(self.scrub.verification(&view.usable, *id), rate(cx), view.all.clone()),
             );
         }
     }
@@ -125,7 +125,7 @@ impl Scrubber {
             *not_before = later;
         } else if is_due && cx.now >= *not_before && !view.is_partial {
             *not_before = later;
-            effects.execute(Purpose::FindBroken, Action::FindBroken(rate(cx), view.living.clone()));
+            effects.execute(Purpose::FindBroken, Action::FindBroken(rate(cx), view.usable.clone()));
         }
     }
 

@@ -15,7 +15,7 @@ pub(super) fn list(
     view: Option<&ClusterView>,
     roster: &Roster,
     health: &FrontendHealth,
-    memory: &VolumeInventory,
+    inventory: &VolumeInventory,
 ) -> Vec<ServerView> {
     let mut servers = Vec::new();
     for (master, answers) in health.masters.answers.iter().flatten() {
@@ -36,24 +36,24 @@ pub(super) fn list(
     } else {
         NodeStateView::Unknown
     };
-    let mut volume_servers = memory.missed_servers();
+    let mut volume_servers = inventory.missed_servers();
     volume_servers.extend(roster.volume_servers.keys());
     for address in volume_servers {
         let mut shown = server(roster, ServerRole::Volume, address, unlisted);
         if let Some(view) = view
             && let Some(listed) = view.all.servers.get(address)
         {
-            let living = view.living.servers.get(address);
+            let usable = view.usable.servers.get(address);
             let draining = if view.restrictions.draining.contains(address) {
                 ", draining"
             } else {
                 ""
             };
-            shown.state = living.map_or(NodeStateView::Stuck, |_| NodeStateView::Healthy);
+            shown.state = usable.map_or(NodeStateView::Stuck, |_| NodeStateView::Healthy);
             shown.detail = format!(
                 "{} volumes, {} free slots{draining}",
                 listed.volumes.len(),
-                living.map_or(0, |it| it.free)
+                usable.map_or(0, |it| it.free)
             );
             shown.requests = Some(listed.volumes.values().map(|copy| copy.written.objects).sum());
         }

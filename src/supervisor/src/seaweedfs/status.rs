@@ -11,7 +11,7 @@ use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
 
 use super::frontends::FrontendHealth;
-use super::journal::{Journal, first};
+use super::journal::{Journal, summarize_steps};
 use super::policies::PolicySync;
 use super::repairs::Repairs;
 use super::server_list::maintenance_key;
@@ -41,7 +41,7 @@ pub(super) struct StatusCache {
 }
 
 impl StatusCache {
-    pub(super) fn troubles(&self) -> &[TroubleView] {
+    pub(super) fn findings(&self) -> &[TroubleView] {
         self.status.as_ref().map_or(&[], |status| &status.troubles)
     }
 
@@ -69,7 +69,7 @@ impl StatusCache {
     }
 
     pub(super) fn without_masters(&mut self, cx: &Context<'_>, problem: String, members: Vec<ServerView>) {
-        let trouble = TroubleView {
+        let finding = TroubleView {
             code: "masters.unheard".to_owned(),
             severity: SeverityView::Critical,
             problem,
@@ -83,7 +83,7 @@ impl StatusCache {
         self.replace(
             cx,
             SeaweedfsStatus {
-                troubles: vec![trouble],
+                troubles: vec![finding],
                 members,
                 policies,
                 advisories,
@@ -110,24 +110,28 @@ impl StatusCache {
             .chain(unsynced(cx));
         let (notices, gaps): (Vec<Trouble>, Vec<Trouble>) =
             gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
-        let mut troubles: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
-        troubles.sort_by_key(|trouble| Reverse(trouble.severity));
+        let mut findings: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
+        findings.sort_by_key(|finding| Reverse(finding.severity));
         // A new leader knows the buckets' policies before it has read a filer, but neither their rules nor the default policy's target.
-        let unread = FilerConfig::default();
-        let policies = compliance(&view.living, &view.policies, sync.config().unwrap_or(&unread));
+        let empty_config = FilerConfig::default();
+        let policies = compliance(&view.usable, &view.policies, sync.config().unwrap_or(&empty_config));
         let is_complete = cx.record.state.is_imported && sync.config().is_some();
         let first_pending = cx.record.state.pending.values().map(|(index, _)| *index).min();
         let applied = first_pending.map_or(cx.record.index, |index| index.saturating_sub(1));
         let status = SeaweedfsStatus {
-            servers: small(view.living.servers.len()),
-            volumes: Some([small(plan.found.volumes), small(plan.found.complete)]),
+            servers: saturating_u32(view.usable.servers.len()),
+            volumes: Some([saturating_u32(plan.found.volumes), saturating_u32(plan.found.complete)]),
             volume_servers: servers(view),
-            troubles: troubles.into_iter().map(shown).chain(failing(&plan.waiting)).collect(),
+            troubles: findings
+                .into_iter()
+                .map(finding_view)
+                .chain(failing(&plan.waiting))
+                .collect(),
             advisories: frontends
                 .gateway_version
                 .and_then(versions::advisory)
                 .into_iter()
-                .chain(notices.iter().map(shown))
+                .chain(notices.iter().map(finding_view))
                 .collect(),
             held_back: held_back(&plan.waiting)
                 .into_iter()
@@ -207,20 +211,20 @@ pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn servers(seen: &ClusterView) -> Vec<VolumeServerView> {
-    let views = seen.all.servers.iter().map(|(address, server)| {
-        let living = seen.living.servers.get(address);
+fn servers(view: &ClusterView) -> Vec<VolumeServerView> {
+    let views = view.all.servers.iter().map(|(address, server)| {
+        let usable = view.usable.servers.get(address);
         let only = server
             .volumes
             .keys()
-            .filter(|id| seen.living.copies(**id).all(|(at, _, _)| at == address));
+            .filter(|id| view.usable.copies(**id).all(|(at, _, _)| at == address));
         VolumeServerView {
             address: address.clone(),
             rack: format!("{}/{}", server.place.center, server.place.rack),
-            answers: living.is_some(),
-            volumes: small(server.volumes.len()),
-            only_copies: small(only.count()),
-            free: living.map_or(0, |server| server.free),
+            answers: usable.is_some(),
+            volumes: saturating_u32(server.volumes.len()),
+            only_copies: saturating_u32(only.count()),
+            free: usable.map_or(0, |server| server.free),
         }
     });
     views.collect()
@@ -243,7 +247,7 @@ fn held_back(waiting: &[Waiting]) -> Vec<HeldBackView> {
 
 fn held(steps: &[&Step], waiting_for: String, left: Option<Duration>) -> Option<HeldBackView> {
     (!steps.is_empty()).then(|| HeldBackView {
-        what: first(steps, 1).join(", "),
+        what: summarize_steps(steps, 1).join(", "),
         waiting_for,
         until_ms: left.map(millis),
     })
@@ -269,18 +273,18 @@ fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
     })
 }
 
-fn shown(trouble: &Trouble) -> TroubleView {
-    let mut lines = first(&trouble.steps, STEPS_SHOWN);
-    lines.extend(Some(trouble.remedy.clone()).filter(|remedy| !remedy.is_empty()));
+fn finding_view(finding: &Trouble) -> TroubleView {
+    let mut lines = summarize_steps(&finding.steps, STEPS_SHOWN);
+    lines.extend(Some(finding.remedy.clone()).filter(|remedy| !remedy.is_empty()));
     TroubleView {
-        code: trouble.code.clone(),
-        severity: trouble.severity.into(),
-        problem: trouble.problem.clone(),
+        code: finding.code.clone(),
+        severity: finding.severity.into(),
+        problem: finding.problem.clone(),
         repair: lines.join("; "),
     }
 }
 
-fn small(count: usize) -> u32 {
+fn saturating_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 

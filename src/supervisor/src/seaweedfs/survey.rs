@@ -25,7 +25,7 @@ pub(super) struct ClusterView {
     pub(super) started: Moment,
     pub(super) all: Arc<Topology>,
     /// The topology without hung servers, and with damage and full disks marked.
-    pub(super) living: Arc<Topology>,
+    pub(super) usable: Arc<Topology>,
     pub(super) policies: Policies,
     committed_policies: Shared<PolicyFile>,
     pub(super) restrictions: Restrictions,
@@ -45,17 +45,17 @@ impl ClusterView {
         cx: &Context<'_>,
         survey: &Survey,
         hung: &BTreeSet<String>,
-        room: &BTreeMap<String, Disk>,
+        disk_space: &BTreeMap<String, Disk>,
         scrub: &mut Scrub,
     ) -> Self {
-        let mut living = Topology::clone(&survey.topology);
-        scrub.mark(&mut living);
-        living.servers.retain(|server, _| !hung.contains(server));
-        let full = disks(&mut living, room);
+        let mut usable = Topology::clone(&survey.topology);
+        scrub.mark(&mut usable);
+        usable.servers.retain(|server, _| !hung.contains(server));
+        let full = disks(&mut usable, disk_space);
         Self {
             started: survey.started,
             all: survey.topology.clone(),
-            living: Arc::new(living),
+            usable: Arc::new(usable),
             committed_policies: cx.record.state.policies.clone(),
             restrictions: jobs::restrictions(cx),
             findings: hangs(hung).into_iter().chain(full).collect(),

@@ -33,7 +33,7 @@ fn tier(supervisors: usize) -> Group {
         config.raft_profile = RaftProfile::Tolerant;
         config
             .seaweedfs
-            .insert("store".to_owned(), SeaweedfsConfig::usual(vec![master.clone()]));
+            .insert("store".to_owned(), SeaweedfsConfig::with_masters(vec![master.clone()]));
         config.backup = Some(BackupConfig::default());
     }
     group.start();

@@ -29,7 +29,7 @@ fn without_mariadb(supervisors: usize) -> Group {
         );
         config
             .seaweedfs
-            .insert("store".to_owned(), SeaweedfsConfig::usual(vec![master.clone()]));
+            .insert("store".to_owned(), SeaweedfsConfig::with_masters(vec![master.clone()]));
     }
     group
 }

@@ -123,8 +123,8 @@ impl World {
             Fault::Pause => {
                 let span = self.span();
                 self.after(span, What::Fault(Fault::Resume));
-                let lasts = self.rng.chance(500).then(|| std::time::Duration::from_micros(span));
-                Request::Pause { why, lasts }
+                let duration = self.rng.chance(500).then(|| std::time::Duration::from_micros(span));
+                Request::Pause { why, duration }
             }
             Fault::Maintenance => {
                 let (node, span) = (self.victim(), 2 * self.span());

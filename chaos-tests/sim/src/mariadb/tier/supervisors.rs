@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_model::UnixMillis;
 use quorate_model::mariadb::VoterView;
-use quorate_supervisor::mariadb::machine::{Asked, Effect, Event, Machine, Request, Settings};
+use quorate_supervisor::mariadb::machine::{Effect, Event, Machine, OperatorRequest, Request, Settings};
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{Downward, What};
@@ -28,7 +28,7 @@ impl World {
         let settings = Settings {
             me: host.id.clone(),
             spec,
-            declares: Some(String::new()),
+            spec_digest: Some(String::new()),
             supervisors: 1,
             nonce,
             authority: Duration::from_millis(1500),
@@ -196,7 +196,7 @@ impl World {
     pub(crate) fn ask(&mut self, request: &Request) {
         for at in 0..VOTERS {
             let id = self.unique();
-            let asked = Asked {
+            let asked = OperatorRequest {
                 id,
                 by: "operator".to_owned(),
                 request: request.clone(),

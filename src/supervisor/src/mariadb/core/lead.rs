@@ -15,22 +15,26 @@ use tracing::{info, warn};
 use super::{Core, Input};
 use crate::error::Error;
 use crate::group::Group;
-use crate::mariadb::machine::{Event, Machine, ProposalOutcome, Standing};
+use crate::mariadb::machine::{Event, Machine, ProposalOutcome, RaftStatus};
 use crate::runner::{Voter as _, leads};
 
 /// The delay before retrying the confirmation of leadership.
-const PROOF_PAUSE: Duration = Duration::from_millis(20);
+const CONFIRM_RETRY: Duration = Duration::from_millis(20);
 /// A quorum of several voters acknowledges more often than this.
-const ALONE_AFTER: Duration = Duration::from_millis(300);
+const QUORUM_ACK_INTERVAL_MAX: Duration = Duration::from_millis(300);
 /// The checks, a second apart, before a leader steps aside. Agents need time to connect to a supervisor that has just
 /// started.
-const OUTHEARD_CHECKS: u32 = 3;
+const TRANSFER_AFTER_CHECKS: u32 = 3;
 
 impl Core {
     pub(super) fn leadership(&mut self, now: Leadership) -> Result<(), Error> {
         match now.role {
             Role::Leader => {
-                self.tasks.spawn(prove(self.node.clone(), now.term, self.back.clone()));
+                self.tasks.spawn(confirm_leadership(
+                    self.node.clone(),
+                    now.term,
+                    self.input_sender.clone(),
+                ));
             }
             Role::Stopped => return Err(Error::RaftStopped),
             Role::Forming | Role::Learner | Role::Follower | Role::Candidate => {
@@ -44,7 +48,7 @@ impl Core {
                 });
             }
         }
-        self.tell_standing(&Group::read(&self.me, &self.peers, &self.node));
+        self.report_standing(&Group::read(&self.me, &self.peers, &self.node));
         Ok(())
     }
 
@@ -65,9 +69,9 @@ impl Core {
         if self.term.is_none() {
             return;
         }
-        let awake = self.wake.awake_for(Clock.now());
+        let awake = self.suspend_detector.awake_for(Clock.now());
         let age = match self.node.quorum_acked_age() {
-            Some(age) if age < ALONE_AFTER => Some(age),
+            Some(age) if age < QUORUM_ACK_INTERVAL_MAX => Some(age),
             // A single voter is its own quorum, so Raft has no acknowledgements to report.
             age => {
                 if self.is_only_voter() {
@@ -79,7 +83,7 @@ impl Core {
         };
         // An acknowledgement from before a suspend is older than Raft's clock shows, so it is ignored.
         if let Some(age) = age.filter(|age| *age < awake) {
-            if self.lanes.tier().is_founding(Clock.now()) {
+            if self.controllers.tier().is_founding(Clock.now()) {
                 return self.feed_tier(Event::QuorumAcked { age });
             }
             self.confirm(Some(Clock.now().before(age)));
@@ -100,13 +104,13 @@ impl Core {
     pub(super) fn yield_if_cut_off(&mut self) {
         let Some((id, name)) = self
             .term
-            .and_then(|_| self.better_placed().or_else(|| self.next_if_deaf()))
+            .and_then(|_| self.better_placed().or_else(|| self.next_if_isolated()))
         else {
-            self.outheard = 0;
+            self.better_peer_checks = 0;
             return;
         };
-        self.outheard += 1;
-        if self.outheard.is_multiple_of(OUTHEARD_CHECKS) {
+        self.better_peer_checks += 1;
+        if self.better_peer_checks.is_multiple_of(TRANSFER_AFTER_CHECKS) {
             warn!(
                 to = name,
                 "handing over the leadership: another supervisor may reach agents or routers that this one cannot"
@@ -122,17 +126,21 @@ impl Core {
 
     fn better_placed(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
-        let here: usize = self.lanes.machines().map(|machine| machine.agents_heard(now)).sum();
+        let here: usize = self
+            .controllers
+            .machines()
+            .map(|machine| machine.connected_agents(now))
+            .sum();
         let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
         let others = voters.filter_map(|(id, member, _)| {
             let voter = SupervisorId::new(&member.name);
             let there: Option<usize> = self
-                .lanes
+                .controllers
                 .machines()
-                .map(|machine| machine.agents_heard_by(&voter, now))
+                .map(|machine| machine.connected_agents_of(&voter, now))
                 .sum();
             let routers: Vec<_> = self
-                .lanes
+                .controllers
                 .machines()
                 .map(|it| it.compare_routers(&voter, now))
                 .collect();
@@ -148,11 +156,12 @@ impl Core {
 
     /// The next voter in turn, if only Raft reaches this leader. Peer views also travel over links, so there are none
     /// to compare.
-    fn next_if_deaf(&mut self) -> Option<(u64, String)> {
+    fn next_if_isolated(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
-        let is_deaf = |it: &Machine| it.agents_heard(now) == 0 && it.hindrance(now) == Some(Hindrance::Unlinked);
-        let is_unlinked = self.lanes.tier().hindrance(now) == Some(Hindrance::Unlinked);
-        if !is_unlinked || !self.lanes.machines().all(|machine| is_deaf(machine)) {
+        let is_isolated =
+            |it: &Machine| it.connected_agents(now) == 0 && it.failover_blocker(now) == Some(Hindrance::Unlinked);
+        let is_unlinked = self.controllers.tier().failover_blocker(now) == Some(Hindrance::Unlinked);
+        if !is_unlinked || !self.controllers.machines().all(|machine| is_isolated(machine)) {
             return None;
         }
         let voters = self.node.members().into_iter().filter(|(_, _, votes)| *votes);
@@ -160,26 +169,31 @@ impl Core {
         let own = voters.iter().position(|(_, name)| *name == self.me)?;
         voters.rotate_left(own);
         // A voter that does not take over is skipped on the next attempt.
-        let attempts = usize::try_from(self.outheard / OUTHEARD_CHECKS).ok()?;
+        let attempts = usize::try_from(self.better_peer_checks / TRANSFER_AFTER_CHECKS).ok()?;
         let next = attempts.checked_rem(voters.len() - 1)?;
         voters.into_iter().nth(1 + next)
     }
 
     /// Reports to the machines whether there is a quorum, and which voters lag behind the log.
-    pub(super) fn tell_standing(&mut self, group: &Group) {
+    pub(super) fn report_standing(&mut self, group: &Group) {
         let late = self.node.metrics().map(|raft| self.stragglers.of(&raft));
         let late = late.unwrap_or_default();
         let members = self.node.members().into_iter();
         let voters = members.filter(|(id, _, votes)| *votes && late.contains(id));
         let names = voters.map(|(_, member, _)| SupervisorId::new(member.name));
-        let is_led = |machine: &Machine| group.clone().seen_by(machine, Clock.now()).0.view.quorum;
-        let has_quorum = if self.lanes.has_mariadb() {
-            self.lanes.machines().all(|machine| is_led(machine))
+        let is_led = |machine: &Machine| group.clone().with_reachability(machine, Clock.now()).0.view.quorum;
+        let has_quorum = if self.controllers.has_mariadb() {
+            self.controllers.machines().all(|machine| is_led(machine))
         } else {
-            group.clone().seen_by(self.lanes.tier(), Clock.now()).0.view.quorum
+            group
+                .clone()
+                .with_reachability(self.controllers.tier(), Clock.now())
+                .0
+                .view
+                .quorum
         };
         let role = self.node.leadership().borrow().role;
-        self.feed_all(&Event::Standing(Standing {
+        self.feed_all(&Event::Standing(RaftStatus {
             has_quorum,
             has_vote: matches!(role, Role::Leader | Role::Follower | Role::Candidate),
             stragglers: names.collect(),
@@ -208,10 +222,10 @@ impl Core {
     }
 
     fn adopt(&mut self, tier: &Arc<Tier>) {
-        if let Some(effect) = self.lanes.tier_mut().applied(tier.clone()) {
+        if let Some(effect) = self.controllers.tier_mut().applied(tier.clone()) {
             self.perform(&ClusterId::default(), effect);
         }
-        self.lanes.engines().publish_maps(tier);
+        self.controllers.engines().publish_maps(tier);
         // A controller ends with its cluster, so the removal request is answered first.
         for (cluster, removed) in &tier.removed {
             let reply = Reply::Applied { index: removed.index };
@@ -221,7 +235,7 @@ impl Core {
             };
             self.feed(cluster, done);
         }
-        for (cluster, state) in self.lanes.adopt(tier, Clock.now()) {
+        for (cluster, state) in self.controllers.adopt(tier, Clock.now()) {
             self.feed(&cluster, Event::Applied(state));
             // A newly created controller does not know the leadership yet.
             if let Some(term) = self.term {
@@ -232,13 +246,13 @@ impl Core {
 }
 
 /// Waits until a quorum confirms the leader and its state holds every entry of earlier terms.
-async fn prove(node: Node, term: u64, back: mpsc::Sender<Input>) {
+async fn confirm_leadership(node: Node, term: u64, input_sender: mpsc::Sender<Input>) {
     while leads(&node, term) {
         if node.read_index().await.is_ok() {
             // The send fails only at shutdown.
-            let _ = back.send(Input::Leading { term }).await;
+            let _ = input_sender.send(Input::Leading { term }).await;
             return;
         }
-        sleep(PROOF_PAUSE).await;
+        sleep(CONFIRM_RETRY).await;
     }
 }

@@ -7,7 +7,7 @@ use tracing::{error, info};
 
 use super::{Core, Input};
 use crate::link::Outbox;
-use crate::mariadb::lanes::Issued;
+use crate::mariadb::controllers::EncodedRouteTable;
 use crate::mariadb::machine::Effect;
 use crate::metric;
 use crate::runner::commit;
@@ -28,12 +28,12 @@ impl Core {
                     outbox.leases.send_replace(Some(grant));
                 }
             }
-            Effect::Routes(table) => match Issued::new(table) {
+            Effect::Routes(table) => match EncodedRouteTable::new(table) {
                 Ok(issued) => {
                     let _ = self
-                        .lanes
+                        .controllers
                         .get(cluster)
-                        .map(|lane| lane.routes.send_replace(Some(issued)));
+                        .map(|controller| controller.routes.send_replace(Some(issued)));
                 }
                 Err(error) => error!(%cluster, %error, "the route table cannot be sent; routers keep the last one"),
             },
@@ -48,9 +48,11 @@ impl Core {
                 let _ = self.answers.remove(&request).map(|waiting| waiting.send(answer));
             }
             Effect::Alarm(violations) => {
-                let lane = self.lanes.get(cluster);
+                let controller = self.controllers.get(cluster);
                 alarm(
-                    lane.map_or(cluster.as_str(), |lane| lane.machine.settings().spec.name.as_str()),
+                    controller.map_or(cluster.as_str(), |controller| {
+                        controller.machine.settings().spec.name.as_str()
+                    }),
                     &violations,
                 );
             }
@@ -60,12 +62,12 @@ impl Core {
     fn propose(&self, command: Command) {
         info!(key = %command.key, by = command.by, change = ?command.change, "proposal");
         let Some(term) = self.term else { return };
-        let (node, back) = (self.node.clone(), self.back.clone());
+        let (node, input_sender) = (self.node.clone(), self.input_sender.clone());
         self.tasks.spawn(async move {
             let outcome = commit(&node, term, &command).await;
             let Command { cluster, key, .. } = command;
             // The send fails only at shutdown.
-            let _ = back.send(Input::Proposed { cluster, key, outcome }).await;
+            let _ = input_sender.send(Input::Proposed { cluster, key, outcome }).await;
         });
     }
 

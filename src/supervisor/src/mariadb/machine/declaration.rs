@@ -12,7 +12,7 @@ use crate::runner::{differs, majority};
 impl Machine {
     /// Whether the file differs from the committed declaration, and may replace it.
     pub(super) fn is_declaration_due(&self) -> bool {
-        self.declares_otherwise() && self.is_backed() && self.dropped().is_none()
+        self.differs_from_committed() && self.has_majority() && self.omitted_node().is_none()
     }
 
     /// A finding that explains why a supervisor's file is not in force.
@@ -26,7 +26,7 @@ impl Machine {
             lost_guarantee: "none: the agreed nodes and policy stay in force".to_owned(),
             remedy,
         };
-        if let Some(node) = self.dropped().filter(|_| self.declares_otherwise()) {
+        if let Some(node) = self.omitted_node().filter(|_| self.differs_from_committed()) {
             return Some(finding(
                 "config.refused",
                 format!(
@@ -38,29 +38,29 @@ impl Machine {
             ));
         }
         let voters = self.seen.voters.iter();
-        let unlike = voters.filter(|(_, seen)| seen.value.declares != self.settings.declares);
+        let differing = voters.filter(|(_, seen)| seen.value.declares != self.settings.spec_digest);
         differs(
             EngineKind::Mariadb,
             &self.settings.spec.name,
             me,
-            unlike.map(|(voter, _)| voter),
+            differing.map(|(voter, _)| voter),
         )
     }
 
-    fn declares_otherwise(&self) -> bool {
-        self.settings.declares.is_some() && self.state.spec.as_ref() != Some(&self.settings.spec)
+    fn differs_from_committed(&self) -> bool {
+        self.settings.spec_digest.is_some() && self.state.spec.as_ref() != Some(&self.settings.spec)
     }
 
     /// Whether a majority of the supervisors has the same declaration. This keeps leaders with different files from
     /// undoing each other's.
-    fn is_backed(&self) -> bool {
+    fn has_majority(&self) -> bool {
         let others = self.seen.voters.values().map(|seen| &seen.value.declares);
-        let own = &self.settings.declares;
+        let own = &self.settings.spec_digest;
         majority([own].into_iter().chain(others), self.settings.supervisors) == Some(own)
     }
 
     /// A node that holds acknowledged writes and that the file omits.
-    fn dropped(&self) -> Option<&NodeId> {
+    fn omitted_node(&self) -> Option<&NodeId> {
         let state = &self.state;
         let mut needed = state.ack_set.keys().chain(&state.primary).chain(&state.deposed);
         needed.find(|node| !self.settings.spec.nodes.contains_key(node))

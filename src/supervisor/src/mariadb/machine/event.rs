@@ -7,7 +7,7 @@ use quorate_model::mariadb::{AgentReport, LeaseGrant, Order, RouteTable, RouterR
 use quorate_model::{Command, DiskSpace, NodeId, OperationId, RouterId, UnixMillis};
 use quorate_planner::Violation;
 
-use super::{Asked, Denied, Done, ProposalOutcome, RequestId, Standing};
+use super::{Denied, Done, OperatorRequest, ProposalOutcome, RaftStatus, RequestId};
 
 /// An input of the state machine.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,7 +59,7 @@ pub enum Event {
     /// The point from which this supervisor cannot decode the log, because its build is older than its peers'.
     Outdated(Option<String>),
     /// This supervisor's status in the Raft group, which it sends to its peers.
-    Standing(Standing),
+    Standing(RaftStatus),
     /// A proposal ended.
     ProposalDone {
         /// The command's key.
@@ -68,7 +68,7 @@ pub enum Event {
         outcome: ProposalOutcome,
     },
     /// An operator's request.
-    Request(Asked),
+    Request(OperatorRequest),
     /// Time passed; every 20 to 50 ms.
     Tick {
         /// Wall time, for audit.

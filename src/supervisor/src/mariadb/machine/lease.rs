@@ -27,7 +27,7 @@ impl Machine {
         self.sent.clear();
         self.published = None;
         self.forget_proposals(effects);
-        self.seen.leader_since = self.leases_begin(now);
+        self.seen.leader_since = self.lease_wait_start(now);
         self.seen.last_grant = None;
         self.seen.phase_since = now;
     }
@@ -37,12 +37,12 @@ impl Machine {
         let wait = |state: &State| state.spec.as_ref().map(|spec| spec.policy.lease_wait());
         if wait(before) > wait(&self.state) {
             self.longer_leases_until = now.after(wait(before).unwrap_or_default());
-            self.seen.leader_since = self.leases_begin(self.seen.leader_since);
+            self.seen.leader_since = self.lease_wait_start(self.seen.leader_since);
         }
     }
 
     /// The time from which one `lease_wait` outlasts every earlier grant, including those under a longer `lease_ttl`.
-    fn leases_begin(&self, lead: Moment) -> Moment {
+    fn lease_wait_start(&self, lead: Moment) -> Moment {
         let wait = u64::try_from(self.policy().lease_wait().as_micros()).unwrap_or(u64::MAX);
         lead.max(Moment::from_micros(
             self.longer_leases_until.as_micros().saturating_sub(wait),

@@ -10,7 +10,7 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{Cause, Moment, NodeId, OperationId};
 
-use super::{Effect, Machine, Standing};
+use super::{Effect, Machine, RaftStatus};
 use crate::runner::Voter as _;
 
 /// How often this supervisor sends its view. It is slightly under two ticks, so that jitter does not make it three.
@@ -62,8 +62,8 @@ impl Machine {
     }
 
     pub(super) fn agent_disconnected(&mut self, now: Moment, node: NodeId, reset: bool, effects: &mut Vec<Effect>) {
-        if let Some(rhythm) = self.rhythms.get_mut(&node) {
-            rhythm.interrupt();
+        if let Some(stats) = self.heartbeats.get_mut(&node) {
+            stats.interrupt();
         }
         self.seen.links.insert(
             node,
@@ -88,9 +88,9 @@ impl Machine {
             .spec
             .as_ref()
             .map_or(&self.settings.spec.policy, |spec| &spec.policy);
-        let rhythm = self.rhythms.entry(node.clone()).or_default();
-        rhythm.beat(now, policy);
-        self.seen.thresholds.insert(node.clone(), rhythm.threshold(policy));
+        let stats = self.heartbeats.entry(node.clone()).or_default();
+        stats.record(now, policy);
+        self.seen.thresholds.insert(node.clone(), stats.threshold(policy));
         let link = self.seen.links.get(&node);
         if link.is_none_or(|link| !link.connected) {
             self.seen.links.insert(
@@ -103,7 +103,7 @@ impl Machine {
             );
         }
         let seq = report.seq;
-        let news = is_news(self.seen.report(&node), &report);
+        let news = is_significant(self.seen.report(&node), &report);
         if self.state.phase == Phase::Elected
             && self.state.primary.as_ref() == Some(&node)
             && let Progress::Stuck { epoch, why } = &report.progress
@@ -122,7 +122,7 @@ impl Machine {
     pub(super) fn router_report(&mut self, now: Moment, report: RouterReport, effects: &mut Vec<Effect>) {
         let router = report.router.clone();
         self.left.remove(&router);
-        self.router_heard = Some(now);
+        self.last_router_report = Some(now);
         let confirmed = report.confirmed;
         // Plan immediately only for a router that awaits admission, or a named one that an opening epoch may wait for.
         // The rest wait for the next tick, because ten thousand routers may confirm at once.
@@ -154,12 +154,12 @@ impl Machine {
 
     /// Drops the reports of silent routers, which would otherwise accumulate.
     fn forget_routers(&mut self, now: Moment) {
-        let patience = self.policy().router_patience;
-        self.seen.routers.retain(|_, seen| now.since(seen.at) <= patience);
+        let timeout = self.policy().router_patience;
+        self.seen.routers.retain(|_, seen| now.since(seen.at) <= timeout);
         self.left.retain(|router| self.seen.routers.contains_key(router));
     }
 
-    pub(super) fn view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+    pub(super) fn send_view_if_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let every = |was_calm| {
             if was_calm && self.is_calm(now) {
                 VIEW_EVERY_CALM
@@ -168,7 +168,7 @@ impl Machine {
             }
         };
         if self
-            .viewed
+            .last_view
             .is_none_or(|(at, was_calm)| now.since(at) >= every(was_calm))
         {
             self.forget_routers(now);
@@ -177,23 +177,23 @@ impl Machine {
     }
 
     /// Sends a changed status immediately, because peers display this supervisor from its last view.
-    pub(super) fn stand(&mut self, now: Moment, standing: Standing, effects: &mut Vec<Effect>) {
-        if self.health.standing != standing {
-            self.health.standing = standing;
+    pub(super) fn update_standing(&mut self, now: Moment, standing: RaftStatus, effects: &mut Vec<Effect>) {
+        if self.health.raft_status != standing {
+            self.health.raft_status = standing;
             self.view(now, effects);
         }
     }
 
     /// Whether no agent is even half-way to being suspected.
     fn is_calm(&self, now: Moment) -> bool {
-        let heard = |seen: &Seen<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
-        self.seen.agents.values().all(heard)
+        let is_recent = |seen: &Seen<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
+        self.seen.agents.values().all(is_recent)
             && self.seen.links.values().all(|link| link.connected)
-            && self.unheard(now).is_empty()
+            && self.never_reported(now).is_empty()
     }
 
     /// Declared nodes that never reported here, with the time since this supervisor started or their link came up.
-    fn unheard(&self, now: Moment) -> BTreeMap<NodeId, Duration> {
+    fn never_reported(&self, now: Moment) -> BTreeMap<NodeId, Duration> {
         let spec = self.state.spec.as_ref().unwrap_or(&self.settings.spec);
         let nodes = spec.nodes.keys().filter(|node| !self.seen.agents.contains_key(*node));
         nodes
@@ -206,8 +206,8 @@ impl Machine {
     }
 
     fn view(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        self.viewed = Some((now, self.is_calm(now)));
-        let unheard = self.unheard(now);
+        self.last_view = Some((now, self.is_calm(now)));
+        let never_reported = self.never_reported(now);
         let links = self.seen.links.iter();
         effects.push(Effect::View(VoterView {
             cluster: self.settings.spec.cluster.clone(),
@@ -221,9 +221,9 @@ impl Machine {
                 .filter(|(_, link)| !link.connected)
                 .map(|(node, _)| node.clone())
                 .collect(),
-            unheard,
-            routers: Some(self.routers_heard(now, RouterReport::AGE_MAX)),
-            declares: self.settings.declares.clone(),
+            unheard: never_reported,
+            routers: Some(self.connected_routers(now, RouterReport::AGE_MAX)),
+            declares: self.settings.spec_digest.clone(),
             ..self.own_view(now)
         }));
     }
@@ -251,7 +251,7 @@ impl Machine {
 }
 
 /// Whether a report may change a decision immediately. Changed positions and ages alone do not.
-fn is_news(before: Option<&AgentReport>, after: &AgentReport) -> bool {
+fn is_significant(before: Option<&AgentReport>, after: &AgentReport) -> bool {
     before.is_none_or(|before| {
         before.progress != after.progress
             || server_kind(&before.server) != server_kind(&after.server)

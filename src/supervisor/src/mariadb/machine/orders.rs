@@ -23,7 +23,7 @@ pub(super) struct Sent {
     at: Moment,
     pause: Duration,
     /// The agent has reconnected, so the order may have been lost.
-    again: bool,
+    must_resend: bool,
 }
 
 impl Machine {
@@ -32,9 +32,9 @@ impl Machine {
             if !self.seen.links.get(node).is_some_and(|link| link.connected) {
                 continue;
             }
-            let order = self.never_back(node, self.within_flight(order));
+            let order = self.without_readmission(node, self.restrict_to_proposal(order));
             let pause = match self.sent.get(node) {
-                Some(sent) if !sent.again && same(&sent.order, &order) => {
+                Some(sent) if !sent.must_resend && same(&sent.order, &order) => {
                     let done = self.seen.report(node).is_some_and(|report| is_done(&order, report));
                     if done || now.since(sent.at) < sent.pause {
                         continue;
@@ -49,7 +49,7 @@ impl Machine {
                     order: order.clone(),
                     at: now,
                     pause,
-                    again: false,
+                    must_resend: false,
                 },
             );
             effects.push(Effect::Send {
@@ -63,13 +63,13 @@ impl Machine {
     /// Marks the last order for resending after a reconnect.
     pub(super) fn send_again(&mut self, node: &NodeId) {
         if let Some(sent) = self.sent.get_mut(node) {
-            sent.again = true;
+            sent.must_resend = true;
         }
     }
 
     /// Keeps the ack set from growing between two orders with the same index, which an agent cannot put in sequence.
     /// Once the agent has accepted an order that excludes a member, no order in flight can readmit it (I3).
-    fn never_back(&self, node: &NodeId, mut order: Order) -> Order {
+    fn without_readmission(&self, node: &NodeId, mut order: Order) -> Order {
         if let Some(Sent { order: last, .. }) = self.sent.get(node)
             && (last.epoch, last.index) == (order.epoch, order.index)
             && let Task::Serve { ack_set: before, .. } | Task::Promote { ack_set: before, .. } = &last.task
@@ -88,7 +88,7 @@ impl Machine {
         let (
             Task::Serve { ack_set: wanted, .. } | Task::Promote { ack_set: wanted, .. },
             Task::Serve { ack_set: allowed, .. } | Task::Promote { ack_set: allowed, .. },
-        ) = (&planned.task, self.never_back(primary, planned.clone()).task)
+        ) = (&planned.task, self.without_readmission(primary, planned.clone()).task)
         else {
             return None;
         };
@@ -99,8 +99,8 @@ impl Machine {
         })
     }
 
-    /// Whether the primary has accepted its last order, and that order excludes every member that `coming` removes.
-    pub(super) fn cut_is_taken(&self, coming: &BTreeMap<NodeId, Incarnation>) -> bool {
+    /// Whether the primary has accepted its last order, and that order excludes every member that `proposed` removes.
+    pub(super) fn is_exclusion_accepted(&self, proposed: &BTreeMap<NodeId, Incarnation>) -> bool {
         let primary = self.state.primary.as_ref();
         let sent = primary.and_then(|primary| self.sent.get(primary));
         let report = primary.and_then(|primary| self.seen.report(primary));
@@ -110,7 +110,7 @@ impl Machine {
         let (Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. }) = &order.task else {
             return false;
         };
-        let mut leaving = self.state.ack_set.keys().filter(|node| !coming.contains_key(*node));
+        let mut leaving = self.state.ack_set.keys().filter(|node| !proposed.contains_key(*node));
         order.epoch == self.state.epoch
             && report.promised == order.epoch
             && report.order_index == order.index
@@ -119,15 +119,15 @@ impl Machine {
 
     /// Restricts an order so that it is valid both before and after the proposal in flight: it admits no replica or
     /// router that the proposal removes (I3).
-    fn within_flight(&self, order: &Order) -> Order {
+    fn restrict_to_proposal(&self, order: &Order) -> Order {
         let mut order = order.clone();
         match (&mut order.task, self.proposing()) {
             (
                 Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. },
-                Some(Change::AckSetChanged { ack_set: coming, .. }),
-            ) => ack_set.retain(|node| coming.contains_key(node)),
-            (Task::Serve { routers, .. }, Some(Change::RoutersAdmitted { routers: coming })) => {
-                *routers = routers.and(coming);
+                Some(Change::AckSetChanged { ack_set: proposed, .. }),
+            ) => ack_set.retain(|node| proposed.contains_key(node)),
+            (Task::Serve { routers, .. }, Some(Change::RoutersAdmitted { routers: proposed })) => {
+                *routers = routers.and(proposed);
             }
             _ => {}
         }

@@ -9,7 +9,7 @@ use quorate_planner::{Refused, loss_precheck, rebuild_precheck, switchover_prech
 use super::{Denied, Machine, RebuildPreview, SwitchoverPreview};
 
 /// An agent that is silent for this long is considered stopped. Agents report several times a second.
-const LEFT_AFTER: Duration = Duration::from_secs(5);
+const STOPPED_AFTER: Duration = Duration::from_secs(5);
 
 impl Machine {
     /// What a switchover would do now, or why it cannot.
@@ -97,15 +97,19 @@ impl Machine {
     }
 
     /// Refuses a removal while agents still report: they would keep serving or replicating without supervision.
-    pub(super) fn must_be_left(&self, now: Moment) -> Result<(), Denied> {
+    pub(super) fn must_have_no_agents(&self, now: Moment) -> Result<(), Denied> {
         let nodes = self.seen.agents.keys();
-        let heard = |node: &&NodeId| self.seen.silence(node, now).is_some_and(|silence| silence < LEFT_AFTER);
-        let there: Vec<&str> = nodes.filter(heard).map(NodeId::as_str).collect();
-        if there.is_empty() {
+        let is_reporting = |node: &&NodeId| {
+            self.seen
+                .silence(node, now)
+                .is_some_and(|silence| silence < STOPPED_AFTER)
+        };
+        let running: Vec<&str> = nodes.filter(is_reporting).map(NodeId::as_str).collect();
+        if running.is_empty() {
             return Ok(());
         }
         Err(Denied::Unfit {
-            why: format!("agents of this cluster still run: {}", there.join(", ")),
+            why: format!("agents of this cluster still run: {}", running.join(", ")),
             hint: "stop them first; their data stays where it is".to_owned(),
         })
     }
@@ -124,9 +128,9 @@ impl Machine {
     }
 
     /// Refuses a rebuild that equals the committed one in its source and options.
-    pub(super) fn must_be_new(&self, node: &NodeId, asked: (Option<&NodeId>, bool, bool)) -> Result<(), Denied> {
+    pub(super) fn must_be_new(&self, node: &NodeId, requested: (Option<&NodeId>, bool, bool)) -> Result<(), Denied> {
         let known = self.state.rebuilds.get(node);
-        let same = |known: &Rebuild| (known.source.as_ref(), known.unprotected, known.accept_loss) == asked;
+        let same = |known: &Rebuild| (known.source.as_ref(), known.unprotected, known.accept_loss) == requested;
         if !known.is_some_and(same) {
             return Ok(());
         }

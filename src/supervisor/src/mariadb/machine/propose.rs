@@ -6,17 +6,17 @@
 use quorate_model::mariadb::{PLANNER, Plan};
 use quorate_model::{Change, Moment, OperationId, UnixMillis};
 
-use super::{Asked, Denied, Done, Effect, Machine, ProposalOutcome};
+use super::{Denied, Done, Effect, Machine, OperatorRequest, ProposalOutcome};
 use crate::runner::{Completion, Draft};
 
 /// How many recent journal entries are searched for a proposal's own entry.
-const JOURNAL_LOOK: usize = 16;
+const JOURNAL_SEARCH_DEPTH: usize = 16;
 
 /// The proposal in flight.
 #[derive(Debug)]
 pub(super) struct Proposed {
     change: Change,
-    asked: Option<Asked>,
+    asked: Option<OperatorRequest>,
 }
 
 impl Proposed {
@@ -76,7 +76,7 @@ impl Machine {
         match change {
             Change::AckSetChanged { ack_set, .. } => {
                 let shrinks = self.state.ack_set.keys().any(|node| !ack_set.contains_key(node));
-                !shrinks || self.cut_is_taken(ack_set)
+                !shrinks || self.is_exclusion_accepted(ack_set)
             }
             _ => true,
         }
@@ -87,7 +87,7 @@ impl Machine {
         now: Moment,
         by: &str,
         change: Change,
-        asked: Option<Asked>,
+        asked: Option<OperatorRequest>,
         effects: &mut Vec<Effect>,
     ) {
         let draft = Draft {
@@ -123,7 +123,7 @@ impl Machine {
         // A removed cluster has no state that could include it.
         let removed = self.is_proposing(|change| matches!(change, Change::Removed { .. }));
         let applied = if removed { u64::MAX } else { self.state.index };
-        let mut journal = self.state.journal.iter().rev().take(JOURNAL_LOOK);
+        let mut journal = self.state.journal.iter().rev().take(JOURNAL_SEARCH_DEPTH);
         let find = |key: &OperationId| journal.find(|entry| entry.key == *key).map(|entry| entry.index);
         if let Some((index, flight)) = self.proposals.settle(applied, find) {
             let done = Done::Committed {

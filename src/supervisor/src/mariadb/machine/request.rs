@@ -8,7 +8,7 @@ use crate::runner::RequestId;
 
 /// A request with its id and requester.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub struct OperatorRequest {
     /// Echoed in the answer.
     pub id: RequestId,
     /// The authenticated name of the operator.
@@ -58,7 +58,7 @@ pub enum Request {
         /// The operator's reason.
         why: String,
         /// The duration of the pause; none lasts until [`Request::Resume`].
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     },
     /// Resume automatic action.
     Resume {

@@ -3,23 +3,23 @@
 use quorate_model::mariadb::Evidence;
 use quorate_model::{Cause, Change, Epoch, Moment, NodeId};
 
-use super::{Asked, Denied, Done, Effect, Machine, Request};
+use super::{Denied, Done, Effect, Machine, OperatorRequest, Request};
 use crate::runner::deadline;
 
 /// The most requests that can be queued behind the proposal in flight.
 const WAITING_MAX: usize = 16;
 
 impl Machine {
-    pub(super) fn request(&mut self, now: Moment, asked: Asked, effects: &mut Vec<Effect>) {
+    pub(super) fn request(&mut self, now: Moment, requested: OperatorRequest, effects: &mut Vec<Effect>) {
         let busy = (self.waiting.len() >= WAITING_MAX).then_some(Denied::Busy);
         if let Some(denied) = self.authority.check(now).err().or(busy) {
             effects.push(Effect::Answer {
-                request: asked.id,
+                request: requested.id,
                 answer: Err(denied),
             });
             return;
         }
-        let preview = match &asked.request {
+        let preview = match &requested.request {
             Request::Switchover {
                 to,
                 epoch,
@@ -51,12 +51,12 @@ impl Machine {
         };
         if let Some(answer) = preview {
             effects.push(Effect::Answer {
-                request: asked.id,
+                request: requested.id,
                 answer,
             });
             return;
         }
-        self.waiting.push_back(asked);
+        self.waiting.push_back(requested);
         self.decide(now, effects);
         // A failed audit stops the planner, but an operator must still be able to pause the cluster.
         if !self.violations.is_empty() && self.proposing().is_none() {
@@ -67,15 +67,15 @@ impl Machine {
     /// Proposes the oldest queued request that is valid now, and rejects the invalid ones before it. Returns whether it
     /// proposed one.
     pub(super) fn propose_waiting(&mut self, now: Moment, effects: &mut Vec<Effect>) -> bool {
-        while let Some(asked) = self.waiting.pop_front() {
-            match self.change_for(now, &asked) {
+        while let Some(requested) = self.waiting.pop_front() {
+            match self.change_for(now, &requested) {
                 Ok(change) => {
-                    let by = asked.by.clone();
-                    self.propose(now, &by, change, Some(asked), effects);
+                    let by = requested.by.clone();
+                    self.propose(now, &by, change, Some(requested), effects);
                     return true;
                 }
                 Err(denied) => effects.push(Effect::Answer {
-                    request: asked.id,
+                    request: requested.id,
                     answer: Err(denied),
                 }),
             }
@@ -87,11 +87,11 @@ impl Machine {
     ///
     /// # Errors
     /// The request is not possible now.
-    pub fn change_for(&self, now: Moment, asked: &Asked) -> Result<Change, Denied> {
-        Ok(match &asked.request {
-            Request::Pause { why, lasts } => Change::Paused {
+    pub fn change_for(&self, now: Moment, requested: &OperatorRequest) -> Result<Change, Denied> {
+        Ok(match &requested.request {
+            Request::Pause { why, duration } => Change::Paused {
                 why: why.clone(),
-                until: lasts.map(|lasts| deadline(self.proposals.unix(now), lasts)),
+                until: duration.map(|duration| deadline(self.proposals.unix(now), duration)),
             },
             Request::Resume { why } => Change::Resumed { why: why.clone() },
             Request::Maintenance { node, on, why, .. } => {
@@ -103,7 +103,7 @@ impl Machine {
                 }
             }
             Request::Remove { why } => {
-                self.must_be_left(now)?;
+                self.must_have_no_agents(now)?;
                 self.must_be_unused(now)?;
                 Change::Removed { why: why.clone() }
             }
@@ -124,8 +124,8 @@ impl Machine {
                 } else {
                     self.preview_rebuild(now, node, from.as_ref(), *unprotected)?;
                 }
-                let asked = (from.as_ref(), *unprotected || *accept_loss, *accept_loss);
-                self.must_be_new(node, asked)?;
+                let requested = (from.as_ref(), *unprotected || *accept_loss, *accept_loss);
+                self.must_be_new(node, requested)?;
                 let unknown = || Denied::UnknownNode { node: node.clone() };
                 Change::RebuildBegan {
                     node: node.clone(),
@@ -151,7 +151,7 @@ impl Machine {
                     why: why.clone(),
                 },
                 evidence: vec![Evidence::new(
-                    &asked.by,
+                    &requested.by,
                     self.switchover_fact(now, to.as_ref(), *epoch)?,
                 )],
             },

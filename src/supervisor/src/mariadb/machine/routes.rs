@@ -34,7 +34,7 @@ impl Published {
         if table.nobody_waits && last.writable.is_some() && table.writable.is_none() {
             return now.since(*self.closed.get_or_insert(now)) >= CLOSED_AFTER;
         }
-        let leads = |table: &RouteTable| {
+        let write_route = |table: &RouteTable| {
             (
                 table.epoch,
                 table.writable.clone(),
@@ -42,7 +42,7 @@ impl Published {
                 table.nobody_waits,
             )
         };
-        if leads(last) != leads(table) || last.cluster != table.cluster {
+        if write_route(last) != write_route(table) || last.cluster != table.cluster {
             return true;
         }
         let may_wait = table.nobody_waits && now.since(self.at) < READERS_EVERY;

@@ -15,15 +15,19 @@ use super::{ErrorKind, OperationError, Session};
 #[derive(Serialize)]
 pub(super) struct Measured<'a> {
     #[serde(flatten)]
-    shift: &'a Shift,
+    migration: &'a Shift,
     keys: u64,
     bytes: u64,
 }
 
-pub(super) async fn measure<'a>(client: &Client, shift: &'a Shift, sights: &Sights) -> Result<Measured<'a>, StepError> {
-    let slots: Vec<u16> = shift.slots.iter().collect();
-    let Footprint { keys, bytes } = Box::pin(client.footprint(&shift.from, &slots, sights)).await?;
-    Ok(Measured { shift, keys, bytes })
+pub(super) async fn measure<'a>(
+    client: &Client,
+    migration: &'a Shift,
+    observations: &Sights,
+) -> Result<Measured<'a>, StepError> {
+    let slots: Vec<u16> = migration.slots.iter().collect();
+    let Footprint { keys, bytes } = Box::pin(client.footprint(&migration.from, &slots, observations)).await?;
+    Ok(Measured { migration, keys, bytes })
 }
 
 impl fmt::Display for Measured<'_> {
@@ -31,7 +35,7 @@ impl fmt::Display for Measured<'_> {
         write!(
             f,
             "{} ({} keys, about {})",
-            self.shift,
+            self.migration,
             self.keys,
             HumanBytes(self.bytes)
         )
@@ -41,19 +45,19 @@ impl fmt::Display for Measured<'_> {
 /// Returns the refusal if a target would run out of memory. One that evicts keys only gets a warning, because a cache is normally full.
 pub(super) async fn refusal(
     session: &Session<'_>,
-    shifts: &[Shift],
-    sights: &Sights,
+    migrations: &[Shift],
+    observations: &Sights,
     warnings: &mut Vec<String>,
 ) -> Result<Option<OperationError>, StepError> {
     let client = session.client;
-    let targets: BTreeSet<&NodeId> = shifts.iter().map(|shift| &shift.to).collect();
+    let targets: BTreeSet<&NodeId> = migrations.iter().map(|migration| &migration.to).collect();
     for target in targets {
-        let Some(memory) = client.memory(target, sights).await? else {
+        let Some(memory) = client.memory(target, observations).await? else {
             continue;
         };
         let mut needed = 0;
-        for shift in shifts.iter().filter(|shift| shift.to == *target) {
-            needed += measure(client, shift, sights).await?.bytes;
+        for migration in migrations.iter().filter(|migration| migration.to == *target) {
+            needed += measure(client, migration, observations).await?.bytes;
         }
         let room = migration_capacity(memory.used, memory.limit);
         if needed <= room {

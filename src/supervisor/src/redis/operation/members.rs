@@ -19,8 +19,8 @@ const JOIN_POLLS_MAX: usize = 100;
 /// The most polls of a new replica that has not started its first synchronization, ten seconds in total.
 const SYNC_POLLS_MAX: u32 = 50;
 
-pub(super) fn server_at<'a>(sights: &'a Sights, address: &str) -> Result<&'a View, OperationError> {
-    match sights.get(address) {
+pub(super) fn server_at<'a>(observations: &'a Sights, address: &str) -> Result<&'a View, OperationError> {
+    match observations.get(address) {
         Some(Sight::Answers(view)) => Ok(view),
         Some(other) => Err(OperationError::refused(format!("{address}: {other}"))),
         None => Err(OperationError::refused(format!(
@@ -32,42 +32,42 @@ pub(super) fn server_at<'a>(sights: &'a Sights, address: &str) -> Result<&'a Vie
 pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Examination, OperationError> {
     let address = &new.address;
     session.seeds.insert(address.clone());
-    let (mut sights, _) = session.check(Policy::Store).await?;
-    if new.erase.as_ref() == Some(&server_at(&sights, address)?.id) {
-        let keys = non_member_keys(&sights, address).map_err(OperationError::refused)?;
+    let (mut observations, _) = session.check(Policy::Store).await?;
+    if new.erase.as_ref() == Some(&server_at(&observations, address)?.id) {
+        let keys = non_member_keys(&observations, address).map_err(OperationError::refused)?;
         session.checkpoint().await?;
         session.client.peer(address).await?.empty().await?;
         session
             .host
             .warn(format!("{address} is empty: its {keys} keys are gone"));
-        (sights, _) = session.check(Policy::Store).await?;
+        (observations, _) = session.check(Policy::Store).await?;
     }
-    let server = server_at(&sights, address)?;
-    let has_joined = session.is_resumed() && non_member_keys(&sights, address).is_err();
+    let server = server_at(&observations, address)?;
+    let has_joined = session.is_resumed() && non_member_keys(&observations, address).is_err();
     if !has_joined {
-        let mut steps = plan_join(&sights, address).map_err(OperationError::refused)?;
+        let mut steps = plan_join(&observations, address).map_err(OperationError::refused)?;
         // Last, so that a server that has joined needs none of the other steps.
         steps.sort_by_key(|step| matches!(step, Step::Meet { .. }));
-        Box::pin(copy_users(session, address, &sights)).await;
-        session.execute(&steps, &sights).await?;
+        Box::pin(copy_users(session, address, &observations)).await;
+        session.execute(&steps, &observations).await?;
     }
-    let joined = known(session, &server.id).await?;
+    let joined = await_membership(session, &server.id).await?;
     if new.master {
-        return migrate(session, &|sights| rebalance(sights, &BTreeMap::new())).await;
+        return migrate(session, &|observations| rebalance(observations, &BTreeMap::new())).await;
     }
     if server.master().is_none() {
         let step = follow(&joined, &server.id, new.replica_of.as_ref()).map_err(OperationError::refused)?;
         session.execute(&[step], &joined).await?;
     }
-    copied(session, &server.id).await?;
+    await_initial_sync(session, &server.id).await?;
     finish(session).await
 }
 
 /// Whether slots must be migrated before `node` leaves. A dead node has nothing that could move.
-pub(super) fn needs_vacating(sights: &Sights, node: &NodeId) -> bool {
-    vacate(sights, node).map_or_else(
-        |_| reachable_views(sights).any(|view| view.id == *node),
-        |shifts| !shifts.is_empty(),
+pub(super) fn needs_vacating(observations: &Sights, node: &NodeId) -> bool {
+    vacate(observations, node).map_or_else(
+        |_| reachable_views(observations).any(|view| view.id == *node),
+        |migrations| !migrations.is_empty(),
     )
 }
 
@@ -87,25 +87,27 @@ pub(super) async fn remove(
     node: &NodeId,
     replicas: &[NodeId],
 ) -> Result<Examination, OperationError> {
-    let (mut sights, mut found) = session.check(Policy::Store).await?;
-    session.seeds = sights.keys().cloned().collect();
-    if needs_vacating(&sights, node) {
-        migrate(session, &|sights| vacate(sights, node)).await?;
-        (sights, found) = session.check(Policy::Store).await?;
+    let (mut observations, mut found) = session.check(Policy::Store).await?;
+    session.seeds = observations.keys().cloned().collect();
+    if needs_vacating(&observations, node) {
+        migrate(session, &|observations| vacate(observations, node)).await?;
+        (observations, found) = session.check(Policy::Store).await?;
     }
-    if let Some(successor) = replaced_by(replicas, &sights) {
+    if let Some(successor) = replaced_by(replicas, &observations) {
         let what = format!("{successor} has taken over from {node} meanwhile, and has the rest of its slots");
         let remedy = format!("run `quorate redis remove {successor}`, then repeat this command");
         return Err(OperationError::new(ErrorKind::Refused, what, remedy));
     }
-    let steps = plan_removal(&sights, node).map_err(OperationError::refused)?;
+    let steps = plan_removal(&observations, node).map_err(OperationError::refused)?;
     if let Some(warning) = last_replica_warning(&found, node) {
         session.host.warn(warning);
     }
-    session.execute(&steps, &sights).await?;
-    session
-        .seeds
-        .retain(|address| sights.get(address).is_none_or(|sight| !is_at_address(node, sight)));
+    session.execute(&steps, &observations).await?;
+    session.seeds.retain(|address| {
+        observations
+            .get(address)
+            .is_none_or(|observation| !is_at_address(node, observation))
+    });
     let name = quorate_model::redis::name_of(&found.members.unwrap_or_default(), node);
     session
         .host
@@ -119,11 +121,10 @@ async fn finish(session: &mut Session<'_>) -> Result<Examination, OperationError
 }
 
 /// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
-async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
+async fn copy_users(session: &Session<'_>, new: &str, observations: &Sights) {
     let client = session.client;
-    let has_slots =
-        |sight: &Sight| matches!(sight, Sight::Answers(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
-    let Some((master, _)) = sights.iter().find(|(_, sight)| has_slots(sight)) else {
+    let has_slots = |observation: &Sight| matches!(observation, Sight::Answers(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
+    let Some((master, _)) = observations.iter().find(|(_, observation)| has_slots(observation)) else {
         return;
     };
     let copying = async {
@@ -150,11 +151,11 @@ async fn copy_users(session: &Session<'_>, new: &str, sights: &Sights) {
 }
 
 /// Waits until a node serves clients, and it and all other members know each other.
-async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, OperationError> {
+async fn await_membership(session: &Session<'_>, node: &NodeId) -> Result<Sights, OperationError> {
     for _ in 0..JOIN_POLLS_MAX {
-        let sights = session.poll().await;
-        if is_known(&sights, node) {
-            return Ok(sights);
+        let observations = session.poll().await;
+        if is_known(&observations, node) {
+            return Ok(observations);
         }
         session.pause(POLL_PAUSE).await?;
     }
@@ -166,9 +167,9 @@ async fn known(session: &Session<'_>, node: &NodeId) -> Result<Sights, Operation
 }
 
 /// Servers that know no other node are ignored: they were removed, or will join later.
-fn is_known(sights: &Sights, node: &NodeId) -> bool {
+fn is_known(observations: &Sights, node: &NodeId) -> bool {
     let members = || {
-        sights.values().filter_map(|sight| match sight {
+        observations.values().filter_map(|observation| match observation {
             Sight::Answers(view) if view.nodes.len() > 1 => Some(view),
             _ => None,
         })
@@ -179,21 +180,21 @@ fn is_known(sights: &Sights, node: &NodeId) -> bool {
 }
 
 /// Waits until a new replica has finished its initial synchronization.
-async fn copied(session: &Session<'_>, node: &NodeId) -> Result<(), OperationError> {
-    let mut looks = 0;
+async fn await_initial_sync(session: &Session<'_>, node: &NodeId) -> Result<(), OperationError> {
+    let mut polls = 0;
     loop {
-        let sights = session.poll().await;
-        let view = sights.values().find_map(|sight| match sight {
+        let observations = session.poll().await;
+        let view = observations.values().find_map(|observation| match observation {
             Sight::Answers(view) if view.id == *node => Some(&view.replication),
             _ => None,
         });
         match view {
             Some(replication) if replication.link_up => return Ok(()),
             // A running synchronization has no time limit.
-            Some(replication) if replication.syncing => looks = 0,
-            _ => looks += 1,
+            Some(replication) if replication.syncing => polls = 0,
+            _ => polls += 1,
         }
-        if looks > SYNC_POLLS_MAX {
+        if polls > SYNC_POLLS_MAX {
             let what = format!("{node} has joined the cluster but does not replicate");
             let remedy =
                 "see its log: with a password it needs `masterauth`, and `masteruser` if that is not `default`";

@@ -32,10 +32,10 @@ async fn rounds(
 ) -> Result<Examination, OperationError> {
     let (mut may_be_open, mut has_begun) = (session.is_resumed(), session.is_resumed());
     for _ in 0..ROUNDS_MAX {
-        let (sights, found) = session.check(Policy::Store).await?;
-        let shifts = match remaining(&sights) {
-            Ok(shifts) if shifts.is_empty() => return Ok(found),
-            Ok(shifts) => shifts,
+        let (observations, found) = session.check(Policy::Store).await?;
+        let migrations = match remaining(&observations) {
+            Ok(migrations) if migrations.is_empty() => return Ok(found),
+            Ok(migrations) => migrations,
             Err(why) if !may_be_open => return Err(OperationError::refused(why)),
             Err(_) => {
                 repair(session, Policy::Store).await?;
@@ -45,7 +45,7 @@ async fn rounds(
         };
         may_be_open = true;
         let mut warnings = Vec::new();
-        let checked = Box::pin(capacity::refusal(session, &shifts, &sights, &mut warnings)).await;
+        let checked = Box::pin(capacity::refusal(session, &migrations, &observations, &mut warnings)).await;
         match checked {
             Ok(None) => warnings.into_iter().for_each(|line| session.host.warn(line)),
             Ok(Some(refusal)) => return Err(refusal),
@@ -56,11 +56,11 @@ async fn rounds(
                 continue;
             }
         }
-        session.seeds.extend(sights.keys().cloned());
+        session.seeds.extend(observations.keys().cloned());
         if std::mem::replace(&mut has_begun, true) {
             session.host.note("continuing with the remaining slots".to_owned());
         }
-        Box::pin(round(session, &shifts, &sights, at_risk)).await?;
+        Box::pin(round(session, &migrations, &observations, at_risk)).await?;
         session.pause(SETTLING).await?;
     }
     Err(not_converging())
@@ -69,19 +69,19 @@ async fn rounds(
 /// If a node fails, the rest is left to the next round. A cancellation waits for the open slots.
 async fn round(
     session: &Session<'_>,
-    shifts: &[Shift],
-    sights: &Sights,
+    migrations: &[Shift],
+    observations: &Sights,
     at_risk: &mut AtRisk,
 ) -> Result<(), OperationError> {
-    let total: usize = shifts.iter().map(|shift| shift.slots.len()).sum();
+    let total: usize = migrations.iter().map(|migration| migration.slots.len()).sum();
     let (mut done, mut keys) = (0, 0);
-    for shift in shifts {
+    for migration in migrations {
         session.checkpoint().await?;
-        let mut mover = match session.client.mover(&shift.from, &shift.to, sights).await {
+        let mut mover = match session.client.mover(&migration.from, &migration.to, observations).await {
             Ok(mover) => mover,
             Err(error) => return interrupted(session, &error, done, total),
         };
-        let slots: Vec<u16> = shift.slots.iter().collect();
+        let slots: Vec<u16> = migration.slots.iter().collect();
         for batch in slots.chunks(BATCH) {
             match Box::pin(mover.slots(batch)).await {
                 Ok(moved) => (done, keys) = (done + batch.len(), keys + moved),

@@ -97,10 +97,10 @@ pub async fn prepare(session: &mut Session<'_>, operation: &Operation) -> Result
         Operation::Fix(request) => policy = request.policy,
         _ => {}
     }
-    let (sights, found) = session.check(policy).await?;
+    let (observations, found) = session.check(policy).await?;
     let cluster = Snapshot {
         session,
-        sights,
+        observations,
         found,
         measures: operation.is_dry_run(),
     };
@@ -125,7 +125,7 @@ pub(crate) fn with_addresses(shown: &impl ToString, members: &Members) -> String
 /// The poll that a request is planned on.
 struct Snapshot<'a> {
     session: &'a Session<'a>,
-    sights: Sights,
+    observations: Sights,
     found: Examination,
     /// Whether to count the keys of every migration, which can take seconds.
     measures: bool,
@@ -135,7 +135,7 @@ impl Snapshot<'_> {
     async fn switchover(&self, request: &RedisSwitchoverRequest) -> Result<Preview, OperationError> {
         let from = self.node(&request.node).await?;
         let to = self.nodes(request.to.as_slice()).await?;
-        let to = planner::switchover_target(&self.sights, &from, to.first()).map_err(OperationError::refused)?;
+        let to = planner::switchover_target(&self.observations, &from, to.first()).map_err(OperationError::refused)?;
         let step = Step::HandOver {
             node: to.clone(),
             from: from.clone(),
@@ -178,7 +178,7 @@ impl Snapshot<'_> {
             }
         };
         let to = self.node(&request.to).await?;
-        let shifts = planner::reshard(&self.sights, &to, &wanted).map_err(OperationError::refused)?;
+        let migrations = planner::reshard(&self.observations, &to, &wanted).map_err(OperationError::refused)?;
         let anchor = self
             .found
             .shards
@@ -187,10 +187,10 @@ impl Snapshot<'_> {
             .and_then(|shard| shard.slots.iter().next());
         self.migrations(
             Task::Reshard {
-                shifts: shifts.clone(),
+                shifts: migrations.clone(),
                 anchor,
             },
-            &shifts,
+            &migrations,
         )
         .await
     }
@@ -200,12 +200,12 @@ impl Snapshot<'_> {
         for (name, weight) in &request.weights {
             weights.insert(self.node(name).await?, *weight);
         }
-        let shifts = planner::rebalance(&self.sights, &weights).map_err(OperationError::refused)?;
-        let masters = reachable_views(&self.sights)
+        let migrations = planner::rebalance(&self.observations, &weights).map_err(OperationError::refused)?;
+        let masters = reachable_views(&self.observations)
             .filter(|view| view.master().is_none())
             .map(|view| view.id.clone())
             .collect();
-        self.migrations(Task::Rebalance { weights, masters }, &shifts).await
+        self.migrations(Task::Rebalance { weights, masters }, &migrations).await
     }
 
     async fn add(&self, request: &RedisAddRequest) -> Result<Preview, OperationError> {
@@ -218,18 +218,18 @@ impl Snapshot<'_> {
         }
         let address = self.address(&request.node).await;
         let replica_of = self.nodes(request.replica_of.as_slice()).await?.pop();
-        let node = &server_at(&self.sights, &address)?.id;
-        let (mut sights, mut loss) = (self.sights.clone(), None);
+        let node = &server_at(&self.observations, &address)?.id;
+        let (mut observations, mut loss) = (self.observations.clone(), None);
         if request.delete_its_data {
-            let keys = planner::non_member_keys(&sights, &address).map_err(OperationError::refused)?;
+            let keys = planner::non_member_keys(&observations, &address).map_err(OperationError::refused)?;
             loss = Some(format!(
                 "{address} loses its {keys} keys, and then joins as an empty server does"
             ));
-            sights = planner::emptied(&sights, &address);
+            observations = planner::emptied(&observations, &address);
         }
-        let mut steps = planner::plan_join(&sights, &address).map_err(OperationError::refused)?;
+        let mut steps = planner::plan_join(&observations, &address).map_err(OperationError::refused)?;
         if !request.master {
-            steps.push(planner::follow(&sights, node, replica_of.as_ref()).map_err(OperationError::refused)?);
+            steps.push(planner::follow(&observations, node, replica_of.as_ref()).map_err(OperationError::refused)?);
         }
         let erase = request.delete_its_data.then(|| node.clone());
         let mut preview = self.steps(
@@ -253,8 +253,8 @@ impl Snapshot<'_> {
 
     async fn remove(&self, request: &RedisRemoveRequest) -> Result<Preview, OperationError> {
         let node = self.node(&request.node).await?;
-        if !needs_vacating(&self.sights, &node) {
-            let steps = planner::plan_removal(&self.sights, &node).map_err(OperationError::refused)?;
+        if !needs_vacating(&self.observations, &node) {
+            let steps = planner::plan_removal(&self.observations, &node).map_err(OperationError::refused)?;
             let warning = last_replica_warning(&self.found, &node);
             let mut preview = self.steps(
                 Task::Remove {
@@ -266,11 +266,11 @@ impl Snapshot<'_> {
             preview.lines.extend(warning);
             return Ok(preview);
         }
-        let shifts = planner::vacate(&self.sights, &node).map_err(OperationError::refused)?;
-        let replicas = planner::replicas_of(&node, &self.sights)
+        let migrations = planner::vacate(&self.observations, &node).map_err(OperationError::refused)?;
+        let replicas = planner::replicas_of(&node, &self.observations)
             .map(|view| view.id.clone())
             .collect();
-        let mut preview = self.migrations(Task::Remove { node, replicas }, &shifts).await?;
+        let mut preview = self.migrations(Task::Remove { node, replicas }, &migrations).await?;
         preview
             .lines
             .push("then its replicas are reassigned, and it is emptied and forgotten".to_owned());
@@ -278,8 +278,8 @@ impl Snapshot<'_> {
     }
 
     async fn rollback(&self, request: &RedisRollbackRequest) -> Result<Preview, OperationError> {
-        let shifts = planner::open_migrations(&self.sights);
-        let back: Vec<Shift> = shifts
+        let migrations = planner::open_migrations(&self.observations);
+        let back: Vec<Shift> = migrations
             .iter()
             .cloned()
             .map(|Shift { from, to, slots }| Shift {
@@ -290,7 +290,7 @@ impl Snapshot<'_> {
             .collect();
         self.migrations(
             Task::Rollback {
-                shifts,
+                shifts: migrations,
                 offline: request.offline,
             },
             &back,
@@ -310,16 +310,16 @@ impl Snapshot<'_> {
         }
     }
 
-    async fn migrations(&self, task: Task, shifts: &[Shift]) -> Result<Preview, OperationError> {
+    async fn migrations(&self, task: Task, migrations: &[Shift]) -> Result<Preview, OperationError> {
         let mut preview = Preview {
             task,
-            lines: shifts.iter().map(ToString::to_string).collect(),
-            details: json!(shifts),
-            slots: shifts.iter().map(|shift| shift.slots.len()).sum(),
+            lines: migrations.iter().map(ToString::to_string).collect(),
+            details: json!(migrations),
+            slots: migrations.iter().map(|migration| migration.slots.len()).sum(),
             refusal: None,
         };
         let limit = self.session.supervision.as_ref().map_or(Duration::MAX, |_| MEASURE_MAX);
-        let measured = tokio::time::timeout(limit, Box::pin(self.measure(shifts, &mut preview))).await;
+        let measured = tokio::time::timeout(limit, Box::pin(self.measure(migrations, &mut preview))).await;
         match measured {
             Ok(result) => result?,
             Err(_) => preview.lines.push(format!(
@@ -332,29 +332,30 @@ impl Snapshot<'_> {
             .iter()
             .map(|line| with_addresses(line, &members))
             .collect();
-        if shifts.is_empty() {
+        if migrations.is_empty() {
             preview.lines.push("nothing would move".to_owned());
         }
         Ok(preview)
     }
 
-    async fn measure(&self, shifts: &[Shift], preview: &mut Preview) -> Result<(), OperationError> {
+    async fn measure(&self, migrations: &[Shift], preview: &mut Preview) -> Result<(), OperationError> {
         if self.measures {
             let mut measured = Vec::new();
-            for shift in shifts {
-                measured.push(capacity::measure(self.session.client, shift, &self.sights).await?);
+            for migration in migrations {
+                measured.push(capacity::measure(self.session.client, migration, &self.observations).await?);
             }
             (preview.lines, preview.details) = (measured.iter().map(ToString::to_string).collect(), json!(measured));
         }
         // A rollback may use the reserve, and has its own check.
         if !matches!(preview.task, Task::Rollback { .. }) {
-            preview.refusal = capacity::refusal(self.session, shifts, &self.sights, &mut preview.lines).await?;
+            preview.refusal =
+                capacity::refusal(self.session, migrations, &self.observations, &mut preview.lines).await?;
         }
         Ok(())
     }
 
     async fn node(&self, name: &str) -> Result<NodeId, OperationError> {
-        planner::find(&self.sights, &self.address(name).await).map_err(OperationError::refused)
+        planner::find(&self.observations, &self.address(name).await).map_err(OperationError::refused)
     }
 
     async fn nodes(&self, names: &[String]) -> Result<Vec<NodeId>, OperationError> {
@@ -374,7 +375,7 @@ impl Snapshot<'_> {
             .iter()
             .map(|address| format!("{}:{}", address.ip(), address.port()));
         addresses
-            .find(|address| planner::find(&self.sights, address).is_ok())
+            .find(|address| planner::find(&self.observations, address).is_ok())
             .unwrap_or_else(|| name.to_owned())
     }
 }

@@ -36,7 +36,7 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Examin
     while rounds < ROUNDS_MAX {
         // An unresponsive node must not delay repairs, unless it is the only known one or its data would be given up.
         let quick = session.examine(session.poll().await, policy).ok();
-        let (sights, found) = match quick.filter(|(_, found)| !found.steps().any(Step::loses_data)) {
+        let (observations, found) = match quick.filter(|(_, found)| !found.steps().any(Step::loses_data)) {
             Some(polled) => polled,
             None => session.check(policy).await?,
         };
@@ -56,10 +56,10 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Examin
         } else if !own.is_empty() {
             (rounds, polls, foreign_polls) = (rounds + 1, 0, 0);
             for finding in own {
-                execute(session, finding, &found, &sights).await?;
+                execute(session, finding, &found, &observations).await?;
             }
             session.report_conflicts();
-            session.seeds.extend(sights.into_keys());
+            session.seeds.extend(observations.into_keys());
         } else if polls < polls_worthwhile(&found, rounds > 0) {
             polls += 1;
         } else {
@@ -79,14 +79,14 @@ async fn execute(
     session: &Session<'_>,
     finding: &Trouble,
     found: &Examination,
-    sights: &Sights,
+    observations: &Sights,
 ) -> Result<(), OperationError> {
     session.checkpoint().await?;
     session.host.note(finding.problem.clone());
     let members = found.members.clone().unwrap_or_default();
     for step in finding.steps() {
         let text = step.describe(&members);
-        match Box::pin(session.client.execute(step, sights)).await {
+        match Box::pin(session.client.execute(step, observations)).await {
             Ok(()) => session.host.note(format!("  {text}")),
             // The next poll shows what has changed.
             Err(error) => session.host.warn(format!("  {text}: {}", chain(&error))),

@@ -42,8 +42,8 @@ pub(super) async fn account_for(session: &Session<'_>, at_risk: AtRisk) -> Resul
     if at_risk.keys.is_empty() {
         return Ok(());
     }
-    let sights = Box::pin(session.client.poll_with_retries(&session.addresses())).await;
-    let found = Box::pin(session.client.exist(&at_risk.keys, &sights)).await;
+    let observations = Box::pin(session.client.poll_with_retries(&session.addresses())).await;
+    let found = Box::pin(session.client.exist(&at_risk.keys, &observations)).await;
     report(session, &at_risk, &found)
 }
 

@@ -16,9 +16,9 @@ use super::{OperationError, Session, members, not_converging, repair};
 pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, OperationError> {
     if session.is_resumed() {
         // A former leader that is frozen or partitioned still holds the migration lock.
-        let sights = session.poll().await;
+        let observations = session.poll().await;
         session.checkpoint().await?;
-        if let Err(error) = Box::pin(session.client.disconnect_movers(&sights)).await {
+        if let Err(error) = Box::pin(session.client.disconnect_movers(&observations)).await {
             session.host.note(chain(&error));
         }
     }
@@ -28,31 +28,40 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, 
             let repaired = Box::pin(repair(session, *policy)).await;
             repaired.and_then(|(found, is_done)| is_done.then_some(found).ok_or_else(not_converging))
         }
-        Task::Reshard { shifts, anchor } => migrate(session, &|sights| resume(sights, *anchor, shifts)).await,
+        Task::Reshard {
+            shifts: migrations,
+            anchor,
+        } => migrate(session, &|observations| resume(observations, *anchor, migrations)).await,
         Task::Rebalance { weights, masters } => {
-            migrate(session, &|sights| resume_rebalance(sights, weights, masters)).await
+            migrate(session, &|observations| {
+                resume_rebalance(observations, weights, masters)
+            })
+            .await
         }
         Task::Add(new) => Box::pin(members::add(session, new)).await,
         Task::Remove { node, replicas } => Box::pin(members::remove(session, node, replicas)).await,
-        Task::Rollback { shifts, offline } => Box::pin(rollback(session, shifts, *offline)).await,
+        Task::Rollback {
+            shifts: migrations,
+            offline,
+        } => Box::pin(rollback(session, migrations, *offline)).await,
     };
     session.report_conflicts();
     ended
 }
 
 async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result<Examination, OperationError> {
-    let (sights, found) = session.check(Policy::Store).await?;
+    let (observations, found) = session.check(Policy::Store).await?;
     if found.shards.iter().any(|shard| shard.master == *to) {
         return Ok(found);
     }
-    let node = switchover_target(&sights, from, Some(to)).map_err(OperationError::refused)?;
+    let node = switchover_target(&observations, from, Some(to)).map_err(OperationError::refused)?;
     session
         .execute(
             &[Step::HandOver {
                 node,
                 from: from.clone(),
             }],
-            &sights,
+            &observations,
         )
         .await?;
     tokio::time::sleep(SETTLING).await;
@@ -60,24 +69,28 @@ async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result
 }
 
 async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -> Result<Examination, OperationError> {
-    let (sights, _) = session.check(Policy::Store).await?;
+    let (observations, _) = session.check(Policy::Store).await?;
     // An interrupted rollback is an open migration in the opposite direction. That one must be finished, not reverted.
-    let mut open = open_migrations(&sights);
-    open.retain(|shift| planned.iter().any(|it| (&it.from, &it.to) == (&shift.from, &shift.to)));
+    let mut open = open_migrations(&observations);
+    open.retain(|migration| {
+        planned
+            .iter()
+            .any(|it| (&it.from, &it.to) == (&migration.from, &migration.to))
+    });
     if open.is_empty() && !session.is_resumed() {
         session
             .host
             .warn("no slot migration is open between two reachable masters".to_owned());
     }
-    for shift in &open {
+    for migration in &open {
         session.checkpoint().await?;
-        Box::pin(revert(session.client, shift, offline, &sights))
+        Box::pin(revert(session.client, migration, offline, &observations))
             .await
             .map_err(|error| {
                 let what = format!(
                     "Redis slots {} were not returned to {}: {}",
-                    shift.slots,
-                    shift.from,
+                    migration.slots,
+                    migration.from,
                     chain(&error)
                 );
                 OperationError::failed(
@@ -87,7 +100,7 @@ async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -
             })?;
         session.host.note(format!(
             "slots {} and their keys are back at {}",
-            shift.slots, shift.from
+            migration.slots, migration.from
         ));
         session.pause(SETTLING).await?;
     }
@@ -97,9 +110,9 @@ async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -
     Ok(session.check(Policy::Store).await?.1)
 }
 
-async fn revert(client: &Client, shift: &Shift, offline: bool, sights: &Sights) -> Result<(), StepError> {
-    let slots: Vec<u16> = shift.slots.iter().collect();
-    let mut mover = client.mover(&shift.from, &shift.to, sights).await?;
+async fn revert(client: &Client, migration: &Shift, offline: bool, observations: &Sights) -> Result<(), StepError> {
+    let slots: Vec<u16> = migration.slots.iter().collect();
+    let mut mover = client.mover(&migration.from, &migration.to, observations).await?;
     match mover.roll_back(&slots).await {
         Err(StepError::Irreversible(_)) if offline => mover.roll_back_offline(&slots).await,
         outcome => outcome.map(drop),

@@ -96,11 +96,15 @@ impl<'a> Session<'a> {
         Box::pin(self.client.poll(&self.addresses())).await
     }
 
-    pub(super) fn examine(&self, mut sights: Sights, policy: Policy) -> Result<(Sights, Examination), OperationError> {
-        if reachable_views(&sights).next().is_none() {
-            let errors: Vec<String> = sights
+    pub(super) fn examine(
+        &self,
+        mut observations: Sights,
+        policy: Policy,
+    ) -> Result<(Sights, Examination), OperationError> {
+        if reachable_views(&observations).next().is_none() {
+            let errors: Vec<String> = observations
                 .iter()
-                .map(|(address, sight)| format!("{address}: {sight}"))
+                .map(|(address, observation)| format!("{address}: {observation}"))
                 .collect();
             let tls = if self.client.is_encrypted() {
                 ""
@@ -117,10 +121,10 @@ impl<'a> Session<'a> {
             .as_ref()
             .map(|it| it.eligibility.clone())
             .unwrap_or_default();
-        Offsets::default().exclude(&mut sights, &eligibility);
-        let mut found = examine_declared(&sights, usize::MAX, policy);
-        respect_maintenance(&mut found, &sights, &eligibility.maintenance);
-        Ok((sights, found))
+        Offsets::default().exclude(&mut observations, &eligibility);
+        let mut found = examine_declared(&observations, usize::MAX, policy);
+        respect_maintenance(&mut found, &observations, &eligibility.maintenance);
+        Ok((observations, found))
     }
 
     pub(super) fn is_resumed(&self) -> bool {
@@ -146,15 +150,17 @@ impl<'a> Session<'a> {
     }
 
     /// Executes steps that belong together, until one fails.
-    pub(super) async fn execute(&self, steps: &[Step], sights: &Sights) -> Result<(), OperationError> {
+    pub(super) async fn execute(&self, steps: &[Step], observations: &Sights) -> Result<(), OperationError> {
         self.checkpoint().await?;
         for step in steps {
-            Box::pin(self.client.execute(step, sights)).await.map_err(|error| {
-                OperationError::failed(
-                    format!("step \"{step}\" failed: {}", chain(&error)),
-                    "run `quorate redis fix`, then repeat the command",
-                )
-            })?;
+            Box::pin(self.client.execute(step, observations))
+                .await
+                .map_err(|error| {
+                    OperationError::failed(
+                        format!("step \"{step}\" failed: {}", chain(&error)),
+                        "run `quorate redis fix`, then repeat the command",
+                    )
+                })?;
             self.host.note(step.to_string());
         }
         Ok(())

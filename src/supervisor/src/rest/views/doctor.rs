@@ -8,7 +8,7 @@ use quorate_model::{ClusterId, Finding, Moment, NodeId, SupervisorId};
 
 use super::{forecast, millis, overview, status};
 use crate::group::{Group, SILENT_AFTER};
-use crate::mariadb::lanes::Lanes;
+use crate::mariadb::controllers::ClusterControllers;
 use crate::mariadb::machine::Machine;
 use crate::rest::clusters::ClusterRef;
 use crate::runner::Voter;
@@ -16,22 +16,29 @@ use crate::runner::Voter;
 mod known;
 
 /// Findings of the supervisors and of the MariaDB clusters among `clusters`.
-pub(in crate::rest) fn doctor(lanes: &mut Lanes, now: Moment, group: &Group, clusters: &[ClusterRef]) -> DoctorView {
+pub(in crate::rest) fn doctor(
+    controllers: &mut ClusterControllers,
+    now: Moment,
+    group: &Group,
+    clusters: &[ClusterRef],
+) -> DoctorView {
     let mut views = Vec::new();
     for cluster in clusters.iter().filter(|it| it.is_mariadb()) {
-        let lane = lanes.get_mut(&cluster.id);
-        views.extend(lane.map(|lane| (&cluster.name, of_mariadb(&mut lane.machine, now, group.clone()))));
+        let controller = controllers.get_mut(&cluster.id);
+        views.extend(
+            controller.map(|controller| (&cluster.name, of_mariadb(&mut controller.machine, now, group.clone()))),
+        );
     }
     let mut all = DoctorView::default();
     if views.len() == 1 {
         return views.swap_remove(0).1;
     }
     if views.is_empty() {
-        let (group, _) = group.clone().seen_by(lanes.tier(), now);
+        let (group, _) = group.clone().with_reachability(controllers.tier(), now);
         let missing = known::of_supervisors(&overview::supervisors(&group), group.view.quorum);
         extend(
             &mut all,
-            of_supervisors(lanes.tier(), &group).into_iter().chain(missing),
+            of_supervisors(controllers.tier(), &group).into_iter().chain(missing),
         );
     }
     for (name, view) in views {
@@ -55,7 +62,7 @@ fn merge(all: &mut DoctorView, name: &str, mut view: DoctorView) {
 }
 
 fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
-    let (group, _, plan) = group.look(machine, now);
+    let (group, _, plan) = group.assess(machine, now);
     let (machine, seen) = (&*machine, machine.observations());
     let shown = status::cluster(machine, &plan, now, &group);
     let nodes: Vec<NodeFindings> = shown
@@ -75,9 +82,9 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
     cluster.extend(of_links(machine, now));
     cluster.extend(of_plan(machine, &plan, now, &group));
     cluster.extend(known::of_cluster(&shown));
-    let told = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
-    let untold = known::untold(&shown.alarms, &told.collect::<Vec<_>>());
-    cluster.extend(untold);
+    let reported = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
+    let unexplained = known::unexplained_alarms(&shown.alarms, &reported.collect::<Vec<_>>());
+    cluster.extend(unexplained);
     cluster.sort_by_key(|finding| Reverse(finding.severity));
     let all = nodes.iter().flat_map(|node| &node.findings).chain(&cluster);
     DoctorView {
@@ -91,7 +98,7 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
 /// Findings about routers and about connectivity between components.
 fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     let mut findings = Vec::new();
-    findings.extend(machine.unreachable_doors(now).into_iter().map(|problem| {
+    findings.extend(machine.unreachable_proxies(now).into_iter().map(|problem| {
         found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
             "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it is the primary and some routers still reach it, `quorate switchover --to` a node that all reach")
     }));
@@ -184,12 +191,12 @@ pub(in crate::rest) fn extend(doctor: &mut DoctorView, found: impl Iterator<Item
 
 /// The findings of a node's agent, and the node's state unless one of them already explains it.
 fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &NodeStatus) -> Vec<FindingView> {
-    let heard = machine.observations().agents.get(node);
-    let present = heard.filter(|heard| now.since(heard.at) < SILENT_AFTER);
-    let found_there = present.iter().flat_map(|heard| &heard.value.findings);
-    let mut findings: Vec<FindingView> = found_there.map(finding).collect();
+    let report = machine.observations().agents.get(node);
+    let present = report.filter(|report| now.since(report.at) < SILENT_AFTER);
+    let reported = present.iter().flat_map(|report| &report.value.findings);
+    let mut findings: Vec<FindingView> = reported.map(finding).collect();
     findings.extend(shown.maintenance.as_ref().map(|hold| of_maintenance(&shown.id, hold)));
-    if heard.is_none() && !machine.state().is_out_of_service(node) {
+    if report.is_none() && !machine.state().is_out_of_service(node) {
         findings.push(found(
             "agent.unheard",
             SeverityView::Warning,
@@ -209,7 +216,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &N
 
 /// Findings about the supervisors' quorum, disks and versions.
 fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
-    let powerless = group.powerless().into_iter().map(|why| {
+    let no_quorum = group.no_quorum_reason().into_iter().map(|why| {
         found(
             "supervisors.no_quorum",
             SeverityView::Critical,
@@ -266,7 +273,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
             "upgrade it as well, or go back to its version everywhere",
         )
     });
-    powerless
+    no_quorum
         .chain(unwritable)
         .chain(filling)
         .chain(outdated)
@@ -307,7 +314,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             &format!("{remedy}{runbook}"),
         ));
     }
-    findings.extend(status::alone(machine.state(), group).map(|problem| {
+    findings.extend(status::unprotected_alarm(machine.state(), group).map(|problem| {
         found(
             "writes.unprotected",
             SeverityView::Critical,
@@ -316,22 +323,22 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             "get the other nodes healthy; `quorate status` shows what each of them waits for",
         )
     }));
-    for peer in machine.rivals(now) {
+    for peer in machine.duplicate_peers(now) {
         findings.push(found(
             "peer.twice",
             SeverityView::Critical,
-            status::twice(peer),
+            status::duplicate_id(peer),
             "fenced reads: an epoch confirmed by one process counts for both",
             "give one of them another id, with a certificate of its own (`quorate pki`)",
         ));
     }
     let seen = machine.observations();
-    let alike: Vec<_> = plan
+    let settings: Vec<_> = plan
         .nodes
         .keys()
         .filter_map(|node| Some((node, &seen.report(node)?.alike)))
         .collect();
-    findings.extend(differing(&alike).iter().map(finding));
+    findings.extend(differing(&settings).iter().map(finding));
     findings
 }
 

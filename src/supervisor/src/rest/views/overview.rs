@@ -3,24 +3,24 @@
 use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView, SupervisorStatus};
 use quorate_model::Moment;
 
-use super::status::{cluster, worth_a_look};
+use super::status::{cluster, most_relevant};
 use super::{EngineClusters, millis};
 use crate::builds::Component;
 use crate::group::Group;
-use crate::mariadb::lanes::Lanes;
+use crate::mariadb::controllers::ClusterControllers;
 use crate::rest::api::Api;
 use crate::runner::Voter as _;
 
 /// The status of the visible MariaDB clusters, and the supervisors as seen from here.
 pub(in crate::rest) fn status(
-    lanes: &mut Lanes,
+    controllers: &mut ClusterControllers,
     now: Moment,
     group: &Group,
     visible: impl Fn(&str) -> bool,
 ) -> (StatusView, Group) {
-    let machines = lanes.machines().filter(|it| visible(&it.settings().spec.name));
+    let machines = controllers.machines().filter(|it| visible(&it.settings().spec.name));
     let clusters = machines.map(|machine| {
-        let (group, _, plan) = group.clone().look(machine, now);
+        let (group, _, plan) = group.clone().assess(machine, now);
         cluster(machine, &plan, now, &group)
     });
     let status = StatusView {
@@ -28,17 +28,17 @@ pub(in crate::rest) fn status(
         redis: Vec::new(),
         seaweedfs: Vec::new(),
         backup: None,
-        inference: lanes.tier().inference.status(now),
-        routers: routers(lanes, now),
+        inference: controllers.tier().inference.status(now),
+        routers: routers(controllers, now),
         overview: None,
         answered_by: group.view.answered_by.clone(),
-        from_leader: lanes.tier().leads(),
+        from_leader: controllers.tier().leads(),
     };
-    (status, group.clone().seen_by(lanes.tier(), now).0)
+    (status, group.clone().with_reachability(controllers.tier(), now).0)
 }
 
-fn routers(lanes: &Lanes, now: Moment) -> Vec<RouterStatus> {
-    let all = lanes.tier().routers().iter().map(|(id, seen)| RouterStatus {
+fn routers(controllers: &ClusterControllers, now: Moment) -> Vec<RouterStatus> {
+    let all = controllers.tier().routers().iter().map(|(id, seen)| RouterStatus {
         id: id.to_string(),
         confirmed: None,
         connections: None,
@@ -46,7 +46,7 @@ fn routers(lanes: &Lanes, now: Moment) -> Vec<RouterStatus> {
         silent_ms: Some(millis(now.since(seen.at))),
         build: None,
     });
-    worth_a_look(all.collect())
+    most_relevant(all.collect())
 }
 
 /// Adds the other engines and the overall state.

@@ -48,11 +48,11 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
         quorum: group.view.quorum,
         supervisors: supervisors(group),
         router_count: u64::try_from(routers.len()).unwrap_or(u64::MAX),
-        routers: worth_a_look(routers),
+        routers: most_relevant(routers),
         forecast: forecast(&plan.forecast, group),
         paused: state.paused.as_ref().map(pause),
         held_back: plan.held_back.iter().map(|held| held_back(held, now, group)).collect(),
-        alarms: service(plan.blocked.as_ref(), group, state)
+        alarms: service_alarms(plan.blocked.as_ref(), group, state)
             .chain(alarms(machine, now, group))
             .chain(cut_off)
             .collect(),
@@ -80,7 +80,7 @@ fn acknowledging(machine: &Machine, group: &Group) -> Vec<String> {
 
 /// The time since the phase was committed. A supervisor that has just restarted or become leader has observed it for
 /// less.
-fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
+fn phase_ms(machine: &Machine, now: Moment, unix_now: UnixMillis) -> u64 {
     let state = machine.state();
     let record = state.history.iter().rfind(|record| record.epoch == state.epoch);
     let begin = record.and_then(|record| match state.phase {
@@ -89,7 +89,7 @@ fn phase_ms(machine: &Machine, now: Moment, today: UnixMillis) -> u64 {
         Phase::Forming | Phase::Revoking => Some(record.began_at),
     });
     let seen = millis(now.since(machine.observations().phase_since));
-    begin.map_or(seen, |begin| today.0.saturating_sub(begin.0).max(seen))
+    begin.map_or(seen, |begin| unix_now.0.saturating_sub(begin.0).max(seen))
 }
 
 const fn phase(phase: Phase, blocked: Option<&Blocked>) -> PhaseView {
@@ -186,13 +186,13 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
     routers
         .into_iter()
         .map(|router| {
-            let heard = seen.get(router);
+            let report = seen.get(router);
             RouterStatus {
                 id: router.to_string(),
-                confirmed: heard.map(|heard| heard.value.confirmed.0),
-                connections: heard.map(|heard| heard.value.connections),
-                held: heard.map(|heard| heard.value.held),
-                silent_ms: heard.map(|heard| millis(now.since(heard.at))),
+                confirmed: report.map(|report| report.value.confirmed.0),
+                connections: report.map(|report| report.value.connections),
+                held: report.map(|report| report.value.held),
+                silent_ms: report.map(|report| millis(now.since(report.at))),
                 build: None,
             }
         })
@@ -200,7 +200,7 @@ fn routers(machine: &Machine, now: Moment) -> Vec<RouterStatus> {
 }
 
 /// Limits the list to `ROUTERS_SHOWN`, preferring routers that are behind, hold clients or are silent.
-pub(super) fn worth_a_look(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
+pub(super) fn most_relevant(mut routers: Vec<RouterStatus>) -> Vec<RouterStatus> {
     if routers.len() > ROUTERS_SHOWN {
         routers.sort_by_key(|it| (it.confirmed, Reverse(it.held), Reverse(it.silent_ms)));
         routers.truncate(ROUTERS_SHOWN);
@@ -257,15 +257,15 @@ pub(super) fn all_silent(machine: &Machine, now: Moment) -> Option<String> {
 }
 
 /// The alarm for two processes with the same id.
-pub(super) fn twice(peer: &str) -> String {
+pub(super) fn duplicate_id(peer: &str) -> String {
     format!("two processes run as {peer}: they keep replacing each other's connection")
 }
 
 /// The alarms for blocked writes, a missing quorum and unwritable log disks.
-fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iterator<Item = String> {
+fn service_alarms(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iterator<Item = String> {
     let paused = state.paused.is_some();
-    let powerless = group.powerless().map(|why| {
-        if group.witness.is_some() {
+    let no_quorum = group.no_quorum_reason().map(|why| {
+        if group.peer_with_quorum.is_some() {
             return why;
         }
         // A change of primary is called blocked only after some seconds.
@@ -274,7 +274,7 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
         } else {
             ""
         };
-        let perhaps = if group.only_disks || group.is_behind {
+        let perhaps = if group.only_disks_in_doubt || group.is_behind {
             "perhaps "
         } else {
             ""
@@ -291,7 +291,7 @@ fn service(blocked: Option<&Blocked>, group: &Group, state: &State) -> impl Iter
     });
     // Without a quorum, the disks are already named as its cause.
     let disks = group.bad_disks.iter().filter(|_| group.view.quorum).cloned();
-    powerless.into_iter().chain(blocked).chain(disks)
+    no_quorum.into_iter().chain(blocked).chain(disks)
 }
 
 /// The alarm for a supervisor that is too old to apply the log.
@@ -314,15 +314,15 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
             .filter(|finding| finding.severity == Severity::Critical);
         findings.map(move |finding| format!("{node}: {}; {}", finding.problem, finding.lost_guarantee))
     });
-    let twice = machine.rivals(now).into_iter().map(twice);
+    let twice = machine.duplicate_peers(now).into_iter().map(duplicate_id);
     let outdated = machine.outdated().map(|(id, why)| outdated(id, why));
-    let alone = alone(machine.state(), group);
+    let alone = unprotected_alarm(machine.state(), group);
     let refused = machine
         .declaration_finding()
         .filter(|found| found.code == "config.refused");
     violations
         .chain(refused.map(|found| found.problem))
-        .chain(machine.unreachable_doors(now))
+        .chain(machine.unreachable_proxies(now))
         .chain(machine.router_disks(now))
         .chain(machine.router_logins(now))
         .chain(cuts(machine, now))
@@ -335,7 +335,7 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
 
 /// Describes each supervisor that gets no reports from agents that another supervisor reaches.
 pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
-    let cuts = machine.cuts(now);
+    let cuts = machine.partitions(now);
     let by_supervisor = cuts.chunk_by(|one, other| one.0 == other.0).map(|cuts| {
         let nodes: Vec<&str> = cuts.iter().map(|(_, node)| node.as_str()).collect();
         format!(
@@ -348,7 +348,7 @@ pub(super) fn cuts(machine: &Machine, now: Moment) -> Vec<String> {
 }
 
 /// The alarm for when acknowledged writes exist on one machine only, or an operator has temporarily allowed that.
-pub(super) fn alone(state: &State, group: &Group) -> Option<String> {
+pub(super) fn unprotected_alarm(state: &State, group: &Group) -> Option<String> {
     let primary = state.primary.as_ref().filter(|_| !group.is_behind)?;
     let is_alone = state.phase == Phase::Open && state.unprotected && state.ack_set.is_empty();
     if is_alone {

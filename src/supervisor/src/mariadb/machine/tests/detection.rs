@@ -152,11 +152,14 @@ fn a_supervisor_that_misses_a_living_agent_is_named() {
     let mut rig = Rig::leading();
     rig.run(Duration::from_secs(6), &["m1", "m2", "m3"]);
     rig.view("s2", Duration::from_secs(6));
-    assert_eq!(rig.machine.cuts(rig.now), [(&"s2".into(), &"m1".into())]);
+    assert_eq!(rig.machine.partitions(rig.now), [(&"s2".into(), &"m1".into())]);
     rig.wait(Duration::from_secs(6));
     rig.view("s2", Duration::from_secs(12));
     assert!(
-        rig.machine.cuts(rig.now).iter().all(|(_, node)| node.as_str() != "m1"),
+        rig.machine
+            .partitions(rig.now)
+            .iter()
+            .all(|(_, node)| node.as_str() != "m1"),
         "nobody hears it"
     );
 }
@@ -201,7 +204,7 @@ fn the_door_of_a_silent_primary_counts_while_it_feeds_a_replica() {
             login_fault: None,
             alternatives: None,
         }));
-        assert_eq!(rig.machine.unreachable_doors(rig.now).len(), told);
+        assert_eq!(rig.machine.unreachable_proxies(rig.now).len(), told);
     }
 }
 
@@ -241,7 +244,7 @@ fn the_routers_of_a_supervisor_that_is_gone_do_not_count() {
 #[test]
 fn a_follower_knows_that_only_it_misses_an_agent() {
     let mut rig = Rig::following();
-    let is_cut = |rig: &Rig| rig.machine.is_cut_from(&"m1".into(), rig.now);
+    let is_cut = |rig: &Rig| rig.machine.is_partitioned_from(&"m1".into(), rig.now);
     rig.run(Duration::from_secs(3), &["m2", "m3"]);
     rig.view("s2", Duration::from_secs(3));
     assert!(!is_cut(&rig), "nobody hears it");

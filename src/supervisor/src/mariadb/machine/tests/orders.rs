@@ -208,10 +208,10 @@ fn routers_that_are_gone_are_forgotten() {
 #[test]
 fn any_number_of_status_requests_cost_one_plan_per_tick() {
     let mut rig = Rig::following();
-    let first = rig.machine.look(rig.now);
-    assert!(std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
+    let first = rig.machine.cached_plan(rig.now);
+    assert!(std::sync::Arc::ptr_eq(&first, &rig.machine.cached_plan(rig.now)));
     rig.wait(Duration::from_millis(50));
-    assert!(!std::sync::Arc::ptr_eq(&first, &rig.machine.look(rig.now)));
+    assert!(!std::sync::Arc::ptr_eq(&first, &rig.machine.cached_plan(rig.now)));
 }
 
 /// If it stayed excluded while `status` showed it acknowledging, the other replica's failure would stop all writes when

@@ -6,7 +6,7 @@ use quorate_model::mariadb::VoterView;
 use quorate_model::{Change, Command, Refusal, Reply};
 
 use super::rig::{Rig, proposed};
-use crate::mariadb::machine::{Asked, Denied, Effect, Event, ProposalOutcome, Request};
+use crate::mariadb::machine::{Denied, Effect, Event, OperatorRequest, ProposalOutcome, Request};
 
 fn dying(rig: &mut Rig) -> Command {
     let dead = rig.dead("m1");
@@ -26,7 +26,7 @@ fn done(command: &Command, outcome: ProposalOutcome) -> Event {
 fn a_declaration_counts_once_most_supervisors_have_it() {
     let mut rig = Rig::restarted_with(|settings| {
         settings.spec.policy.flap_budget += 1;
-        settings.declares = Some("new".to_owned());
+        settings.spec_digest = Some("new".to_owned());
         settings.supervisors = 3;
     });
     rig.feed(Event::Leadership { leading: true, term: 5 });
@@ -145,9 +145,9 @@ fn an_operator_learns_that_the_outcome_is_not_known() {
     let mut rig = Rig::leading();
     let request = Request::Pause {
         why: "test".to_owned(),
-        lasts: None,
+        duration: None,
     };
-    let effects = rig.feed(Event::Request(Asked {
+    let effects = rig.feed(Event::Request(OperatorRequest {
         id: 3,
         by: "ada".to_owned(),
         request,

@@ -5,10 +5,10 @@ use std::time::Duration;
 use quorate_model::{Cause, Change, Epoch, NodeId, UnixMillis};
 
 use super::rig::{Rig, proposed};
-use crate::mariadb::machine::{Asked, Denied, Done, Effect, Event, Request};
+use crate::mariadb::machine::{Denied, Done, Effect, Event, OperatorRequest, Request};
 
 fn ask(rig: &mut Rig, request: Request) -> Vec<Effect> {
-    rig.feed(Event::Request(Asked {
+    rig.feed(Event::Request(OperatorRequest {
         id: 1,
         by: "ada".to_owned(),
         request,
@@ -93,7 +93,7 @@ fn only_a_leader_with_a_quorum_answers() {
     let mut rig = Rig::following();
     let pause = Request::Pause {
         why: "x".to_owned(),
-        lasts: None,
+        duration: None,
     };
     assert_eq!(answers(&ask(&mut rig, pause.clone())), [&Err(Denied::NotLeader)]);
     rig.feed(Event::Leadership { leading: true, term: 5 });
@@ -210,12 +210,12 @@ fn a_pause_with_an_end_is_ended_in_the_name_of_who_gave_it() {
     rig.feed(Event::Tick {
         unix: UnixMillis(1_000_000),
     });
-    let asked = Asked {
+    let asked = OperatorRequest {
         id: 1,
         by: "ann".to_owned(),
         request: Request::Pause {
             why: "x".to_owned(),
-            lasts: Some(Duration::from_secs(60)),
+            duration: Some(Duration::from_secs(60)),
         },
     };
     let effects = rig.feed(Event::Request(asked));

@@ -109,7 +109,7 @@ impl Rig {
         let mut settings = Settings {
             me: "s1".into(),
             spec: spec(),
-            declares: Some(String::new()),
+            spec_digest: Some(String::new()),
             supervisors: 1,
             nonce: 7,
             authority,

@@ -10,7 +10,7 @@ use quorate_model::Epoch;
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN, StuckCode};
 
 use super::found;
-use crate::group::{RAFT_PORT, SILENT_AFTER};
+use crate::group::{RAFT_PORT_ADVICE, SILENT_AFTER};
 use crate::rest::views::millis;
 use crate::rest::views::status::{ROUTER_SILENT_AFTER_MS, stale, unconfirmed};
 
@@ -23,7 +23,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
         phase,
         phase_ms,
         primary,
-        // Handled by `of_node` and `untold`.
+        // Handled by `of_node` and `unexplained_alarms`.
         nodes: _,
         ack_set: _,
         alarms: _,
@@ -110,12 +110,12 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         disk_free_bytes: _,
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
-    let trouble = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
-    let (word, remedy) = condition(*state, stuck, note, trouble.is_some())?;
+    let last_error = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
+    let (word, remedy) = condition(*state, stuck, note, last_error.is_some())?;
     let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
-    let trouble = trouble
-        .filter(|trouble| !note.contains(trouble))
-        .map_or_else(String::new, |trouble| format!("; the last attempt: {trouble}"));
+    let last_error = last_error
+        .filter(|last_error| !note.contains(last_error))
+        .map_or_else(String::new, |last_error| format!("; the last attempt: {last_error}"));
     Some(found(
         &format!("node.{word}"),
         if is_expected {
@@ -123,8 +123,8 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
         } else {
             SeverityView::Warning
         },
-        format!("{id} is {word}: {note}{trouble}"),
-        lost_with(*role, *state),
+        format!("{id} is {word}: {note}{last_error}"),
+        lost_guarantee(*role, *state),
         remedy,
     ))
 }
@@ -178,7 +178,7 @@ fn condition(
 }
 
 /// The guarantee that is lost while a node is in this state.
-const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
+const fn lost_guarantee(role: NodeRoleView, state: NodeStateView) -> &'static str {
     match (role, state) {
         (NodeRoleView::Primary, NodeStateView::Silent) => {
             "availability: if it is gone, writes wait for a successor; they go on if it is only cut off from the supervisors"
@@ -201,10 +201,11 @@ const fn lost_with(role: NodeRoleView, state: NodeStateView) -> &'static str {
 }
 
 /// Alarms that none of the findings explains.
-pub(super) fn untold(alarms: &[String], told: &[&FindingView]) -> Vec<FindingView> {
-    let untold = alarms.iter();
-    let untold = untold.filter(|alarm| !told.iter().any(|finding| alarm.contains(&finding.problem)));
-    untold
+pub(super) fn unexplained_alarms(alarms: &[String], reported: &[&FindingView]) -> Vec<FindingView> {
+    let unexplained_alarms = alarms.iter();
+    let unexplained_alarms =
+        unexplained_alarms.filter(|alarm| !reported.iter().any(|finding| alarm.contains(&finding.problem)));
+    unexplained_alarms
         .map(|alarm| {
             found(
                 "alarm",
@@ -233,8 +234,8 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         api: _,
         build: _,
     } = supervisor;
-    let is_heard = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
-    let straggles = *role == MemberRole::Unreachable && is_heard;
+    let is_reporting = silent_ms.is_some_and(|ms| ms < millis(SILENT_AFTER));
+    let straggles = *role == MemberRole::Unreachable && is_reporting;
     let what = match (role, silent_ms) {
         _ if straggles => format!("supervisor {id} is connected, but the leader's log does not reach it"),
         (MemberRole::Unreachable, Some(ms)) => format!("supervisor {id} has not reported for {} s", ms / 1000),
@@ -253,7 +254,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
             "failover: there is no quorum without it, as seen from here"
         },
         if straggles {
-            RAFT_PORT
+            RAFT_PORT_ADVICE
         } else {
             "start it, or fix its network, and see its log; with a lost disk see docs/runbooks/lost-supervisor-disk.md"
         },

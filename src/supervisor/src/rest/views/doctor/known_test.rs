@@ -23,7 +23,7 @@ fn findings(status: Value) -> Vec<FindingView> {
     let status: ClusterStatus = serde_json::from_value(status).unwrap();
     let mut findings = of_cluster(&status);
     findings.extend(status.nodes.iter().filter_map(|node| of_node(node, None)));
-    let more = untold(&status.alarms, &findings.iter().collect::<Vec<_>>());
+    let more = unexplained_alarms(&status.alarms, &findings.iter().collect::<Vec<_>>());
     findings.extend(more);
     findings
 }
@@ -104,7 +104,7 @@ fn an_alarm_is_told_once() {
         "",
     );
     let alarms = ["m1: disk full: /data; it takes no writes".to_owned()];
-    assert_eq!(untold(&alarms, &[&told]), []);
+    assert_eq!(unexplained_alarms(&alarms, &[&told]), []);
 }
 
 /// A silent primary must not be described as a replica, nor a deferred election as harmless.

@@ -13,12 +13,12 @@ const STEP_MIN: Duration = Duration::from_millis(20);
 
 /// Compares the clock that counts suspended time with the one that does not.
 #[derive(Debug)]
-pub(crate) struct Wake {
+pub(crate) struct SuspendDetector {
     last: (Moment, Instant),
     since: Moment,
 }
 
-impl Wake {
+impl SuspendDetector {
     pub(crate) fn new(now: Moment) -> Self {
         Self {
             last: (now, Instant::now()),
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn a_sleep_makes_older_words_void() {
-        let mut wake = Wake::new(Moment::from_micros(1_000_000));
+        let mut wake = SuspendDetector::new(Moment::from_micros(1_000_000));
         let (moment, instant) = wake.last;
         let second = Duration::from_secs(1);
         assert!(wake.awake_at(moment.after(second), instant + second) > second);

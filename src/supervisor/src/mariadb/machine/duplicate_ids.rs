@@ -9,15 +9,15 @@ use quorate_model::Moment;
 const WINDOW: Duration = Duration::from_secs(30);
 /// The replacements that indicate a duplicate. A peer also replaces its own connection after an undetected network
 /// failure, but less often.
-const TIMES: usize = 4;
+const REPLACEMENTS_MIN: usize = 4;
 /// The most peers tracked; there are no more links than that.
 const PEERS_MAX: usize = 1024;
 
 /// The times at which open connections were replaced, by the peer's full name.
 #[derive(Debug, Default)]
-pub(super) struct Rivalry(BTreeMap<String, VecDeque<Moment>>);
+pub(super) struct DuplicateIdDetector(BTreeMap<String, VecDeque<Moment>>);
 
-impl Rivalry {
+impl DuplicateIdDetector {
     pub(super) fn replaced(&mut self, now: Moment, peer: String) {
         self.0
             .retain(|_, times| times.back().is_some_and(|last| now.since(*last) <= WINDOW));
@@ -26,14 +26,14 @@ impl Rivalry {
         }
         let times = self.0.entry(peer).or_default();
         times.push_back(now);
-        if times.len() > TIMES {
+        if times.len() > REPLACEMENTS_MIN {
             times.pop_front();
         }
     }
 
     pub(super) fn names(&self, now: Moment) -> Vec<&str> {
         let often = |times: &VecDeque<Moment>| {
-            times.len() >= TIMES && times.front().is_some_and(|first| now.since(*first) <= WINDOW)
+            times.len() >= REPLACEMENTS_MIN && times.front().is_some_and(|first| now.since(*first) <= WINDOW)
         };
         let names = self.0.iter().filter(|(_, times)| often(times));
         names.map(|(name, _)| name.as_str()).collect()
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn a_copied_router_is_told_from_a_network_that_broke_off() {
-        let mut rivalry = Rivalry::default();
+        let mut rivalry = DuplicateIdDetector::default();
         let at = |seconds| Moment::ZERO.after(Duration::from_secs(seconds));
         for seconds in [0, 20, 40, 60, 80] {
             rivalry.replaced(at(seconds), "m1.agent.quorate".to_owned());

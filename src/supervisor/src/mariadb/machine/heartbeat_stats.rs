@@ -16,14 +16,14 @@ const DEVIATIONS: u64 = 6;
 
 /// The recent report intervals of one agent.
 #[derive(Debug, Default)]
-pub(super) struct Rhythm {
+pub(super) struct HeartbeatStats {
     last: Option<Moment>,
     intervals: VecDeque<u64>,
 }
 
-impl Rhythm {
+impl HeartbeatStats {
     /// Records a report. A gap beyond the cap is an outage, and is excluded from the statistics.
-    pub(super) fn beat(&mut self, now: Moment, policy: &Policy) {
+    pub(super) fn record(&mut self, now: Moment, policy: &Policy) {
         if let Some(last) = self.last {
             let gap = now.since(last);
             if gap <= policy.silence_cap {
@@ -68,12 +68,12 @@ mod tests {
 
     fn after(gaps_ms: &[u64]) -> Duration {
         let policy = Policy::default();
-        let mut rhythm = Rhythm::default();
+        let mut rhythm = HeartbeatStats::default();
         let mut now = Moment::from_micros(1);
-        rhythm.beat(now, &policy);
+        rhythm.record(now, &policy);
         for gap in gaps_ms {
             now = now.after(Duration::from_millis(*gap));
-            rhythm.beat(now, &policy);
+            rhythm.record(now, &policy);
         }
         rhythm.threshold(&policy)
     }

@@ -9,52 +9,52 @@ use quorate_kubernetes::PodView;
 use quorate_model::{Moment, SupervisorId};
 
 use crate::engines::Engines;
-use crate::mariadb::lanes::Lanes;
+use crate::mariadb::controllers::ClusterControllers;
 
 /// For about this long after a SeaweedFS repair, only the leader knows which volumes are in their cooldown, unless the
 /// record is replicated.
-const REPAIR_REST_MS: u64 = 11 * 60 * 1000;
+const REPAIR_COOLDOWN_MS: u64 = 11 * 60 * 1000;
 
 /// The voter that should take over the leadership. None if that would reduce connectivity, or during a failover, pause,
 /// job or repair.
 pub(super) fn successor(
-    lanes: &mut Lanes,
+    controllers: &mut ClusterControllers,
     now: Moment,
     pods: &[PodView],
     (me, voters): (&str, &[String]),
 ) -> Option<String> {
-    let clusters = lanes.directory().load_full();
+    let clusters = controllers.directory().load_full();
     let primaries = clusters
         .values()
         .map(|it| Some(it.routes.borrow().as_ref()?.table.writable.as_ref()?.node.to_string()));
     let primaries: Vec<String> = primaries.collect::<Option<_>>()?;
-    let better = with_fewer(pods, &primaries, me, voters)?;
+    let better = voter_with_fewer_primaries(pods, &primaries, me, voters)?;
     let (voter, agents) = (
         SupervisorId::new(better),
         clusters.values().map(|it| it.nodes.len()).sum(),
     );
-    let heard: usize = lanes
+    let connected_agents: usize = controllers
         .machines()
-        .map(|machine| machine.agents_heard_by(&voter, now))
+        .map(|machine| machine.connected_agents_of(&voter, now))
         .sum::<Option<_>>()?;
-    let is_calm = is_idle(lanes.engines());
-    let is_paused = lanes.machines().any(|machine| machine.state().paused.is_some());
-    let has_routers = lanes
+    let is_calm = is_idle(controllers.engines());
+    let is_paused = controllers.machines().any(|machine| machine.state().paused.is_some());
+    let has_routers = controllers
         .machines()
         .all(|machine| machine.compare_routers(&voter, now).is_le());
-    (heard >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
+    (connected_agents >= agents && has_routers && is_calm && !is_paused).then(|| better.to_owned())
 }
 
 /// Whether a change of leader would interrupt no job and no SeaweedFS repair.
 fn is_idle(engines: &Engines) -> bool {
-    let lately = Clock.unix().0.saturating_sub(REPAIR_REST_MS);
+    let cooldown_start = Clock.unix().0.saturating_sub(REPAIR_COOLDOWN_MS);
     let mut redis = engines.redis.values().map(|handle| handle.snapshot());
     let mut stores = engines.seaweedfs.values().map(|handle| handle.snapshot());
     redis.all(|cluster| cluster.record.active_jobs().next().is_none())
         && stores.all(|store| {
             let is_calm = store.status.as_ref().is_none_or(|status| {
                 status.troubles.is_empty()
-                    && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < lately))
+                    && (store.is_replicated || status.repairs.iter().all(|repair| repair.at_unix_ms < cooldown_start))
             });
             is_calm && store.record.active_jobs().next().is_none()
         })
@@ -62,23 +62,28 @@ fn is_idle(engines: &Engines) -> bool {
 
 /// A voter whose machine has strictly fewer primaries than this one's, so that transfers cannot loop. All voters must
 /// be ready.
-fn with_fewer<'a>(pods: &[PodView], primaries: &[String], me: &str, voters: &'a [String]) -> Option<&'a str> {
+fn voter_with_fewer_primaries<'a>(
+    pods: &[PodView],
+    primaries: &[String],
+    me: &str,
+    voters: &'a [String],
+) -> Option<&'a str> {
     let machine = |name: &str| {
         pods.iter()
             .find(|pod| pod.ready && pod.object.name == name)?
             .machine
             .as_ref()
     };
-    let beside = |voter: &str| {
+    let colocated_primaries = |voter: &str| {
         let own = machine(voter)?;
         Some(primaries.iter().filter(|primary| machine(primary) == Some(own)).count())
     };
     let counts: Option<Vec<_>> = voters
         .iter()
-        .map(|voter| Some((beside(voter)?, voter.as_str())))
+        .map(|voter| Some((colocated_primaries(voter)?, voter.as_str())))
         .collect();
     let (fewest, voter) = counts?.into_iter().min()?;
-    (fewest < beside(me)?).then_some(voter)
+    (fewest < colocated_primaries(me)?).then_some(voter)
 }
 
 #[cfg(test)]
@@ -96,10 +101,13 @@ mod tests {
             ["s1", "s2", "s3"].map(str::to_owned),
             ["a1", "b2", "c3"].map(str::to_owned),
         );
-        assert_eq!(with_fewer(&pods, &primaries[..2], "s1", &voters), Some("s3"));
-        assert_eq!(with_fewer(&pods, &primaries[..1], "s3", &voters), None);
-        assert_eq!(with_fewer(&pods, &primaries, "s2", &voters), None);
+        assert_eq!(
+            voter_with_fewer_primaries(&pods, &primaries[..2], "s1", &voters),
+            Some("s3")
+        );
+        assert_eq!(voter_with_fewer_primaries(&pods, &primaries[..1], "s3", &voters), None);
+        assert_eq!(voter_with_fewer_primaries(&pods, &primaries, "s2", &voters), None);
         pods[1].ready = false;
-        assert_eq!(with_fewer(&pods, &primaries[..2], "s1", &voters), None);
+        assert_eq!(voter_with_fewer_primaries(&pods, &primaries[..2], "s1", &voters), None);
     }
 }

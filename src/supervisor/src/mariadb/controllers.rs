@@ -18,18 +18,18 @@ use crate::runner::Voter as _;
 use crate::tier::TierMachine;
 
 /// The cluster list that the links and the API use.
-pub(crate) type Directory = BTreeMap<ClusterId, Listed>;
+pub(crate) type Directory = BTreeMap<ClusterId, DirectoryEntry>;
 
 /// A route table as it is published: encoded once, however many routers follow.
 #[derive(Debug, Clone)]
-pub(crate) struct Issued {
+pub(crate) struct EncodedRouteTable {
     /// The table.
     pub(crate) table: RouteTable,
     /// The frame that carries it.
     pub(crate) frame: Bytes,
 }
 
-impl Issued {
+impl EncodedRouteTable {
     /// Encodes the table for sending.
     pub(crate) fn new(table: RouteTable) -> Result<Self, LinkError> {
         let frame = encode(&FromSupervisor::Routes(table.clone()))?.into();
@@ -39,33 +39,33 @@ impl Issued {
 
 /// One cluster in the directory.
 #[derive(Debug, Clone)]
-pub(crate) struct Listed {
+pub(crate) struct DirectoryEntry {
     /// Its display name.
     pub(crate) name: String,
     /// Declared nodes.
     pub(crate) nodes: BTreeSet<String>,
     /// `host:port` of each committed node's proxy port.
-    pub(crate) doors: BTreeMap<NodeId, String>,
+    pub(crate) proxies: BTreeMap<NodeId, String>,
     /// Routers, if they are declared.
     pub(crate) routers: Option<BTreeSet<String>>,
     /// Its current route table.
-    pub(crate) routes: watch::Receiver<Option<Issued>>,
+    pub(crate) routes: watch::Receiver<Option<EncodedRouteTable>>,
 }
 
 /// One cluster's state machine and published route table.
 #[derive(Debug)]
-pub(crate) struct Lane {
+pub(crate) struct ClusterController {
     /// The state machine.
     pub(crate) machine: Machine,
     /// The channel that publishes route tables.
-    pub(crate) routes: watch::Sender<Option<Issued>>,
+    pub(crate) routes: watch::Sender<Option<EncodedRouteTable>>,
     routers: Option<BTreeSet<String>>,
 }
 
 /// The controllers of all clusters, whether configured here or only committed in Raft.
 #[derive(Debug)]
-pub(crate) struct Lanes {
-    all: BTreeMap<ClusterId, Lane>,
+pub(crate) struct ClusterControllers {
+    all: BTreeMap<ClusterId, ClusterController>,
     tier: TierMachine,
     directory: Arc<ArcSwap<Directory>>,
     /// Clusters that have no controller here but are in another supervisor's file, with the supervisor that last
@@ -86,22 +86,25 @@ pub(crate) struct Declared {
     pub(crate) routers: Option<BTreeSet<String>>,
 }
 
-impl Lanes {
+impl ClusterControllers {
     /// Creates controllers for the declared MariaDB clusters.
     pub(crate) fn new(tier: TierMachine, declared: Vec<Declared>, engines: Arc<Engines>, now: Moment) -> Self {
-        let lanes = declared
-            .into_iter()
-            .map(|declared| (declared.spec.cluster.clone(), Lane::new(&tier, declared, now)));
-        let lanes = Self {
-            all: lanes.collect(),
+        let controllers = declared.into_iter().map(|declared| {
+            (
+                declared.spec.cluster.clone(),
+                ClusterController::new(&tier, declared, now),
+            )
+        });
+        let controllers = Self {
+            all: controllers.collect(),
             tier,
             directory: Arc::default(),
             undeclared: BTreeMap::new(),
             removed: Vec::new(),
             engines,
         };
-        lanes.list(&Tier::default());
-        lanes
+        controllers.list(&Tier::default());
+        controllers
     }
 
     /// The directory, kept up to date.
@@ -130,9 +133,9 @@ impl Lanes {
     /// Creates and removes controllers to match the committed tier, and returns the clusters whose state has changed.
     pub(crate) fn adopt(&mut self, tier: &Tier, now: Moment) -> Vec<(ClusterId, Arc<State>)> {
         let before = self.all.len();
-        self.all.retain(|id, lane| {
+        self.all.retain(|id, controller| {
             let removed = tier.removed.contains_key(id);
-            if removed && lane.machine.settings().declares.is_some() {
+            if removed && controller.machine.settings().spec_digest.is_some() {
                 self.removed.push(id.clone());
                 warn!(cluster = %id, "removed by an operator; take it out of `clusters`, or give a new one an id of its own");
             }
@@ -143,17 +146,17 @@ impl Lanes {
         for id in tier.clusters.keys() {
             let Some(state) = tier.mariadb(id) else { continue };
             let Some(spec) = &state.spec else { continue };
-            let lane = self.all.entry(id.clone()).or_insert_with(|| {
+            let controller = self.all.entry(id.clone()).or_insert_with(|| {
                 info!(cluster = %id, "agreed, though this supervisor's file does not declare it");
                 let declared = Declared {
                     spec: spec.clone(),
                     digest: None,
                     routers: None,
                 };
-                Lane::new(&self.tier, declared, now)
+                ClusterController::new(&self.tier, declared, now)
             });
-            if !Arc::ptr_eq(lane.machine.state(), state) {
-                relisted |= lane.machine.state().spec != state.spec;
+            if !Arc::ptr_eq(controller.machine.state(), state) {
+                relisted |= controller.machine.state().spec != state.spec;
                 changed.push((id.clone(), state.clone()));
             }
         }
@@ -164,17 +167,17 @@ impl Lanes {
     }
 
     /// One cluster's controller.
-    pub(crate) fn get(&self, cluster: &ClusterId) -> Option<&Lane> {
+    pub(crate) fn get(&self, cluster: &ClusterId) -> Option<&ClusterController> {
         self.all.get(cluster)
     }
 
     /// One cluster's controller.
-    pub(crate) fn get_mut(&mut self, cluster: &ClusterId) -> Option<&mut Lane> {
+    pub(crate) fn get_mut(&mut self, cluster: &ClusterId) -> Option<&mut ClusterController> {
         self.all.get_mut(cluster)
     }
 
     /// Records another supervisor's view if its cluster is unknown here.
-    pub(crate) fn hear_of(&mut self, view: &VoterView, now: Moment) {
+    pub(crate) fn record_peer_view(&mut self, view: &VoterView, now: Moment) {
         if !self.all.contains_key(&view.cluster) {
             self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);
             self.undeclared.insert(
@@ -189,11 +192,11 @@ impl Lanes {
 
     /// Clusters that are only in other supervisors' files, each with one of those supervisors.
     pub(crate) fn undeclared(&self, now: Moment) -> impl Iterator<Item = (&ClusterId, &SupervisorId)> {
-        let lately = self
+        let recent = self
             .undeclared
             .iter()
             .filter(move |(_, seen)| now.since(seen.at) < SILENT_AFTER);
-        lately.map(|(cluster, seen)| (cluster, &seen.value))
+        recent.map(|(cluster, seen)| (cluster, &seen.value))
     }
 
     /// Clusters that were removed, and are still in this supervisor's file.
@@ -208,27 +211,27 @@ impl Lanes {
 
     /// The machines, in the order of their clusters' ids.
     pub(crate) fn machines(&mut self) -> impl Iterator<Item = &mut Machine> {
-        self.all.values_mut().map(|lane| &mut lane.machine)
+        self.all.values_mut().map(|controller| &mut controller.machine)
     }
 
     /// Rebuilds the directory. It reads `tier`, which is newer than the controllers' state.
     fn list(&self, tier: &Tier) {
-        let listed = self.all.iter().map(|(id, lane)| {
+        let listed = self.all.iter().map(|(id, controller)| {
             let agreed = tier.mariadb(id).and_then(|state| state.spec.as_ref());
-            let declared = &lane.machine.settings().spec;
+            let declared = &controller.machine.settings().spec;
             let spec = agreed.unwrap_or(declared);
             // A new node may connect before its declaration is committed.
             let nodes = spec.nodes.keys().chain(declared.nodes.keys());
-            let listed = Listed {
+            let listed = DirectoryEntry {
                 name: spec.name.clone(),
                 nodes: nodes.map(ToString::to_string).collect(),
-                doors: spec
+                proxies: spec
                     .nodes
                     .iter()
                     .map(|(id, node)| (id.clone(), node.door.clone()))
                     .collect(),
-                routers: lane.routers.clone(),
-                routes: lane.routes.subscribe(),
+                routers: controller.routers.clone(),
+                routes: controller.routes.subscribe(),
             };
             (id.clone(), listed)
         });
@@ -236,13 +239,13 @@ impl Lanes {
     }
 }
 
-impl Lane {
+impl ClusterController {
     fn new(tier: &TierMachine, Declared { spec, digest, routers }: Declared, now: Moment) -> Self {
         let group = &tier.authority().settings;
         let settings = Settings {
             me: group.me.clone(),
             spec,
-            declares: digest,
+            spec_digest: digest,
             supervisors: group.supervisors,
             nonce: group.nonce,
             authority: group.authority,

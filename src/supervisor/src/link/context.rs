@@ -7,14 +7,14 @@ use quorate_api::tls::Tls;
 use tokio::sync::mpsc;
 
 use super::fanout::Fanout;
-use super::greet::Rules;
+use super::greet::AdmissionRules;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::mariadb::core::Input;
 
 /// The state that all link sessions share.
 #[derive(Debug)]
-pub(crate) struct Gate {
+pub(crate) struct LinkContext {
     /// This supervisor's TLS configuration.
     pub(crate) tls: Arc<Tls>,
     /// The peers' certificates.
@@ -22,7 +22,7 @@ pub(crate) struct Gate {
     /// The peers' builds.
     pub(crate) builds: Arc<Builds>,
     /// The admission rules for peers.
-    pub(crate) rules: Rules,
+    pub(crate) rules: AdmissionRules,
     /// The core's input queue.
     pub(crate) core: mpsc::Sender<Input>,
     /// The broadcast of route tables.

@@ -26,8 +26,8 @@ pub(super) fn roles(pods: &[&PodView], primary: &str) -> BTreeMap<String, &'stat
 /// The routers to remove from a Service, given whether each ready one reports. If none reports, none is removed: the
 /// fault may be this supervisor's, and a Service without endpoints is useless.
 pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &String> {
-    let one_is_left = routers.values().any(|heard| *heard);
-    let silent = routers.iter().filter(move |(_, heard)| one_is_left && !**heard);
+    let one_is_left = routers.values().any(|reports| *reports);
+    let silent = routers.iter().filter(move |(_, reports)| one_is_left && !**reports);
     silent.map(|(pod, _)| pod)
 }
 
@@ -77,8 +77,8 @@ mod tests {
 
     #[test]
     fn the_last_router_of_a_service_is_never_taken_out() {
-        let out = |heard: [bool; 2]| -> Vec<String> {
-            let routers = ["a", "b"].map(str::to_owned).into_iter().zip(heard).collect();
+        let out = |reports: [bool; 2]| -> Vec<String> {
+            let routers = ["a", "b"].map(str::to_owned).into_iter().zip(reports).collect();
             silent(&routers).cloned().collect()
         };
         assert_eq!(out([true, false]), ["b"]);

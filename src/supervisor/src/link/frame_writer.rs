@@ -21,7 +21,7 @@ pub(super) struct End {
 }
 
 /// Writes whole frames on behalf of any number of tasks. After a failure it sends nothing more.
-pub(super) struct Outlet {
+pub(super) struct FrameWriter {
     /// The writer, and the last frame that was sent.
     to: Mutex<(Box<dyn AsyncWrite + Send + Unpin>, Bytes)>,
     ended: SetOnce<End>,
@@ -46,7 +46,7 @@ impl End {
     }
 }
 
-impl Outlet {
+impl FrameWriter {
     pub(super) fn new(to: impl AsyncWrite + Send + Unpin + 'static) -> Self {
         Self {
             to: Mutex::new((Box::new(to), Bytes::new())),
@@ -78,7 +78,7 @@ impl Outlet {
     }
 }
 
-impl std::fmt::Debug for Outlet {
+impl std::fmt::Debug for FrameWriter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Outlet")
     }
