@@ -29,8 +29,8 @@ pub mod i20_plan_is_pure;
 use std::fmt;
 
 pub use trace::{
-    Act, Boot, Decision, Discard, Election, Ending, Lease, Node, Opening, Planned, Read, Release, Revocation, Row,
-    Trace, Write,
+    Boot, Decision, Discard, Election, Ending, Lease, Node, Opening, Planned, ProcessedOrder, Read, Release,
+    Revocation, Row, Trace, Write,
 };
 
 /// A violation of an invariant.

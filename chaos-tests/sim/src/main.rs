@@ -102,7 +102,7 @@ fn report(engine: Engine, outcomes: &[Outcome]) -> usize {
         sum(|it| it.span) / 1_000_000,
         sum(|it| it.events),
         sum(|it| it.repairs),
-        sum(|it| it.promised as u64),
+        sum(|it| it.acknowledged_writes as u64),
         sum(|it| it.hash)
     );
     outcomes.iter().filter(|outcome| outcome.breach.is_some()).count()

@@ -48,7 +48,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: bool) -> Outcome {
         events: world.trace.events,
         span: world.now,
         repairs: world.raft.agreed().epoch.0,
-        promised: world.oracle.promised.len(),
+        acknowledged_writes: world.oracle.acknowledged.len(),
         lines: world.trace.into_lines(),
     }
 }

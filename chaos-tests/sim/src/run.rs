@@ -44,7 +44,7 @@ pub struct Outcome {
     /// MariaDB epochs, Redis promotions, or SeaweedFS repair steps.
     pub repairs: u64,
     /// Acknowledged writes.
-    pub promised: usize,
+    pub acknowledged_writes: usize,
     /// The log, if it was requested.
     pub lines: Vec<String>,
 }

@@ -23,7 +23,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
         }
     }
     match trace
-        .acts
+        .processed_orders
         .iter()
         .find(|act| act.changed && act.order.epoch < act.promised)
     {
@@ -42,7 +42,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 mod tests {
     use quorate_model::mariadb::{Order, Task};
 
-    use super::super::Act;
+    use super::super::ProcessedOrder;
     use super::*;
 
     #[test]
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn an_order_below_the_promise_is_caught() {
-        let act = |changed| Act {
+        let act = |changed| ProcessedOrder {
             node: "m1".into(),
             order: Order {
                 epoch: Epoch(3),
@@ -67,11 +67,11 @@ mod tests {
                 task: Task::Revoke,
             },
             promised: Epoch(4),
-            was_so: false,
+            already_satisfied: false,
             changed,
         };
         let trace = |changed| Trace {
-            acts: vec![act(changed)],
+            processed_orders: vec![act(changed)],
             ..Trace::default()
         };
         assert_eq!(check(&trace(false)), Ok(()), "refused");

@@ -16,11 +16,11 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
             continue;
         };
         let agreed = trace.ack_sets.get(&epoch);
-        let stranger = node
+        let non_member = node
             .ackers
             .iter()
             .find(|acker| agreed.is_none_or(|agreed| !agreed.contains(*acker)));
-        if let Some(acker) = stranger {
+        if let Some(acker) = non_member {
             return Err(Breach::new(
                 "I3",
                 format!("{acker} can acknowledge {name} in epoch {epoch}; agreed are {agreed:?}"),

@@ -15,19 +15,20 @@ use super::{Breach, Trace};
 ///
 /// The first write that was acknowledged after that revocation.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
-    let silenced: BTreeMap<Epoch, Moment> = trace
+    let fully_revoked_at: BTreeMap<Epoch, Moment> = trace
         .ack_sets
         .iter()
         .filter(|(_, members)| !members.is_empty())
         .filter_map(|(epoch, members)| {
-            let cuts: Option<Vec<Moment>> = members.iter().map(|member| cut(trace, member, *epoch)).collect();
-            Some((*epoch, cuts?.into_iter().max()?))
+            let revocations: Option<Vec<Moment>> =
+                members.iter().map(|member| revoked_at(trace, member, *epoch)).collect();
+            Some((*epoch, revocations?.into_iter().max()?))
         })
         .collect();
     let late = trace
         .writes
         .iter()
-        .find(|write| !write.unprotected && silenced.get(&write.epoch).is_some_and(|end| write.at > *end));
+        .find(|write| !write.unprotected && fully_revoked_at.get(&write.epoch).is_some_and(|end| write.at > *end));
     match late {
         Some(write) => Err(Breach::new(
             "I7",
@@ -41,7 +42,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
 }
 
 /// When `member` was first revoked for an epoch higher than `epoch`.
-fn cut(trace: &Trace, member: &NodeId, epoch: Epoch) -> Option<Moment> {
+fn revoked_at(trace: &Trace, member: &NodeId, epoch: Epoch) -> Option<Moment> {
     trace
         .revocations
         .iter()

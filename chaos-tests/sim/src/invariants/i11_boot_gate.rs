@@ -15,7 +15,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
     let ungated = trace
         .boots
         .iter()
-        .find(|boot| !boot.read_only || boot.replicating || boot.armed || !boot.door_closed);
+        .find(|boot| !boot.read_only || boot.replicating || boot.armed || !boot.proxy_closed);
     match ungated {
         Some(boot) => Err(Breach::new("I11", format!("ungated start: {boot:?}"))),
         None => Ok(()),
@@ -34,7 +34,7 @@ mod tests {
             read_only: true,
             replicating: false,
             armed: false,
-            door_closed: true,
+            proxy_closed: true,
         };
         let trace = |boot: Boot| Trace {
             boots: vec![boot],
@@ -55,7 +55,7 @@ mod tests {
                 ..gated.clone()
             },
             Boot {
-                door_closed: false,
+                proxy_closed: false,
                 ..gated
             },
         ] {

@@ -15,7 +15,7 @@ use super::{Breach, Trace};
 /// The first node that serves without an acknowledged epoch row or a lease.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for (name, node) in &trace.nodes {
-        let DoorState::Open { epoch } = node.door else {
+        let DoorState::Open { epoch } = node.proxy else {
             continue;
         };
         let barrier = trace
@@ -47,7 +47,7 @@ mod tests {
 
     fn trace(leased: bool, row_acknowledged: bool) -> Trace {
         let node = Node {
-            door: DoorState::Open { epoch: Epoch(2) },
+            proxy: DoorState::Open { epoch: Epoch(2) },
             leased,
             ..Node::default()
         };

@@ -13,15 +13,15 @@ use super::{Breach, Trace};
 /// The first repeated or stale order that changed something.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let broken = trace
-        .acts
+        .processed_orders
         .iter()
-        .find(|act| act.changed && (act.was_so || act.order.epoch < act.promised));
+        .find(|act| act.changed && (act.already_satisfied || act.order.epoch < act.promised));
     match broken {
         Some(act) => Err(Breach::new(
             "I16",
             format!(
                 "{} changed by an order of epoch {} (promised {}, fulfilled before: {})",
-                act.node, act.order.epoch, act.promised, act.was_so
+                act.node, act.order.epoch, act.promised, act.already_satisfied
             ),
         )),
         None => Ok(()),
@@ -33,12 +33,12 @@ mod tests {
     use quorate_model::Epoch;
     use quorate_model::mariadb::{Order, Task};
 
-    use super::super::Act;
+    use super::super::ProcessedOrder;
     use super::*;
 
-    fn trace(promised: u64, was_so: bool, changed: bool) -> Trace {
+    fn trace(promised: u64, already_satisfied: bool, changed: bool) -> Trace {
         Trace {
-            acts: vec![Act {
+            processed_orders: vec![ProcessedOrder {
                 node: "m1".into(),
                 order: Order {
                     epoch: Epoch(2),
@@ -48,7 +48,7 @@ mod tests {
                     task: Task::Revoke,
                 },
                 promised: Epoch(promised),
-                was_so,
+                already_satisfied,
                 changed,
             }],
             ..Trace::default()

@@ -15,12 +15,12 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
     let Some(ending) = &trace.ending else {
         return Ok(());
     };
-    if ending.restless > 0 {
+    if ending.late_epoch_changes > 0 {
         return Err(Breach::new(
             "I17",
             format!(
                 "the epoch changed {} times although nothing happened any more",
-                ending.restless
+                ending.late_epoch_changes
             ),
         ));
     }
@@ -37,14 +37,14 @@ mod tests {
     use super::super::Ending;
     use super::*;
 
-    fn trace(phase: Phase, restless: u64, held_back: &[&str]) -> Trace {
+    fn trace(phase: Phase, late_epoch_changes: u64, held_back: &[&str]) -> Trace {
         Trace {
             ending: Some(Ending {
-                calm: Duration::from_secs(10),
+                fault_free_for: Duration::from_secs(10),
                 bound: Duration::from_secs(5),
-                whole: false,
+                all_available: false,
                 phase,
-                restless,
+                late_epoch_changes,
                 held_back: held_back.iter().map(|words| (*words).to_owned()).collect(),
             }),
             ..Trace::default()

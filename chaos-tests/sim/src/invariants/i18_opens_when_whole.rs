@@ -13,15 +13,19 @@ use super::{Breach, Trace};
 /// No epoch opened in time.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     match &trace.ending {
-        Some(ending) if ending.whole && ending.calm >= ending.bound && ending.phase != Phase::Open => Err(Breach::new(
-            "I18",
-            format!(
-                "still {:?} after {:?} with everybody there; held back: {}",
-                ending.phase,
-                ending.calm,
-                ending.held_back.join("; ")
-            ),
-        )),
+        Some(ending)
+            if ending.all_available && ending.fault_free_for >= ending.bound && ending.phase != Phase::Open =>
+        {
+            Err(Breach::new(
+                "I18",
+                format!(
+                    "still {:?} after {:?} with everybody there; held back: {}",
+                    ending.phase,
+                    ending.fault_free_for,
+                    ending.held_back.join("; ")
+                ),
+            ))
+        }
         _ => Ok(()),
     }
 }
@@ -35,13 +39,13 @@ mod tests {
 
     #[test]
     fn a_run_that_never_opens_is_caught() {
-        let trace = |whole, phase| Trace {
+        let trace = |all_available, phase| Trace {
             ending: Some(Ending {
-                calm: Duration::from_secs(10),
+                fault_free_for: Duration::from_secs(10),
                 bound: Duration::from_secs(5),
-                whole,
+                all_available,
                 phase,
-                restless: 0,
+                late_epoch_changes: 0,
                 held_back: vec!["waiting".to_owned()],
             }),
             ..Trace::default()

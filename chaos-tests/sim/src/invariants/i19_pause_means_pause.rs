@@ -16,18 +16,18 @@ use super::{Breach, Trace};
 /// The first forbidden decision that the planner made during a pause.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     let mut last: Option<&NodeId> = None;
-    let mut returns = false;
+    let mut is_reopening = false;
     for decision in &trace.decisions {
         let planned = decision.paused && decision.by == "planner";
         let allowed = match &decision.change {
             Change::Begin { cause, .. } => {
-                returns = planned;
+                is_reopening = planned;
                 !planned || matches!(cause, Cause::PrimaryDown | Cause::CandidateLost)
             }
             Change::Elect { candidate, .. } => {
                 let same = last == Some(candidate);
                 last = Some(candidate);
-                !(planned && returns) || same
+                !(planned && is_reopening) || same
             }
             Change::AckSetChanged { .. } | Change::Protection { .. } => !planned,
             _ => true,

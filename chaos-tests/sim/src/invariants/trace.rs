@@ -29,7 +29,7 @@ pub struct Trace {
     /// Promises, in the order in which they were persisted.
     pub promises: Vec<(NodeId, Epoch)>,
     /// Orders that agents processed.
-    pub acts: Vec<Act>,
+    pub processed_orders: Vec<ProcessedOrder>,
     /// Writes that were acknowledged to a client.
     pub writes: Vec<Write>,
     /// Revocations of replicas.
@@ -64,7 +64,7 @@ pub struct Node {
     /// Nodes whose acknowledgement would reach its server now.
     pub ackers: BTreeSet<NodeId>,
     /// The state of its agent's proxy port.
-    pub door: DoorState,
+    pub proxy: DoorState,
     /// Whether it has a valid lease.
     pub leased: bool,
 }
@@ -78,7 +78,7 @@ impl Default for Node {
             writable: false,
             semi_sync: true,
             ackers: BTreeSet::new(),
-            door: DoorState::Closed,
+            proxy: DoorState::Closed,
             leased: false,
         }
     }
@@ -131,7 +131,7 @@ pub struct Opening {
 
 /// An order that an agent processed.
 #[derive(Debug, Clone)]
-pub struct Act {
+pub struct ProcessedOrder {
     /// The agent's node.
     pub node: NodeId,
     /// The order.
@@ -139,7 +139,7 @@ pub struct Act {
     /// Its promise before the order.
     pub promised: Epoch,
     /// Whether the node already satisfied the order.
-    pub was_so: bool,
+    pub already_satisfied: bool,
     /// Whether the promise, server, proxy port or relay changed.
     pub changed: bool,
 }
@@ -208,7 +208,7 @@ pub struct Boot {
     /// Whether primary-side semi-sync was enabled.
     pub armed: bool,
     /// Whether the proxy port was closed.
-    pub door_closed: bool,
+    pub proxy_closed: bool,
 }
 
 /// Relay log events that were discarded unapplied.
@@ -250,15 +250,15 @@ pub struct Planned {
 #[derive(Debug, Clone)]
 pub struct Ending {
     /// The length of that period.
-    pub calm: Duration,
+    pub fault_free_for: Duration,
     /// The time within which an epoch must open.
     pub bound: Duration,
     /// Whether a supervisor quorum, the whole ack set and a candidate were available, with all their received data.
-    pub whole: bool,
+    pub all_available: bool,
     /// The phase.
     pub phase: Phase,
     /// The number of epoch changes in the second half of the period.
-    pub restless: u64,
+    pub late_epoch_changes: u64,
     /// The reasons for which the plan waits.
     pub held_back: Vec<String>,
 }

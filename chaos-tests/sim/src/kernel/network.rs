@@ -31,7 +31,7 @@ impl Network {
     }
 
     /// Whether both directions are open.
-    pub(crate) fn both(&self, a: usize, b: usize) -> bool {
+    pub(crate) fn connected(&self, a: usize, b: usize) -> bool {
         self.open(a, b) && self.open(b, a)
     }
 

@@ -6,21 +6,21 @@ use std::fmt;
 use super::clock::Micros;
 
 /// The maximum number of log lines; the oldest are dropped.
-const KEPT: usize = 100_000;
+const LINES_MAX: usize = 100_000;
 
 /// The log and hash of a run. The hash covers text only if logging is enabled, so it differs between the two modes.
 #[derive(Debug)]
 pub(crate) struct Trace {
-    wanted: bool,
+    enabled: bool,
     hash: u64,
     pub(crate) events: u64,
     lines: VecDeque<String>,
 }
 
 impl Trace {
-    pub(crate) const fn new(wanted: bool) -> Self {
+    pub(crate) const fn new(enabled: bool) -> Self {
         Self {
-            wanted,
+            enabled,
             hash: 0xcbf2_9ce4_8422_2325,
             events: 0,
             lines: VecDeque::new(),
@@ -34,27 +34,27 @@ impl Trace {
     }
 
     /// Counts an event and hashes its time. With logging enabled, also hashes its `Debug` text.
-    pub(crate) fn mix(&mut self, now: Micros, what: &impl fmt::Debug) {
+    pub(crate) fn record_event(&mut self, now: Micros, what: &impl fmt::Debug) {
         self.events += 1;
         self.hash = (self.hash ^ now).wrapping_mul(0x0100_0000_01b3);
-        if self.wanted {
+        if self.enabled {
             let text = format!("{what:?}");
             self.fold(text.as_bytes());
         }
     }
 
     /// Appends a log line, which is formatted only if logging is enabled.
-    pub(crate) fn say(&mut self, now: Micros, words: impl FnOnce() -> String) {
+    pub(crate) fn log(&mut self, now: Micros, line: impl FnOnce() -> String) {
         self.hash = (self.hash ^ now ^ 0x5a5a).wrapping_mul(0x0100_0000_01b3);
-        if !self.wanted {
+        if !self.enabled {
             return;
         }
-        let words = words();
-        self.fold(words.as_bytes());
-        if self.lines.len() == KEPT {
+        let line = line();
+        self.fold(line.as_bytes());
+        if self.lines.len() == LINES_MAX {
             self.lines.pop_front();
         }
-        self.lines.push_back(format!("{:>10.3} ms  {words}", to_ms(now)));
+        self.lines.push_back(format!("{:>10.3} ms  {line}", to_ms(now)));
     }
 
     pub(crate) const fn hash(&self) -> u64 {

@@ -8,10 +8,10 @@ use quorate_supervisor::mariadb::machine as supervisor;
 use crate::kernel::clock::Micros;
 
 /// A scheduled event. `node`, `supervisor`, `router`, `client` and `link` are indices into the world's vectors.
-/// Counters such as `life`, `boot`, `turn` and `nonce` identify a process, connection or timer, so that stale events
+/// Counters such as `generation`, `boot`, `turn` and `nonce` identify a process, connection or timer, so that stale events
 /// are ignored.
 #[derive(Debug, Clone)]
-pub(crate) enum What {
+pub(crate) enum SimEvent {
     /// The agent process of a node starts.
     AgentStart {
         node: usize,
@@ -19,38 +19,38 @@ pub(crate) enum What {
     /// A rebuild's copy is due to finish.
     Rebuilt {
         node: usize,
-        life: u32,
+        generation: u32,
         job: agent::RebuildJob,
     },
     /// A local event for an agent's state machine.
     Agent {
         node: usize,
-        life: u32,
+        generation: u32,
         event: Box<agent::Event>,
     },
     AgentWake {
         node: usize,
-        life: u32,
+        generation: u32,
     },
     AgentObserve {
         node: usize,
-        life: u32,
+        generation: u32,
     },
     AgentPersisted {
         node: usize,
-        life: u32,
+        generation: u32,
         durable: agent::Durable,
     },
     Step {
         node: usize,
-        life: u32,
+        generation: u32,
         boot: u64,
         id: u64,
         step: agent::Step,
     },
     Probe {
         node: usize,
-        life: u32,
+        generation: u32,
         probe: agent::Probe,
     },
     ServerUp {
@@ -110,12 +110,12 @@ pub(crate) enum What {
     },
     Supervisor {
         supervisor: usize,
-        life: u32,
+        generation: u32,
         event: Box<supervisor::Event>,
     },
     SupervisorTick {
         supervisor: usize,
-        life: u32,
+        generation: u32,
     },
     View {
         from: usize,
@@ -127,16 +127,16 @@ pub(crate) enum What {
     },
     Router {
         router: usize,
-        life: u32,
+        generation: u32,
         event: Box<router::Event>,
     },
     RouterTick {
         router: usize,
-        life: u32,
+        generation: u32,
     },
     RouterPersisted {
         router: usize,
-        life: u32,
+        generation: u32,
         table: Box<RouteTable>,
     },
     /// An agent or router tries to connect to a supervisor.
@@ -144,12 +144,12 @@ pub(crate) enum What {
         link: usize,
     },
     /// A link delivers the messages that are due in one direction; `up` is towards the supervisor.
-    Pump {
+    DeliverMessages {
         link: usize,
-        life: u64,
+        generation: u64,
         up: bool,
     },
-    RaftBeat,
+    RaftHeartbeat,
     RaftAcked {
         term: u64,
         sent: Micros,
@@ -159,17 +159,17 @@ pub(crate) enum What {
     },
     RaftApply {
         supervisor: usize,
-        life: u32,
+        generation: u32,
         upto: usize,
     },
     RaftLead {
         supervisor: usize,
-        life: u32,
+        generation: u32,
         term: u64,
     },
     RaftStepDown {
         supervisor: usize,
-        life: u32,
+        generation: u32,
         term: u64,
     },
     Client {
@@ -192,7 +192,7 @@ pub(crate) enum What {
         client: usize,
         session: u64,
         write: Option<u64>,
-        answer: Answer,
+        answer: ClientReply,
         tries: u8,
     },
     ClientTimeout {
@@ -216,7 +216,7 @@ pub(crate) enum What {
 
 /// A server's reply to a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum ClientReply {
     /// The write was committed as this transaction.
     Ok { seq: u64, uid: u64 },
     /// A read result, with the sequence number of the last transaction that it saw.
@@ -241,7 +241,7 @@ pub(crate) enum Downward {
 }
 
 /// A shared snapshot of the committed state.
-pub(crate) type Agreed = std::sync::Arc<State>;
+pub(crate) type CommittedState = std::sync::Arc<State>;
 
 /// A fault. Its target is drawn when it is injected, so that it can hit the current primary or leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -288,5 +288,5 @@ pub(crate) enum Fault {
     /// Every node's server dies at once.
     KillServers,
     /// A partition ends: these directions are unblocked.
-    Mend(Vec<(usize, usize)>),
+    EndPartition(Vec<(usize, usize)>),
 }

@@ -14,7 +14,7 @@ use quorate_agent::machine::Event;
 use quorate_model::Change;
 
 pub(super) use self::processes::maintenance;
-use super::event::{Fault, What};
+use super::event::{Fault, SimEvent};
 use super::world::World;
 use crate::kernel::clock::Micros;
 
@@ -62,21 +62,21 @@ const KINDS: [Fault; 38] = [
 
 /// Schedules a seed's faults and their end. About one fault in three is closely followed by another.
 pub(crate) fn schedule(world: &mut World) {
-    let (calm, storm, faults, taste) = (
-        world.config.calm,
-        world.config.storm,
+    let (warm_up, fault_window, faults, fault_bias) = (
+        world.config.warm_up,
+        world.config.fault_window,
         world.config.faults,
-        world.config.taste,
+        world.config.fault_bias,
     );
     for _ in 0..faults {
-        let mut at = calm + world.rng.below(storm);
+        let mut at = warm_up + world.rng.below(fault_window);
         loop {
             let mut kind = world.rng.index(KINDS.len());
             // Each seed favours about half of the kinds; the others occur only on a second draw.
-            if taste & (1 << kind) == 0 {
+            if fault_bias & (1 << kind) == 0 {
                 kind = world.rng.index(KINDS.len());
             }
-            world.at(at, What::Fault(KINDS[kind].clone()));
+            world.at(at, SimEvent::Fault(KINDS[kind].clone()));
             if !world.rng.chance(350) {
                 break;
             }
@@ -84,14 +84,14 @@ pub(crate) fn schedule(world: &mut World) {
         }
     }
     // A quarter of the seeds get maintenance. These bits select no other fault, so the remaining seeds are unaffected.
-    if taste >> 58 & 3 == 0 {
+    if fault_bias >> 58 & 3 == 0 {
         for _ in 0..2 {
-            let at = calm + world.rng.below(storm);
-            world.at(at, What::Fault(Fault::Maintenance));
+            let at = warm_up + world.rng.below(fault_window);
+            world.at(at, SimEvent::Fault(Fault::Maintenance));
         }
     }
-    let end = calm + storm + 2_500_000;
-    world.at(end, What::Heal);
+    let end = warm_up + fault_window + 2_500_000;
+    world.at(end, SimEvent::Heal);
 }
 
 /// The faults that can closely follow a committed decision.
@@ -117,8 +117,8 @@ impl World {
             change,
             Change::Begin { .. } | Change::Elect { .. } | Change::Open { .. } | Change::AckSetChanged { .. }
         );
-        let quiet = self.healed.is_some() || self.now < self.config.calm;
-        if !matters || quiet || !self.rng.chance(self.config.ambush) {
+        let quiet = self.healed.is_some() || self.now < self.config.warm_up;
+        if !matters || quiet || !self.rng.chance(self.config.ambush_permille) {
             return;
         }
         let kind = AMBUSHES[self.rng.index(AMBUSHES.len())].clone();
@@ -127,7 +127,7 @@ impl World {
         } else {
             self.rng.below(300_000)
         };
-        self.after(wait, What::Fault(kind));
+        self.after(wait, SimEvent::Fault(kind));
     }
 
     /// Draws a target node: the primary in 70% of draws, otherwise any node.
@@ -140,7 +140,7 @@ impl World {
     }
 
     /// Draws the duration of a fault.
-    fn span(&mut self) -> Micros {
+    fn fault_duration(&mut self) -> Micros {
         if self.rng.chance(500) {
             self.rng.range(50_000, 900_000)
         } else {
@@ -152,7 +152,7 @@ impl World {
         if self.healed.is_some() {
             return;
         }
-        self.trace.say(self.now, || format!("FAULT {fault:?}"));
+        self.trace.log(self.now, || format!("FAULT {fault:?}"));
         match fault {
             Fault::KillServer => {
                 let node = self.victim();
@@ -163,32 +163,32 @@ impl World {
             Fault::CrashAgent | Fault::PowerCut => {
                 let node = self.victim();
                 self.crash_agent(node, *fault == Fault::PowerCut);
-                let wait = self.span();
-                self.after(wait, What::AgentStart { node });
+                let wait = self.fault_duration();
+                self.after(wait, SimEvent::AgentStart { node });
             }
             Fault::FreezeBoth | Fault::FreezeAgent | Fault::FreezeServer => self.fault_freeze(fault),
             Fault::StallDisk => {
                 let node = self.victim();
-                let until = self.now + self.span();
+                let until = self.now + self.fault_duration();
                 self.nodes[node].stalled_until = until;
             }
             Fault::SlowApplier => {
                 let node = self.rng.index(self.nodes.len());
-                self.nodes[node].apply = self.rng.range(10_000, 80_000);
+                self.nodes[node].apply_time = self.rng.range(10_000, 80_000);
             }
             Fault::Terminate => {
                 let node = self.victim();
-                self.tell_agent(node, Event::Terminate);
+                self.deliver_to_agent(node, Event::Terminate);
             }
             Fault::PowerCutAll => {
                 for node in 0..self.nodes.len() {
                     self.crash_agent(node, true);
-                    let wait = self.span();
-                    self.after(wait, What::AgentStart { node });
+                    let wait = self.fault_duration();
+                    self.after(wait, SimEvent::AgentStart { node });
                 }
-                self.fault_supervisors();
+                self.crash_all_supervisors();
             }
-            _ => self.fault_elsewhere(fault),
+            _ => self.inject_other_fault(fault),
         }
     }
 }

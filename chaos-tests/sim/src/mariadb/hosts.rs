@@ -8,7 +8,7 @@ use quorate_model::{Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 use quorate_router::machine as router;
 use quorate_supervisor::mariadb::machine as supervisor;
 
-use super::event::What;
+use super::event::SimEvent;
 use super::nodes::database::{Disk, Server};
 use crate::kernel::Rng;
 use crate::kernel::clock::{Clock, Micros};
@@ -28,16 +28,16 @@ pub(crate) struct Node {
     /// Counts freezes, so that the end of an earlier one does not thaw the current one.
     pub(crate) freezes: u64,
     /// The events that reached the server while it was frozen.
-    pub(crate) icebox: Vec<What>,
+    pub(crate) server_backlog: Vec<SimEvent>,
     /// Disk I/O blocks until this time.
     pub(crate) stalled_until: Micros,
     /// How long the applier takes for one transaction.
-    pub(crate) apply: Micros,
+    pub(crate) apply_time: Micros,
     /// The last stop was a power cut.
     pub(crate) power_cut: bool,
     /// How the next crash recovery treats the binlog.
     pub(crate) binlog: BinlogRecovery,
-    pub(crate) agent: AgentBox,
+    pub(crate) agent: AgentHost,
     /// The replication stream that this node receives as a replica.
     pub(crate) stream: Stream,
     /// The tunnels that this node's proxy has accepted as a primary: the stream number for each replica.
@@ -46,14 +46,14 @@ pub(crate) struct Node {
 
 /// The agent process and its state file.
 #[derive(Debug)]
-pub(crate) struct AgentBox {
+pub(crate) struct AgentHost {
     pub(crate) machine: Option<agent::Machine>,
     /// Changes at each start and crash, to invalidate the previous process's events.
-    pub(crate) life: u32,
+    pub(crate) generation: u32,
     pub(crate) durable: Durable,
     /// State file writes that are not durable yet.
     pub(crate) writing: Vec<Durable>,
-    pub(crate) door: ProxyPolicy,
+    pub(crate) proxy: ProxyPolicy,
     pub(crate) relay: Option<Target>,
     pub(crate) last_report: Option<Box<AgentReport>>,
     /// The rebuild in progress.
@@ -75,17 +75,17 @@ impl Node {
             server: None,
             frozen: false,
             freezes: 0,
-            icebox: Vec::new(),
+            server_backlog: Vec::new(),
             stalled_until: 0,
-            apply: rng.range(100, 2_000),
+            apply_time: rng.range(100, 2_000),
             power_cut: false,
             binlog: BinlogRecovery::Truncated,
-            agent: AgentBox {
+            agent: AgentHost {
                 machine: None,
-                life: 0,
+                generation: 0,
                 durable: Durable::default(),
                 writing: Vec::new(),
-                door: ProxyPolicy::closed(),
+                proxy: ProxyPolicy::closed(),
                 relay: None,
                 last_report: None,
                 rebuild: None,
@@ -99,8 +99,8 @@ impl Node {
     }
 
     /// The epoch in which the proxy accepts replicas, if it does.
-    pub(crate) const fn door_epoch(&self) -> Option<u64> {
-        match self.agent.door.state {
+    pub(crate) const fn proxy_epoch(&self) -> Option<u64> {
+        match self.agent.proxy.state {
             DoorState::Replicas { epoch } | DoorState::Open { epoch } => Some(epoch.0),
             DoorState::Closed | DoorState::ReadOnly { .. } => None,
         }
@@ -119,38 +119,38 @@ pub(crate) struct Stream {
     /// Since when the stream has been stalled.
     pub(crate) stalled: Option<Micros>,
     /// A stalled stream schedules no further retry before this time.
-    pub(crate) next_look: Micros,
+    pub(crate) next_retry: Micros,
     /// Whether a connection attempt is scheduled.
-    pub(crate) trying: bool,
+    pub(crate) is_connecting: bool,
 }
 
 /// One supervisor.
 #[derive(Debug)]
-pub(crate) struct SupervisorBox {
+pub(crate) struct SupervisorHost {
     pub(crate) id: SupervisorId,
     pub(crate) clock: Clock,
     pub(crate) machine: Option<supervisor::Machine>,
-    pub(crate) life: u32,
+    pub(crate) generation: u32,
     /// How much of the log it has applied. Survives a crash, except for the last entries.
     pub(crate) applied: usize,
     /// The term in which it believes that it leads.
     pub(crate) leads: Option<u64>,
     /// Proposals whose outcome it has not received.
-    pub(crate) limbo: Vec<OperationId>,
+    pub(crate) unresolved_proposals: Vec<OperationId>,
     /// Whether a tick is already queued while the process is frozen.
     pub(crate) ticking: bool,
 }
 
-impl SupervisorBox {
+impl SupervisorHost {
     pub(crate) const fn new(id: SupervisorId, clock: Clock) -> Self {
         Self {
             id,
             clock,
             machine: None,
-            life: 0,
+            generation: 0,
             applied: 0,
             leads: None,
-            limbo: Vec::new(),
+            unresolved_proposals: Vec::new(),
             ticking: false,
         }
     }
@@ -158,30 +158,30 @@ impl SupervisorBox {
 
 /// One router.
 #[derive(Debug)]
-pub(crate) struct RouterBox {
+pub(crate) struct RouterHost {
     pub(crate) id: RouterId,
     pub(crate) clock: Clock,
     pub(crate) machine: Option<router::Machine>,
-    pub(crate) life: u32,
+    pub(crate) generation: u32,
     pub(crate) disk: Option<RouteTable>,
     /// The route table that new connections use.
     pub(crate) table: Option<RouteTable>,
     /// No connection below this epoch may be opened.
-    pub(crate) floor: u64,
+    pub(crate) min_epoch: u64,
     pub(crate) last_report: Option<RouterReport>,
     pub(crate) ticking: bool,
 }
 
-impl RouterBox {
+impl RouterHost {
     pub(crate) const fn new(id: RouterId, clock: Clock) -> Self {
         Self {
             id,
             clock,
             machine: None,
-            life: 0,
+            generation: 0,
             disk: None,
             table: None,
-            floor: 0,
+            min_epoch: 0,
             last_report: None,
             ticking: false,
         }
@@ -196,9 +196,9 @@ pub(crate) struct Client {
     pub(crate) session: Option<Session>,
     /// Increases with each action, to invalidate earlier timers.
     pub(crate) turn: u64,
-    pub(crate) asked: Option<Asked>,
+    pub(crate) pending: Option<PendingRequest>,
     /// Successful replies since the faults ended, for the liveness check.
-    pub(crate) answers: u64,
+    pub(crate) replies: u64,
 }
 
 /// A client connection through a router and an agent's proxy.
@@ -212,7 +212,7 @@ pub(crate) struct Session {
 
 /// A request in flight.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asked {
+pub(crate) struct PendingRequest {
     pub(crate) at: Micros,
     pub(crate) write: Option<u64>,
 }
@@ -224,8 +224,8 @@ impl Client {
             reader,
             session: None,
             turn: 0,
-            asked: None,
-            answers: 0,
+            pending: None,
+            replies: 0,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_model::mariadb::State;
 use quorate_model::{Command, FORMAT};
 
-use super::event::Agreed;
+use super::event::CommittedState;
 use crate::Breach;
 use crate::kernel::clock::Micros;
 
@@ -16,13 +16,13 @@ pub(crate) struct Raft {
     pub(crate) term: u64,
     pub(crate) leader: Option<usize>,
     /// The committed state after each log entry, starting with the empty state.
-    pub(crate) states: Vec<Agreed>,
+    pub(crate) states: Vec<CommittedState>,
     pub(crate) index: u64,
     pub(crate) pending: Vec<Command>,
     /// When the leader last reached a quorum.
     pub(crate) quorum_at: Micros,
     /// The randomised election timeout; zero until it is drawn.
-    pub(crate) patience: Micros,
+    pub(crate) election_timeout: Micros,
 }
 
 impl Default for Raft {
@@ -37,14 +37,14 @@ impl Default for Raft {
             index: 0,
             pending: Vec::new(),
             quorum_at: 0,
-            patience: 0,
+            election_timeout: 0,
         }
     }
 }
 
 impl Raft {
     /// The latest committed state, whether or not any supervisor has applied it.
-    pub(crate) fn agreed(&self) -> &Agreed {
+    pub(crate) fn agreed(&self) -> &CommittedState {
         &self.states[self.states.len() - 1]
     }
 
@@ -58,16 +58,16 @@ impl Raft {
 pub(crate) struct Oracle {
     pub(crate) breach: Option<Breach>,
     /// Every write that was acknowledged to a client, in order of time.
-    pub(crate) promised: Vec<Promise>,
+    pub(crate) acknowledged: Vec<AcknowledgedWrite>,
     /// The time of the first acknowledged write of each epoch.
-    pub(crate) first: BTreeMap<u64, Micros>,
+    pub(crate) first_write_at: BTreeMap<u64, Micros>,
     /// For each epoch, the transactions that its primary was elected with, from sequence number to `uid`.
     pub(crate) elected: BTreeMap<u64, BTreeMap<u64, u64>>,
 }
 
 /// A write that was acknowledged to a client.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Promise {
+pub(crate) struct AcknowledgedWrite {
     pub(crate) at: Micros,
     pub(crate) seq: u64,
     pub(crate) uid: u64,

@@ -14,12 +14,12 @@ pub(crate) enum Dialler {
 
 /// One direction of a connection: a FIFO queue of messages with their arrival times.
 #[derive(Debug)]
-pub(crate) struct Lane<T> {
+pub(crate) struct MessageQueue<T> {
     pub(crate) queue: VecDeque<(Micros, T)>,
     pub(crate) scheduled: bool,
 }
 
-impl<T> Default for Lane<T> {
+impl<T> Default for MessageQueue<T> {
     fn default() -> Self {
         Self {
             queue: VecDeque::new(),
@@ -34,15 +34,15 @@ pub(crate) struct Link {
     pub(crate) dialler: Dialler,
     pub(crate) supervisor: usize,
     /// The number of the current connection, if connected.
-    pub(crate) life: Option<u64>,
+    pub(crate) generation: Option<u64>,
     /// The number of connections so far.
-    pub(crate) lives: u64,
-    pub(crate) up: Lane<Upward>,
-    pub(crate) down: Lane<Downward>,
+    pub(crate) connections: u64,
+    pub(crate) up: MessageQueue<Upward>,
+    pub(crate) down: MessageQueue<Downward>,
     /// Since when either direction has been blocked.
     pub(crate) stalled: Option<Micros>,
     /// The current reconnection backoff.
-    pub(crate) pause: Micros,
+    pub(crate) backoff: Micros,
 }
 
 impl Link {
@@ -50,12 +50,12 @@ impl Link {
         Self {
             dialler,
             supervisor,
-            life: None,
-            lives: 0,
-            up: Lane::default(),
-            down: Lane::default(),
+            generation: None,
+            connections: 0,
+            up: MessageQueue::default(),
+            down: MessageQueue::default(),
             stalled: None,
-            pause: 50_000,
+            backoff: 50_000,
         }
     }
 }

@@ -10,7 +10,7 @@ use quorate_agent::machine::Step;
 use quorate_model::mariadb::{DoorState, Phase, State};
 use quorate_model::{Epoch, NodeId};
 
-use super::ledger::Promise;
+use super::ledger::AcknowledgedWrite;
 use super::nodes::servers::step_epoch;
 use super::world::World;
 use crate::Breach;
@@ -19,7 +19,7 @@ use crate::kernel::clock::Micros;
 impl World {
     /// Records a violation. The first one ends the run.
     pub(crate) fn breach(&mut self, invariant: &'static str, what: String) {
-        self.trace.say(self.now, || format!("BREACH of {invariant}: {what}"));
+        self.trace.log(self.now, || format!("BREACH of {invariant}: {what}"));
         if self.oracle.breach.is_none() {
             let at = self.now;
             self.oracle.breach = Some(Breach { invariant, what, at });
@@ -31,7 +31,7 @@ impl World {
     }
 
     /// I4, I5: the elected position includes every acknowledged write. Records the history that the epoch starts from.
-    pub(crate) fn judge_election(&mut self, before: &State, candidate: &NodeId) {
+    pub(crate) fn check_election(&mut self, before: &State, candidate: &NodeId) {
         let required = self.raft.agreed().required.seq(0).unwrap_or(0);
         let Some(elected) = self.node_of(candidate) else { return };
         // The candidate may have restarted since its report and lost its last transactions. Another node then supplies
@@ -44,14 +44,14 @@ impl World {
         };
         let held = self.nodes[source]
             .disk
-            .everything()
+            .transactions()
             .take_while(|txn| txn.seq <= required);
         let history: BTreeMap<u64, u64> = held.map(|txn| (txn.seq, txn.uid)).collect();
         let lost = self
             .oracle
-            .promised
+            .acknowledged
             .iter()
-            .find(|promise| history.get(&promise.seq) != Some(&promise.uid));
+            .find(|acked| history.get(&acked.seq) != Some(&acked.uid));
         if let Some(lost) = lost.copied() {
             self.breach(
                 "I4",
@@ -66,16 +66,16 @@ impl World {
     }
 
     /// I5: the primary has every acknowledged write when its epoch opens.
-    pub(crate) fn judge_opening(&mut self) {
+    pub(crate) fn check_opening(&mut self) {
         let state = self.raft.agreed().clone();
         let Some(primary) = state.primary.as_ref().and_then(|id| self.node_of(id)) else {
             return;
         };
         let lost = self
             .oracle
-            .promised
+            .acknowledged
             .iter()
-            .find(|promise| !self.holds(primary, promise.seq, promise.uid));
+            .find(|acked| !self.holds(primary, acked.seq, acked.uid));
         if let Some(lost) = lost.copied() {
             self.breach(
                 "I5",
@@ -90,8 +90,8 @@ impl World {
     }
 
     /// I3, I7, I8: checks a replica's acknowledgement that the primary's proxy forwards.
-    pub(crate) fn judge_ack(&mut self, primary: usize, replica: usize, seq: u64) {
-        let Some(epoch) = self.nodes[primary].door_epoch() else {
+    pub(crate) fn check_replica_ack(&mut self, primary: usize, replica: usize, seq: u64) {
+        let Some(epoch) = self.nodes[primary].proxy_epoch() else {
             return;
         };
         let state = self.raft.agreed().clone();
@@ -123,11 +123,11 @@ impl World {
                 self.breach("I7", what);
             }
         }
-        self.judge_writers();
+        self.check_single_writer();
     }
 
     /// I8: at most one node can acknowledge clients.
-    pub(crate) fn judge_writers(&mut self) {
+    pub(crate) fn check_single_writer(&mut self) {
         let able: Vec<usize> = (0..self.nodes.len()).filter(|at| self.can_acknowledge(*at)).collect();
         if able.len() > 1 {
             self.breach(
@@ -146,7 +146,7 @@ impl World {
             let other = &self.nodes[*replica].stream;
             other.source == Some(at)
                 && other.number == *stream
-                && node.agent.door.ackable.contains(&self.nodes[*replica].id)
+                && node.agent.proxy.ackable.contains(&self.nodes[*replica].id)
         };
         let acker = node.tunnels.iter().any(|(replica, stream)| fed(replica, stream));
         !server.read_only && (acker || !server.armed)
@@ -154,12 +154,12 @@ impl World {
 
     /// I5, I6: records a write that was acknowledged to a client. Another node must have it, and so must every later
     /// elected primary.
-    pub(crate) fn judge_promise(&mut self, node: usize, epoch: u64, seq: u64, uid: u64) {
+    pub(crate) fn check_acknowledged_write(&mut self, node: usize, epoch: u64, seq: u64, uid: u64) {
         let at = self.now;
-        let promise = Promise { at, seq, uid };
-        self.oracle.promised.push(promise);
-        self.record_write(node, epoch, promise);
-        self.oracle.first.entry(epoch).or_insert(at);
+        let acked = AcknowledgedWrite { at, seq, uid };
+        self.oracle.acknowledged.push(acked);
+        self.record_write(node, epoch, acked);
+        self.oracle.first_write_at.entry(epoch).or_insert(at);
         let copies = (0..self.nodes.len())
             .filter(|other| *other != node && self.holds(*other, seq, uid))
             .count();
@@ -181,10 +181,10 @@ impl World {
     }
 
     /// I9: a routed read sees every write that was acknowledged before it began.
-    pub(crate) fn judge_read(&mut self, node: usize, epoch: u64, began: Micros, seq: u64) {
+    pub(crate) fn check_read(&mut self, node: usize, epoch: u64, began: Micros, seq: u64) {
         let newer = self
             .oracle
-            .first
+            .first_write_at
             .range(epoch + 1..)
             .find(|(_, first)| **first < began)
             .map(|(next, _)| *next);
@@ -195,12 +195,12 @@ impl World {
             );
             self.breach("I9", what);
         }
-        let before = self.oracle.promised.partition_point(|promise| promise.at < began);
-        let known = self.oracle.promised[..before]
+        let before = self.oracle.acknowledged.partition_point(|acked| acked.at < began);
+        let known = self.oracle.acknowledged[..before]
             .iter()
             .rev()
             .take(64)
-            .map(|promise| promise.seq)
+            .map(|acked| acked.seq)
             .max();
         if known.is_some_and(|known| known > seq) {
             self.breach(
@@ -211,7 +211,7 @@ impl World {
     }
 
     /// I15: a server serves clients only after an epoch row was acknowledged in its current boot.
-    pub(crate) fn judge_service(&mut self, at: usize, epoch: u64) {
+    pub(crate) fn check_service(&mut self, at: usize, epoch: u64) {
         if self.nodes[at]
             .server
             .as_ref()
@@ -226,7 +226,7 @@ impl World {
 
     /// I2, I16: a step's epoch equals the promise on disk, so the promise is persisted first and no older step follows
     /// it.
-    pub(crate) fn judge_step(&mut self, at: usize, step: &Step) {
+    pub(crate) fn check_step(&mut self, at: usize, step: &Step) {
         let promised = self.nodes[at].agent.durable.promised;
         if let Some(epoch) = step_epoch(step).filter(|epoch| Epoch(*epoch) != promised) {
             let what = format!(
@@ -238,10 +238,10 @@ impl World {
     }
 
     /// I11: the proxy accepts replicas or clients only once the server has semi-sync enabled.
-    pub(crate) fn judge_door(&mut self, at: usize) {
+    pub(crate) fn check_proxy(&mut self, at: usize) {
         let node = &self.nodes[at];
         let primary = matches!(
-            node.agent.door.state,
+            node.agent.proxy.state,
             DoorState::Open { .. } | DoorState::Replicas { .. }
         );
         let unarmed = node
@@ -260,15 +260,15 @@ impl World {
     }
 
     /// I11: a server starts with the proxy port closed.
-    pub(crate) fn judge_boot(&mut self, at: usize) {
+    pub(crate) fn check_boot(&mut self, at: usize) {
         self.record_boot(at);
-        if self.nodes[at].agent.door.state != DoorState::Closed {
+        if self.nodes[at].agent.proxy.state != DoorState::Closed {
             self.breach("I11", format!("m{} starts with an open door", at + 1));
         }
     }
 
     /// I14: the elected node has the required position when it enables semi-sync as the primary.
-    pub(crate) fn judge_arming(&mut self, at: usize) {
+    pub(crate) fn check_arming(&mut self, at: usize) {
         let state = self.raft.agreed().clone();
         let required = state.required.seq(0).unwrap_or(0);
         let end = self.nodes[at].disk.end();
@@ -282,7 +282,7 @@ impl World {
     }
 
     /// I12: unapplied relay log events are discarded only if the primary has them.
-    pub(crate) fn judge_discard(&mut self, at: usize) {
+    pub(crate) fn check_discard(&mut self, at: usize) {
         let (end, received) = (self.nodes[at].disk.end(), self.nodes[at].disk.received());
         if received == end {
             return;
@@ -304,7 +304,7 @@ impl World {
     }
 
     /// I9: a router confirms an epoch only when it has no connection of an older one.
-    pub(crate) fn judge_confirmation(&mut self, router: usize, confirmed: Epoch) {
+    pub(crate) fn check_confirmation(&mut self, router: usize, confirmed: Epoch) {
         if self.has_sessions_below(router, confirmed.0) {
             self.breach(
                 "I9",

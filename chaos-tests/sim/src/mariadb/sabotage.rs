@@ -8,7 +8,7 @@ pub enum Sabotage {
     /// A promise is reported as persisted, but is not written to disk.
     PromiseNotPersisted,
     /// The proxy stays open to clients after its lease has expired.
-    DoorIgnoresLease,
+    ProxyIgnoresLease,
     /// Relay logs are discarded after a restart instead of being applied.
     SalvageSkipped,
     /// A server recovers in the master role, and so commits unacknowledged transactions.
@@ -26,7 +26,7 @@ impl Sabotage {
     pub const ALL: [Self; 8] = [
         Self::AckGateOff,
         Self::PromiseNotPersisted,
-        Self::DoorIgnoresLease,
+        Self::ProxyIgnoresLease,
         Self::SalvageSkipped,
         Self::BootAsMaster,
         Self::RevokeSkipped,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_model::mariadb::{DoorState, State};
 use quorate_model::{Change, Command, Epoch, Moment};
 
-use super::ledger::Promise;
+use super::ledger::AcknowledgedWrite;
 use super::world::World;
 use crate::invariants::{self, Boot, Decision, Discard, Election, Ending, Node, Opening, Planned, Read, Write};
 use crate::kernel::clock::Micros;
@@ -48,7 +48,7 @@ impl World {
                 required_before: before.required.clone(),
                 position: required.clone(),
                 holds: self.oracle.history_of(after.epoch.0),
-                acknowledged: self.oracle.promised.iter().map(|promise| promise.uid).collect(),
+                acknowledged: self.oracle.acknowledged.iter().map(|acked| acked.uid).collect(),
             }),
             Change::Open { epoch, barrier, .. } => self.record_opening(*epoch, barrier.seq),
             _ => {}
@@ -80,13 +80,14 @@ impl World {
         self.truth.promises.push((id, promised));
     }
 
-    pub(crate) fn record_write(&mut self, at: usize, epoch: u64, promise: Promise) {
-        let holders = self.nodes.iter().enumerate().filter(|(other, node)| {
-            *other != at && node.disk.find(promise.seq).is_some_and(|txn| txn.uid == promise.uid)
-        });
+    pub(crate) fn record_write(&mut self, at: usize, epoch: u64, acked: AcknowledgedWrite) {
+        let holders =
+            self.nodes.iter().enumerate().filter(|(other, node)| {
+                *other != at && node.disk.find(acked.seq).is_some_and(|txn| txn.uid == acked.uid)
+            });
         let held_by = holders.map(|(_, node)| node.id.clone()).collect();
         self.truth.writes.push(Write {
-            row: promise.uid,
+            row: acked.uid,
             epoch: Epoch(epoch),
             node: self.nodes[at].id.clone(),
             at: moment(self.now),
@@ -112,7 +113,7 @@ impl World {
             read_only: server.read_only,
             replicating: server.applier || server.io != quorate_model::mariadb::IoThread::No,
             armed: server.armed,
-            door_closed: node.agent.door.state == DoorState::Closed,
+            proxy_closed: node.agent.proxy.state == DoorState::Closed,
         });
     }
 
@@ -123,13 +124,12 @@ impl World {
         let lost: BTreeMap<u64, u64> = disk.unapplied().map(|txn| (txn.seq, txn.uid)).collect();
         let rows: BTreeSet<u64> = self
             .oracle
-            .promised
+            .acknowledged
             .iter()
-            .filter(|promise| {
-                lost.get(&promise.seq) == Some(&promise.uid)
-                    && disk.find(promise.seq).is_some_and(|txn| txn.uid == promise.uid)
+            .filter(|acked| {
+                lost.get(&acked.seq) == Some(&acked.uid) && disk.find(acked.seq).is_some_and(|txn| txn.uid == acked.uid)
             })
-            .map(|promise| promise.uid)
+            .map(|acked| acked.uid)
             .collect();
         let state = self.raft.agreed();
         let primary = state.primary.as_ref().and_then(|id| self.node_of(id));
@@ -169,27 +169,27 @@ impl World {
     fn node_now(&self, at: usize) -> Node {
         let node = &self.nodes[at];
         let server = node.server.as_ref().filter(|server| server.answering && !server.killed);
-        let epoch = node.door_epoch();
-        let leased = epoch.is_some_and(|epoch| self.door_serves(at, epoch));
+        let epoch = node.proxy_epoch();
+        let leased = epoch.is_some_and(|epoch| self.proxy_serves(at, epoch));
         // A proxy whose agent is frozen or whose lease has expired serves no client, whatever its configured state.
-        let door = match node.agent.door.state {
-            DoorState::Open { epoch } if !leased || !self.agent_works(at) => DoorState::Replicas { epoch },
+        let proxy = match node.agent.proxy.state {
+            DoorState::Open { epoch } if !leased || !self.agent_is_running(at) => DoorState::Replicas { epoch },
             state => state,
         };
-        let fed = node.tunnels.iter().filter(|(replica, stream)| {
+        let connected = node.tunnels.iter().filter(|(replica, stream)| {
             let other = &self.nodes[**replica].stream;
             other.source == Some(at) && other.number == **stream
         });
-        let fed = fed.map(|(replica, _)| self.nodes[*replica].id.clone());
+        let connected = connected.map(|(replica, _)| self.nodes[*replica].id.clone());
         Node {
             promised: node.agent.durable.promised,
             primary: epoch.map(Epoch).filter(|_| server.is_some_and(|server| server.armed)),
             writable: server.is_some_and(|server| !server.read_only),
             semi_sync: server.is_none_or(|server| server.armed),
-            ackers: fed
-                .filter(|id| server.is_some() && node.agent.door.ackable.contains(id))
+            ackers: connected
+                .filter(|id| server.is_some() && node.agent.proxy.ackable.contains(id))
                 .collect(),
-            door,
+            proxy,
             leased,
         }
     }
@@ -199,11 +199,11 @@ impl World {
         let state = self.raft.agreed().clone();
         let calm = self.now.saturating_sub(self.healed.unwrap_or(self.now));
         self.truth.ending = Some(Ending {
-            calm: Duration::from_micros(calm),
+            fault_free_for: Duration::from_micros(calm),
             bound: Duration::from_micros(calm),
-            whole: true,
+            all_available: true,
             phase: state.phase,
-            restless: 0,
+            late_epoch_changes: 0,
             held_back: Vec::new(),
         });
         self.truth.agreed = (*state).clone();

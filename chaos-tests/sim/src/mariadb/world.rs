@@ -4,8 +4,8 @@ use quorate_model::mariadb::{ClusterSpec, NodeSpec, Policy};
 use quorate_model::{ClusterId, NodeId, RouterId, SupervisorId};
 
 use super::config::Config;
-use super::event::What;
-use super::hosts::{Client, Node, RouterBox, SupervisorBox};
+use super::event::SimEvent;
+use super::hosts::{Client, Node, RouterHost, SupervisorHost};
 use super::ledger::{Oracle, Raft};
 use super::links::{Dialler, Link};
 use super::sabotage::Sabotage;
@@ -24,14 +24,14 @@ pub(crate) const VOTERS: usize = 3;
 /// Hosts are numbered with the nodes first, then the supervisors, then the routers.
 pub(crate) struct World {
     pub(crate) now: Micros,
-    queue: Queue<What>,
+    queue: Queue<SimEvent>,
     pub(crate) rng: Rng,
     pub(crate) config: Config,
     pub(crate) sabotage: Option<Sabotage>,
     pub(crate) spec: ClusterSpec,
     pub(crate) nodes: Vec<Node>,
-    pub(crate) supervisors: Vec<SupervisorBox>,
-    pub(crate) routers: Vec<RouterBox>,
+    pub(crate) supervisors: Vec<SupervisorHost>,
+    pub(crate) routers: Vec<RouterHost>,
     pub(crate) clients: Vec<Client>,
     pub(crate) raft: Raft,
     pub(crate) network: Network,
@@ -41,7 +41,7 @@ pub(crate) struct World {
     /// Counts each host's freezes, so that the end of an earlier one does not thaw the current one.
     pub(crate) pauses: Vec<u64>,
     /// The events that are queued for each frozen process.
-    pub(crate) backlog: Vec<Vec<What>>,
+    pub(crate) backlog: Vec<Vec<SimEvent>>,
     pub(crate) oracle: Oracle,
     pub(crate) truth: invariants::Trace,
     pub(crate) trace: Trace,
@@ -65,10 +65,10 @@ impl World {
             .map(|at| Node::new(at, clock(&mut rng), &mut rng))
             .collect();
         let supervisors = (0..VOTERS)
-            .map(|at| SupervisorBox::new(SupervisorId::new(format!("s{}", at + 1)), clock(&mut rng)))
+            .map(|at| SupervisorHost::new(SupervisorId::new(format!("s{}", at + 1)), clock(&mut rng)))
             .collect();
-        let routers: Vec<RouterBox> = (0..config.routers)
-            .map(|at| RouterBox::new(RouterId::new(format!("r{}", at + 1)), clock(&mut rng)))
+        let routers: Vec<RouterHost> = (0..config.routers)
+            .map(|at| RouterHost::new(RouterId::new(format!("r{}", at + 1)), clock(&mut rng)))
             .collect();
         let clients = (0..config.clients)
             .map(|at| Client::new(at % config.routers, at % 3 == 2))
@@ -110,22 +110,22 @@ impl World {
     fn begin(&mut self) {
         for node in 0..self.nodes.len() {
             let wait = self.rng.below(300_000);
-            self.after(wait, What::AgentStart { node });
+            self.after(wait, SimEvent::AgentStart { node });
         }
         for supervisor in 0..VOTERS {
             let wait = self.rng.below(300_000);
-            self.after(wait, What::SupervisorStart { supervisor });
+            self.after(wait, SimEvent::SupervisorStart { supervisor });
         }
         for router in 0..self.routers.len() {
             let wait = self.rng.below(self.config.routers_start);
-            self.after(wait, What::RouterStart { router });
+            self.after(wait, SimEvent::RouterStart { router });
         }
         for client in 0..self.clients.len() {
             let wait = 500_000 + self.rng.below(300_000);
-            self.after(wait, What::Client { client, turn: 0 });
+            self.after(wait, SimEvent::Client { client, turn: 0 });
         }
-        self.after(350_000, What::RaftBeat);
-        self.after(500_000, What::Check);
+        self.after(350_000, SimEvent::RaftHeartbeat);
+        self.after(500_000, SimEvent::Check);
     }
 
     pub(crate) fn supervisor_host(&self, supervisor: usize) -> usize {
@@ -147,117 +147,149 @@ impl World {
     }
 
     /// Schedules an event at the true time `at`, or now if that has passed.
-    pub(crate) fn at(&mut self, at: Micros, what: What) {
-        self.queue.push(at.max(self.now), what);
+    pub(crate) fn at(&mut self, at: Micros, sim_event: SimEvent) {
+        self.queue.push(at.max(self.now), sim_event);
     }
 
     /// Schedules an event after `wait`.
-    pub(crate) fn after(&mut self, wait: Micros, what: What) {
-        self.at(self.now + wait, what);
+    pub(crate) fn after(&mut self, wait: Micros, sim_event: SimEvent) {
+        self.at(self.now + wait, sim_event);
     }
 
     /// Runs until the cluster has recovered, or until the first violation.
     pub(crate) fn run(&mut self) {
-        while let Some((at, what)) = self.queue.pop() {
+        while let Some((at, sim_event)) = self.queue.pop() {
             self.now = at;
-            self.trace.mix(at, &what);
-            self.happen(what);
+            self.trace.record_event(at, &sim_event);
+            self.dispatch(sim_event);
             if self.done || self.oracle.breach.is_some() {
                 return;
             }
         }
     }
 
-    fn happen(&mut self, what: What) {
-        match what {
-            What::AgentStart { node } => self.start_agent(node),
-            What::Rebuilt { node, life, job } => self.rebuilt(node, life, job),
-            What::Agent { node, life, event } => self.agent_hears(node, life, *event),
-            What::AgentWake { node, life } => self.wake_agent(node, life),
-            What::AgentObserve { node, life } => self.observe(node, life),
-            What::AgentPersisted { node, life, durable } => self.persisted(node, life, durable),
-            What::Step {
+    fn dispatch(&mut self, sim_event: SimEvent) {
+        match sim_event {
+            SimEvent::AgentStart { node } => self.start_agent(node),
+            SimEvent::Rebuilt { node, generation, job } => self.rebuilt(node, generation, job),
+            SimEvent::Agent {
                 node,
-                life,
+                generation,
+                event,
+            } => self.deliver_to_agent_if_current(node, generation, *event),
+            SimEvent::AgentWake { node, generation } => self.wake_agent(node, generation),
+            SimEvent::AgentObserve { node, generation } => self.observe(node, generation),
+            SimEvent::AgentPersisted {
+                node,
+                generation,
+                durable,
+            } => self.persisted(node, generation, durable),
+            SimEvent::Step {
+                node,
+                generation,
                 boot,
                 id,
                 step,
-            } => self.step(node, life, boot, id, step),
-            What::Probe { node, life, probe } => self.probe(node, life, probe),
-            What::ServerUp { node, boot } => self.server_up(node, boot),
-            What::ServerDies { node, boot, exit } => self.server_dies(node, boot, exit),
-            What::FreezeEnds { node, boot, step } => self.freeze_ends(node, boot, step),
-            What::Apply { node, boot } => self.apply(node, boot),
-            What::Attach { node, boot } => self.connect_stream(node, boot),
-            What::Stream { node, stream } => self.move_stream(node, stream),
-            What::StreamBroken { node, stream } => self.stream_broken(node, stream),
-            What::TunnelClosed {
+            } => self.step(node, generation, boot, id, step),
+            SimEvent::Probe {
+                node,
+                generation,
+                probe,
+            } => self.probe(node, generation, probe),
+            SimEvent::ServerUp { node, boot } => self.server_up(node, boot),
+            SimEvent::ServerDies { node, boot, exit } => self.server_dies(node, boot, exit),
+            SimEvent::FreezeEnds { node, boot, step } => self.freeze_ends(node, boot, step),
+            SimEvent::Apply { node, boot } => self.apply(node, boot),
+            SimEvent::Attach { node, boot } => self.connect_stream(node, boot),
+            SimEvent::Stream { node, stream } => self.advance_stream(node, stream),
+            SimEvent::StreamBroken { node, stream } => self.stream_broken(node, stream),
+            SimEvent::TunnelClosed {
                 primary,
                 replica,
                 stream,
             } => self.tunnel_closed(primary, replica, stream),
-            What::Ack {
+            SimEvent::Ack {
                 primary,
                 boot,
                 replica,
                 stream,
                 seq,
             } => self.ack(primary, boot, replica, stream, seq),
-            What::Failsafe { from, to, tries, event } => self.failsafe(from, to, tries, *event),
-            What::Fault(fault) => self.fault(&fault),
-            What::Heal => self.heal(),
-            What::Unpause { host, nonce } => self.unpause(host, nonce),
-            What::ThawServer { node, nonce } => self.thaw_server(node, nonce),
-            What::Check => self.check(),
-            other => self.happen_elsewhere(other),
+            SimEvent::Failsafe { from, to, tries, event } => self.failsafe(from, to, tries, *event),
+            SimEvent::Fault(fault) => self.fault(&fault),
+            SimEvent::Heal => self.heal(),
+            SimEvent::Unpause { host, nonce } => self.unpause(host, nonce),
+            SimEvent::ThawServer { node, nonce } => self.thaw_server(node, nonce),
+            SimEvent::Check => self.check(),
+            other => self.dispatch_other(other),
         }
     }
 
-    fn happen_elsewhere(&mut self, what: What) {
-        match what {
-            What::SupervisorStart { supervisor } => self.start_supervisor(supervisor),
-            What::Supervisor {
+    fn dispatch_other(&mut self, sim_event: SimEvent) {
+        match sim_event {
+            SimEvent::SupervisorStart { supervisor } => self.start_supervisor(supervisor),
+            SimEvent::Supervisor {
                 supervisor,
-                life,
+                generation,
                 event,
-            } => self.supervisor_hears(supervisor, life, *event),
-            What::SupervisorTick { supervisor, life } => self.tick_supervisor(supervisor, life),
-            What::View { from, to, view } => self.deliver_view(from, to, *view),
-            What::RouterStart { router } => self.start_router(router),
-            What::Router { router, life, event } => self.router_hears(router, life, *event),
-            What::RouterTick { router, life } => self.tick_router(router, life),
-            What::RouterPersisted { router, life, table } => self.router_persisted(router, life, *table),
-            What::Dial { link } => self.dial(link),
-            What::Pump { link, life, up } => self.pump(link, life, up),
-            What::RaftBeat => self.raft_beat(),
-            What::RaftAcked { term, sent } => self.raft_acked(term, sent),
-            What::RaftCommit { term } => self.raft_commit(term),
-            What::RaftApply { supervisor, life, upto } => self.raft_apply(supervisor, life, upto),
-            What::RaftLead { supervisor, life, term } => self.raft_lead(supervisor, life, term),
-            What::RaftStepDown { supervisor, life, term } => self.raft_step_down(supervisor, life, term),
-            What::Client { client, turn } => self.client(client, turn),
-            What::ClientConnect {
+            } => self.deliver_to_supervisor_if_current(supervisor, generation, *event),
+            SimEvent::SupervisorTick { supervisor, generation } => self.tick_supervisor(supervisor, generation),
+            SimEvent::View { from, to, view } => self.deliver_view(from, to, *view),
+            SimEvent::RouterStart { router } => self.start_router(router),
+            SimEvent::Router {
+                router,
+                generation,
+                event,
+            } => self.deliver_to_router_if_current(router, generation, *event),
+            SimEvent::RouterTick { router, generation } => self.tick_router(router, generation),
+            SimEvent::RouterPersisted {
+                router,
+                generation,
+                table,
+            } => self.router_persisted(router, generation, *table),
+            SimEvent::Dial { link } => self.dial(link),
+            SimEvent::DeliverMessages { link, generation, up } => self.deliver_messages(link, generation, up),
+            SimEvent::RaftHeartbeat => self.raft_heartbeat(),
+            SimEvent::RaftAcked { term, sent } => self.raft_acked(term, sent),
+            SimEvent::RaftCommit { term } => self.raft_commit(term),
+            SimEvent::RaftApply {
+                supervisor,
+                generation,
+                upto,
+            } => self.raft_apply(supervisor, generation, upto),
+            SimEvent::RaftLead {
+                supervisor,
+                generation,
+                term,
+            } => self.raft_lead(supervisor, generation, term),
+            SimEvent::RaftStepDown {
+                supervisor,
+                generation,
+                term,
+            } => self.raft_step_down(supervisor, generation, term),
+            SimEvent::Client { client, turn } => self.client(client, turn),
+            SimEvent::ClientConnect {
                 client,
                 turn,
                 node,
                 epoch,
             } => self.client_connects(client, turn, node, epoch),
-            What::ClientArrives {
+            SimEvent::ClientArrives {
                 client,
                 session,
                 write,
                 tries,
-            } => self.client_arrives(client, session, write, tries),
-            What::ClientAnswered {
+            } => self.deliver_request(client, session, write, tries),
+            SimEvent::ClientAnswered {
                 client,
                 session,
                 write,
                 answer,
                 tries,
             } => {
-                self.client_answered(client, session, write, answer, tries);
+                self.deliver_reply(client, session, write, answer, tries);
             }
-            What::ClientTimeout { client, turn } => self.client_timeout(client, turn),
+            SimEvent::ClientTimeout { client, turn } => self.client_timeout(client, turn),
             _ => {}
         }
     }
@@ -275,8 +307,14 @@ fn spec(config: &Config, rng: &mut Rng) -> ClusterSpec {
                 } else {
                     50 + 50 * u32::try_from(at).unwrap_or(0)
                 };
-                let door = format!("m{}:1", at + 1);
-                (NodeId::new(format!("m{}", at + 1)), NodeSpec { door, priority })
+                let proxy_address = format!("m{}:1", at + 1);
+                (
+                    NodeId::new(format!("m{}", at + 1)),
+                    NodeSpec {
+                        door: proxy_address,
+                        priority,
+                    },
+                )
             })
             .collect(),
         policy: Policy {

@@ -7,7 +7,7 @@ use quorate_model::Moment;
 use quorate_model::redis::{AgentOrder, AgentReport, Replication, Sight, Sights, Step, Takeover, TakeoverCause};
 use quorate_planner::redis::{AofExtent, Offsets, has_stalled_replica, replicas_of, successor_of};
 
-use super::model::{Life, Model, address, id, node};
+use super::model::{Model, ProcessState, address, id, node};
 use super::oracle::Actor;
 use super::servers::{Servers, latency};
 use super::{Sabotage, Tier};
@@ -37,7 +37,7 @@ enum Phase {
 
 /// The agent's volatile state, which is lost when its process exits.
 #[derive(Debug, Default)]
-struct Memory {
+struct VolatileState {
     offsets: Offsets,
     bar: ElectionBar,
     master_position: Option<Replication>,
@@ -54,7 +54,7 @@ pub(super) struct Agent {
     /// When the phase began, or the server last answered.
     since: Micros,
     next: Micros,
-    memory: Memory,
+    memory: VolatileState,
     order: AgentOrder,
     report: AgentReport,
     /// The master's replication ID and last observed offset.
@@ -92,14 +92,14 @@ impl Agent {
 
     /// SIGTERM: a handover if there is a successor, then a clean shutdown.
     pub(super) fn terminate(&mut self, tier: &mut Tier, servers: &mut Servers) {
-        if servers.model.life(self.node) != Life::Up {
+        if servers.model.process_state(self.node) != ProcessState::Up {
             return;
         }
-        let sights = servers.poll(tier, host(self.node));
-        if let Some(step) = self.rules(tier).hand_over(&id(self.node), &sights) {
-            servers.execute(tier, Actor::Operator, host(self.node), &step, &sights);
+        let observations = servers.poll(tier, host(self.node));
+        if let Some(step) = self.rules(tier).hand_over(&id(self.node), &observations) {
+            servers.execute(tier, Actor::Operator, host(self.node), &step, &observations);
         }
-        servers.model.stop(self.node, Life::Down);
+        servers.model.stop(self.node, ProcessState::Down);
         self.after_exit(tier, servers, Exit::Saved);
     }
 
@@ -122,21 +122,21 @@ impl Agent {
         if self.memory.ticks % 8 == 1 {
             tier.report(host(self.node), &self.report.node, &self.report);
         }
-        match (self.phase, servers.model.life(self.node)) {
+        match (self.phase, servers.model.process_state(self.node)) {
             (Phase::Exited | Phase::Down, _) => {
-                servers.model.stop(self.node, Life::Down);
-                (self.phase, self.since, self.memory) = (Phase::Gate, tier.now, Memory::default());
+                servers.model.stop(self.node, ProcessState::Down);
+                (self.phase, self.since, self.memory) = (Phase::Gate, tier.now, VolatileState::default());
             }
             (Phase::Gate, _) => self.gate(tier, servers),
             (Phase::Loading, _) => {
                 tier.log(|| format!("{} starts", id(self.node)));
                 servers.model.start(self.node);
                 servers.model.new_history(self.node);
-                (self.phase, self.since, self.memory) = (Phase::Running, tier.now, Memory::default());
+                (self.phase, self.since, self.memory) = (Phase::Running, tier.now, VolatileState::default());
             }
-            (Phase::Running, Life::Up) => self.attend(tier, servers),
-            (Phase::Running, Life::Frozen) => self.while_frozen(tier, servers),
-            (Phase::Running, Life::Down | Life::Off) => self.after_exit(tier, servers, Exit::Crashed),
+            (Phase::Running, ProcessState::Up) => self.while_running(tier, servers),
+            (Phase::Running, ProcessState::Frozen) => self.while_frozen(tier, servers),
+            (Phase::Running, ProcessState::Down | ProcessState::Off) => self.after_exit(tier, servers, Exit::Crashed),
         }
     }
 
@@ -149,7 +149,7 @@ impl Agent {
     }
 
     /// One tick while the server responds: records its offset, and updates its election bar.
-    fn attend(&mut self, tier: &mut Tier, servers: &mut Servers) {
+    fn while_running(&mut self, tier: &mut Tier, servers: &mut Servers) {
         let (model, memory) = (&servers.model, &mut self.memory);
         let server = &model.servers[self.node];
         (self.since, self.keeps_role) = (tier.now, None);
@@ -157,10 +157,11 @@ impl Agent {
             self.checkpoint = Some((server.history, server.offset));
         }
         if memory.ticks % 8 == 1 {
-            let sight = Sight::Answers(Box::new(model.view(self.node)));
-            memory
-                .offsets
-                .compare(&mut [(address(self.node), sight)].into(), Moment::from_micros(tier.now));
+            let observation = Sight::Answers(Box::new(model.view(self.node)));
+            memory.offsets.compare(
+                &mut [(address(self.node), observation)].into(),
+                Moment::from_micros(tier.now),
+            );
         }
         if memory.ticks.is_multiple_of(2) {
             return;
@@ -213,27 +214,29 @@ impl Agent {
 
     /// Polls the other nodes. The result does not show this agent's own bars.
     fn poll(&mut self, tier: &Tier, servers: &Servers) -> Sights {
-        let mut sights = servers.poll(tier, host(self.node));
-        sights.remove(&address(self.node));
+        let mut observations = servers.poll(tier, host(self.node));
+        observations.remove(&address(self.node));
         for replica in &self.memory.barred {
-            if let Some(Sight::Answers(view)) = sights.get_mut(&address(*replica)) {
+            if let Some(Sight::Answers(view)) = observations.get_mut(&address(*replica)) {
                 (view.replication.barred, view.replication.awaited_bytes) = (false, 0);
             }
         }
-        self.memory.offsets.compare(&mut sights, Moment::from_micros(tier.now));
-        self.next += latency(&sights);
-        sights
+        self.memory
+            .offsets
+            .compare(&mut observations, Moment::from_micros(tier.now));
+        self.next += latency(&observations);
+        observations
     }
 
     /// Bars the replicas while the AOF has writes that they lack.
-    fn bar_for_restart(&mut self, tier: &mut Tier, model: &mut Model, files: &Files, sights: &Sights) {
+    fn bar_for_restart(&mut self, tier: &mut Tier, model: &mut Model, files: &Files, observations: &Sights) {
         let own = id(self.node);
         let until = self
             .rules(tier)
-            .gap(&own, files, sights)
+            .gap(&own, files, observations)
             .and(files.aof.as_ref())
             .map(|aof| aof.covered);
-        for replica in replicas_of(&own, sights)
+        for replica in replicas_of(&own, observations)
             .filter(|it| !it.replication.barred)
             .map(|it| node(&it.id))
         {
@@ -254,15 +257,15 @@ impl Agent {
         if tier.now < self.since + FROZEN_AFTER || !owns_slots(&own) {
             return;
         }
-        let sights = self.poll(tier, servers);
+        let observations = self.poll(tier, servers);
         match self
             .rules(tier)
-            .while_frozen(&own, &self.files(&servers.model), &sights)
+            .while_frozen(&own, &self.files(&servers.model), &observations)
         {
-            WhileFrozen::TakeOver(step) => self.promote(tier, servers, &step, TakeoverCause::Frozen, &sights),
+            WhileFrozen::TakeOver(step) => self.promote(tier, servers, &step, TakeoverCause::Frozen, &observations),
             WhileFrozen::Kill { why } => {
                 tier.log(|| format!("agent {} kills its server: {why}", own.id));
-                servers.model.stop(self.node, Life::Down);
+                servers.model.stop(self.node, ProcessState::Down);
                 self.since = tier.now;
             }
             WhileFrozen::Wait | WhileFrozen::Held(_) => {}
@@ -272,11 +275,12 @@ impl Agent {
     fn after_exit(&mut self, tier: &mut Tier, servers: &mut Servers, exit: Exit) {
         let own = servers.model.line(self.node, self.node);
         if owns_slots(&own) && self.keeps_role.is_none() {
-            let (sights, files) = (self.poll(tier, servers), self.files(&servers.model));
-            self.bar_for_restart(tier, &mut servers.model, &files, &sights);
-            let decision = self.rules(tier).after_exit(&own.id, exit, &files, &sights);
-            let may_wait =
-                exit == Exit::Crashed && tier.now < self.since + DRAIN_MAX && has_stalled_replica(&own.id, &sights);
+            let (observations, files) = (self.poll(tier, servers), self.files(&servers.model));
+            self.bar_for_restart(tier, &mut servers.model, &files, &observations);
+            let decision = self.rules(tier).after_exit(&own.id, exit, &files, &observations);
+            let may_wait = exit == Exit::Crashed
+                && tier.now < self.since + DRAIN_MAX
+                && has_stalled_replica(&own.id, &observations);
             tier.log(|| format!("agent {} after the exit: {decision:?}", own.id));
             match decision {
                 AfterExit::Restart(_) | AfterExit::KeepRole { .. } if may_wait => return,
@@ -285,7 +289,7 @@ impl Agent {
                     return;
                 }
                 AfterExit::KeepRole { .. } => self.keeps_role = Some(exit),
-                AfterExit::TakeOver(step) => self.promote(tier, servers, &step, TakeoverCause::Exited, &sights),
+                AfterExit::TakeOver(step) => self.promote(tier, servers, &step, TakeoverCause::Exited, &observations),
                 AfterExit::Nothing | AfterExit::Held(_) => {}
             }
         }
@@ -297,27 +301,34 @@ impl Agent {
     fn gate(&mut self, tier: &mut Tier, servers: &mut Servers) {
         let own = servers.model.line(self.node, self.node);
         if owns_slots(&own) && servers.sabotage != Some(Sabotage::StartGateSkipped) {
-            let (sights, files) = (self.poll(tier, servers), self.files(&servers.model));
-            self.bar_for_restart(tier, &mut servers.model, &files, &sights);
-            let decision = self.rules(tier).start(&own.id, true, &files, &sights);
+            let (observations, files) = (self.poll(tier, servers), self.files(&servers.model));
+            self.bar_for_restart(tier, &mut servers.model, &files, &observations);
+            let decision = self.rules(tier).start(&own.id, true, &files, &observations);
             match &decision {
                 Start::AfterTakeover(step) if tier.now > self.since + SUPERVISORS_MAX => {
-                    return self.promote(tier, servers, step, TakeoverCause::Exited, &sights);
+                    return self.promote(tier, servers, step, TakeoverCause::Exited, &observations);
                 }
                 Start::AfterTakeover(_) | Start::Held(_) | Start::Blocked { .. } => return,
                 Start::Now { .. } | Start::Restart(_) => {
                     tier.log(|| format!("agent {} at the start gate: {decision:?}", own.id));
                 }
             }
-            if let Some(successor) = successor_of(&own, &sights) {
+            if let Some(successor) = successor_of(&own, &observations) {
                 servers.model.demote(self.node, node(&successor));
             }
         }
         self.phase = Phase::Loading;
     }
 
-    fn promote(&mut self, tier: &mut Tier, servers: &mut Servers, step: &Step, cause: TakeoverCause, sights: &Sights) {
-        if servers.execute(tier, Actor::Agent(self.node), host(self.node), step, sights)
+    fn promote(
+        &mut self,
+        tier: &mut Tier,
+        servers: &mut Servers,
+        step: &Step,
+        cause: TakeoverCause,
+        observations: &Sights,
+    ) {
+        if servers.execute(tier, Actor::Agent(self.node), host(self.node), step, observations)
             && let Some(node) = step.promoted().cloned()
         {
             self.report.takeovers.push(Takeover {

@@ -7,7 +7,7 @@ use quorate_supervisor::redis::RedisController;
 
 use super::agent::Agent;
 use super::driver::Driver;
-use super::model::{Life, Model, PIECES, id};
+use super::model::{Model, PIECES, ProcessState, id};
 use super::router::Router;
 use super::servers::Servers;
 use super::{Sabotage, Tier};
@@ -142,7 +142,7 @@ impl Cluster for Redis {
         let model = self.model();
         for (node, server) in model.servers.iter().enumerate() {
             let fault = match server.master {
-                _ if server.life != Life::Up => "is not running",
+                _ if server.process_state != ProcessState::Up => "is not running",
                 _ if server.owners != model.servers[0].owners => "disagrees about the owners of slots",
                 Some(of) if !server.link_up || !model.connected(node, of) || model.lag_ms(node, of) > Some(500) => {
                     "does not replicate"

@@ -31,7 +31,7 @@ pub(super) struct Driver {
     polled: [Micros; VOTERS],
     running: Vec<Running>,
     /// The attempt that holds the migration lock.
-    mover: Option<Execution>,
+    migration_owner: Option<Execution>,
     /// Job attempts that were requested to stop.
     stopping: Vec<Execution>,
 }
@@ -75,7 +75,11 @@ impl Driver {
                 None => self.running.push(running),
             }
         }
-        if self.mover.take_if(|it| tier.progress(*it) == Progress::Gone).is_some() {
+        if self
+            .migration_owner
+            .take_if(|it| tier.progress(*it) == Progress::Gone)
+            .is_some()
+        {
             servers.model.interrupt_migration();
         }
         for (at, polled) in self.polled.iter_mut().enumerate() {
@@ -127,7 +131,7 @@ impl Driver {
                     _ if self.stopping.contains(&execution) && !servers.model.is_migrating() => {
                         Err(OperationError::cancelled())
                     }
-                    Task::Switchover { to, .. } if servers.model.leads(node(to)) => Ok(()),
+                    Task::Switchover { to, .. } if servers.model.is_running_master(node(to)) => Ok(()),
                     Task::Switchover { from, to } => {
                         let mut observations = servers.poll(tier, execution.supervisor);
                         Offsets::default().exclude(&mut observations, eligibility);
@@ -140,8 +144,11 @@ impl Driver {
                         });
                         is_done.then_some(()).ok_or_else(|| error(ErrorKind::Refused))
                     }
-                    Task::Reshard { shifts, anchor } => {
-                        let slot = shifts.first()?.slots.iter().next()?;
+                    Task::Reshard {
+                        shifts: migrations,
+                        anchor,
+                    } => {
+                        let slot = migrations.first()?.slots.iter().next()?;
                         self.migrate(&mut servers.model, execution, piece(slot), piece((*anchor)?))
                             .then_some(Ok(()))?
                     }
@@ -158,7 +165,7 @@ impl Driver {
 
     /// Migrates `piece` to the owner of `anchor` by one command, and returns whether it has arrived.
     fn migrate(&mut self, model: &mut Model, execution: Execution, piece: usize, anchor: usize) -> bool {
-        if self.mover.replace(execution) != Some(execution) {
+        if self.migration_owner.replace(execution) != Some(execution) {
             model.interrupt_migration();
         }
         let [to] = model.claimants(anchor)[..] else {
@@ -172,7 +179,13 @@ impl Driver {
 
 impl Running {
     /// Repairs one finding. Returns `None` while the repair is in progress.
-    fn repair(&self, tier: &mut Tier, servers: &mut Servers, finding: &Trouble, sights: &Sights) -> Option<Repaired> {
+    fn repair(
+        &self,
+        tier: &mut Tier,
+        servers: &mut Servers,
+        finding: &Trouble,
+        observations: &Sights,
+    ) -> Option<Repaired> {
         let execution = self.started.execution;
         let is_cancelled = tier.progress(execution) == Progress::Cancelled;
         let moves_keys = finding
@@ -188,7 +201,7 @@ impl Running {
                 Failure::Interrupted
             } else if !tier.confirm_leadership(execution) {
                 Failure::NoQuorum
-            } else if servers.execute(tier, Actor::Supervisor, execution.supervisor, step, sights) {
+            } else if servers.execute(tier, Actor::Supervisor, execution.supervisor, step, observations) {
                 if step.loses_data() && !self.started.committed.state.approved.contains(step) {
                     tier.fail(
                         "commit-first",

@@ -6,7 +6,7 @@ use quorate_supervisor::redis::operation::Preview;
 use quorate_supervisor::runner::Operation;
 
 use super::Redis;
-use super::model::{Life, PIECES, SHARDS, first_slot, id};
+use super::model::{PIECES, ProcessState, SHARDS, first_slot, id};
 use crate::tier::{CLIENT, Cluster, SECOND, VOTERS, World, host};
 
 /// A fault of one node.
@@ -67,25 +67,25 @@ impl World<Redis> {
         tier.log(|| format!("FAULT {}: {fault:?}", id(node)));
         let (model, agent) = (&mut cluster.servers.model, &mut cluster.agents[node]);
         match fault {
-            Fault::Crash => model.stop(node, Life::Down),
+            Fault::Crash => model.stop(node, ProcessState::Down),
             Fault::Terminate => agent.terminate(tier, &mut cluster.servers),
             Fault::Kill => {
-                model.stop(node, Life::Down);
+                model.stop(node, ProcessState::Down);
                 agent.kill(tier);
             }
             Fault::PowerCut => {
-                model.stop(node, Life::Off);
+                model.stop(node, ProcessState::Off);
                 model.truncate(node, 1000);
                 agent.kill(tier);
             }
             Fault::LoseData => {
-                model.stop(node, Life::Down);
+                model.stop(node, ProcessState::Down);
                 model.servers[node].keys = Default::default();
                 agent.kill(tier);
                 agent.restore();
             }
             Fault::Freeze | Fault::FreezeMachine => {
-                model.stop(node, Life::Frozen);
+                model.stop(node, ProcessState::Frozen);
                 agent.is_frozen |= fault == Fault::FreezeMachine;
             }
             Fault::BreakReplication => model.cut(node, true),
@@ -101,14 +101,14 @@ impl World<Redis> {
     /// Requests the migration of a single-slot piece to the master `to`.
     pub fn reshard(&mut self, piece: usize, to: usize) -> u64 {
         let owners = self.cluster.model().servers[to].owners;
-        let shift = Shift {
+        let migration = Shift {
             from: id(owners[piece].unwrap_or(to)),
             to: id(to),
             slots: [first_slot(piece)].into_iter().collect(),
         };
         let anchor = owners.iter().rposition(|owner| *owner == Some(to)).map(first_slot);
         self.start_job(Task::Reshard {
-            shifts: vec![shift],
+            shifts: vec![migration],
             anchor,
         })
     }
@@ -193,9 +193,9 @@ impl World<Redis> {
         self.inject(node, fault);
     }
 
-    /// Makes a replica lag, fails its master with one of `ends`, disturbs the supervisors, and restores the replica.
+    /// Makes a replica lag, fails its master with one of `master_faults`, disturbs the supervisors, and restores the replica.
     /// Independent random faults would rarely produce this sequence.
-    fn lose_master_of_lagging(&mut self, master: usize, replica: usize, ends: &[Fault]) {
+    fn lose_master_of_lagging(&mut self, master: usize, replica: usize, master_faults: &[Fault]) {
         self.inject_any(
             replica,
             &[
@@ -211,7 +211,7 @@ impl World<Redis> {
             self.tier.span()
         };
         self.run_for(lag);
-        self.inject_any(master, ends);
+        self.inject_any(master, master_faults);
         self.disturb_supervisors();
         self.disturb_supervisors();
         self.inject(replica, Fault::Restore);

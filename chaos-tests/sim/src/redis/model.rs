@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use quorate_model::redis::NodeId;
 
-use self::migration::Mover;
+use self::migration::Migration;
 use crate::tier::START_UNIX_MS;
 
 /// The number of masters. At first, node `n` belongs to shard `n % SHARDS`.
@@ -31,7 +31,7 @@ const WRITE_BYTES: u64 = 1000;
 
 /// The state of a server process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Life {
+pub enum ProcessState {
     /// It runs.
     #[default]
     Up,
@@ -45,20 +45,20 @@ pub enum Life {
 
 /// One node's gossip record of another node.
 #[derive(Debug, Clone, Copy)]
-struct Known {
+struct PeerRecord {
     master: Option<usize>,
     epoch: u64,
-    heard_ms: u64,
+    last_ping_ms: u64,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
-    pub(super) life: Life,
+    pub(super) process_state: ProcessState,
     /// The node that it replicates; `None` for a master.
     pub(super) master: Option<usize>,
     epoch: u64,
     current_epoch: u64,
-    nodes: Vec<Known>,
+    nodes: Vec<PeerRecord>,
     pub(super) owners: [Option<usize>; PIECES.len()],
     /// The pieces that are open for migration, with their target. `importing` has the source instead.
     migrating: BTreeMap<usize, usize>,
@@ -97,7 +97,7 @@ pub struct Model {
     written_ms: BTreeMap<u64, u64>,
     /// The writes to each piece that were acknowledged as replicated.
     pub(super) confirmed: [Vec<u64>; PIECES.len()],
-    mover: Option<Mover>,
+    migration: Option<Migration>,
 }
 
 /// A node's cluster ID.
@@ -131,10 +131,10 @@ impl Model {
     #[must_use]
     pub fn new(replicas: usize) -> Self {
         let nodes = 0..SHARDS * (1 + replicas);
-        let known = |node: usize| Known {
+        let known = |node: usize| PeerRecord {
             master: (node >= SHARDS).then_some(node % SHARDS),
             epoch: (node % SHARDS + 1) as u64,
-            heard_ms: START_UNIX_MS,
+            last_ping_ms: START_UNIX_MS,
         };
         let server = |node: usize| Server {
             master: known(node).master,
@@ -157,7 +157,7 @@ impl Model {
             next: 100,
             written_ms: BTreeMap::new(),
             confirmed: Default::default(),
-            mover: None,
+            migration: None,
         }
     }
 
@@ -169,14 +169,18 @@ impl Model {
 
     /// The state of a node's process.
     #[must_use]
-    pub fn life(&self, node: usize) -> Life {
-        self.servers[node].life
+    pub fn process_state(&self, node: usize) -> ProcessState {
+        self.servers[node].process_state
     }
 
     /// Sets the time since the start of the run.
     pub fn set_time(&mut self, ms: u64) {
         self.now_ms = START_UNIX_MS + ms;
-        for server in self.servers.iter_mut().filter(|server| server.life == Life::Up) {
+        for server in self
+            .servers
+            .iter_mut()
+            .filter(|server| server.process_state == ProcessState::Up)
+        {
             server.alive_ms = self.now_ms;
         }
     }
@@ -185,27 +189,30 @@ impl Model {
     #[must_use]
     pub fn claimants(&self, piece: usize) -> Vec<usize> {
         self.nodes()
-            .filter(|node| self.leads(*node) && self.servers[*node].owners[piece] == Some(*node))
+            .filter(|node| self.is_running_master(*node) && self.servers[*node].owners[piece] == Some(*node))
             .collect()
     }
 
     /// Whether a node is a running master.
-    pub(super) fn leads(&self, node: usize) -> bool {
-        self.life(node) == Life::Up && self.servers[node].master.is_none()
+    pub(super) fn is_running_master(&self, node: usize) -> bool {
+        self.process_state(node) == ProcessState::Up && self.servers[node].master.is_none()
     }
 
     pub(super) fn connected(&self, one: usize, other: usize) -> bool {
-        self.life(one) == Life::Up && self.life(other) == Life::Up && self.servers[one].hidden >> other & 1 == 0
+        self.process_state(one) == ProcessState::Up
+            && self.process_state(other) == ProcessState::Up
+            && self.servers[one].hidden >> other & 1 == 0
     }
 
     /// A replica notices that its link has closed. A frozen or unreachable master does not close it.
     pub(super) fn check_link(&mut self, node: usize) {
         let server = &self.servers[node];
-        let Some(of) = server.master.filter(|_| server.life == Life::Up) else {
+        let Some(of) = server.master.filter(|_| server.process_state == ProcessState::Up) else {
             return;
         };
         let master = &self.servers[of];
-        let is_closed = master.life == Life::Down || master.master.is_some() || master.history != server.history;
+        let is_closed =
+            master.process_state == ProcessState::Down || master.master.is_some() || master.history != server.history;
         if server.is_cut || (is_closed && server.hidden >> of & 1 == 0) {
             self.servers[node].break_link(self.now_ms);
         }
@@ -217,7 +224,7 @@ impl Model {
         let server = &self.servers[node];
         let Some(of) = server
             .master
-            .filter(|of| !server.is_cut && self.connected(node, *of) && self.leads(*of))
+            .filter(|of| !server.is_cut && self.connected(node, *of) && self.is_running_master(*of))
         else {
             return false;
         };
@@ -249,12 +256,17 @@ impl Model {
     /// The node that executes a write sent to `master`, after an `ASK` redirect if the key has migrated.
     #[must_use]
     pub fn route(&self, master: usize, piece: usize) -> Option<usize> {
-        let asked = &self.servers[master];
-        let Some(&to) = asked.migrating.get(&piece).filter(|_| asked.keys[piece].is_empty()) else {
+        let addressed = &self.servers[master];
+        let Some(&to) = addressed
+            .migrating
+            .get(&piece)
+            .filter(|_| addressed.keys[piece].is_empty())
+        else {
             return Some(master);
         };
         let target = &self.servers[to];
-        (self.leads(to) && target.importing.contains_key(&piece) && target.owners[piece].is_some()).then_some(to)
+        (self.is_running_master(to) && target.importing.contains_key(&piece) && target.owners[piece].is_some())
+            .then_some(to)
     }
 
     /// Executes a write and returns its number. With `wait`, the client confirms it with `WAIT`.
@@ -300,17 +312,17 @@ impl Model {
     }
 
     /// Kills or freezes a server.
-    pub fn stop(&mut self, node: usize, life: Life) {
-        if life != Life::Frozen || self.life(node) == Life::Up {
-            self.servers[node].life = life;
+    pub fn stop(&mut self, node: usize, process_state: ProcessState) {
+        if process_state != ProcessState::Frozen || self.process_state(node) == ProcessState::Up {
+            self.servers[node].process_state = process_state;
         }
     }
 
     /// Resumes a frozen server. The time in which it acknowledged nothing does not count as lag.
     pub fn thaw(&mut self, node: usize) {
         let server = &mut self.servers[node];
-        if server.life == Life::Frozen {
-            server.life = Life::Up;
+        if server.process_state == ProcessState::Frozen {
+            server.process_state = ProcessState::Up;
             for write in server.keys.iter().flatten() {
                 self.written_ms
                     .entry(*write)
@@ -327,8 +339,8 @@ impl Model {
     /// Starts a server from its AOF and its `nodes.conf`.
     pub fn start(&mut self, node: usize) {
         let server = &mut self.servers[node];
-        if matches!(server.life, Life::Down | Life::Off) {
-            server.life = Life::Up;
+        if matches!(server.process_state, ProcessState::Down | ProcessState::Off) {
+            server.process_state = ProcessState::Up;
             server.unclaimed.clear();
             (server.link_up, server.link_broke_ms, server.offset) = (false, None, 0);
             (server.bar, server.inherited) = (None, None);

@@ -7,7 +7,7 @@
 use quorate_model::redis::{Policy, Step};
 
 use super::Tier;
-use super::model::{Life, Model, PIECES, id, node};
+use super::model::{Model, PIECES, ProcessState, id, node};
 use crate::kernel::clock::{Micros, Stopwatch};
 use crate::tier::{SECOND, host};
 
@@ -64,7 +64,10 @@ impl Oracle {
         self.halted.run_if(now, is_halted);
         let terms: Vec<_> = model
             .nodes()
-            .map(|at| tier.term_at(host(at)).filter(|_| model.life(at) == Life::Up))
+            .map(|at| {
+                tier.term_at(host(at))
+                    .filter(|_| model.process_state(at) == ProcessState::Up)
+            })
             .collect();
         let sees_enough = terms.iter().flatten().count() * 2 >= terms.len();
         for (at, node) in self.nodes.iter_mut().enumerate() {
@@ -74,7 +77,7 @@ impl Oracle {
             node.lagging.run_in(
                 now,
                 ahead
-                    .filter(|it| sees_enough && model.leads(*it))
+                    .filter(|it| sees_enough && model.is_running_master(*it))
                     .and_then(|master| terms[master]),
             );
             node.is_stale = ahead.is_some() && (node.is_stale || node.lagging.elapsed() > STALE_AFTER);
@@ -112,7 +115,7 @@ impl Oracle {
     }
 
     /// Checks a step that has just taken effect.
-    pub(super) fn judge(&mut self, tier: &mut Tier, actor: Actor, step: &Step) {
+    pub(super) fn check_step(&mut self, tier: &mut Tier, actor: Actor, step: &Step) {
         tier.log(|| format!("{actor:?}: {step}"));
         let is_halted = match actor {
             Actor::Supervisor => self.halted.elapsed() > PROPAGATION,

@@ -3,7 +3,7 @@
 use quorate_model::redis::{Failing, Policy};
 use quorate_router::durability::{Replica, ReplicaState, Verdict, replicated_offset};
 
-use super::model::{Life, Model, PIECES};
+use super::model::{Model, PIECES, ProcessState};
 use super::servers::Servers;
 use super::{Sabotage, Tier};
 use crate::kernel::clock::Micros;
@@ -51,7 +51,7 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
     let claimants = model.claimants(piece);
     let master = model.route(*claimants.get(tier.rng.index(claimants.len()))?, piece)?;
     let (history, is_replicated) = (model.servers[master].history, tier.rng.chance(500));
-    if !tier.network.both(CLIENT, host(master))
+    if !tier.network.connected(CLIENT, host(master))
         || (is_replicated && !matches!(verdict(tier, model, master, history), Verdict::Through(_)))
     {
         return None;
@@ -71,9 +71,9 @@ fn send(tier: &mut Tier, model: &mut Model) -> Option<Pending> {
 /// Runs the router's real acknowledgement rule on the replicas that `master` lists.
 fn verdict(tier: &Tier, model: &Model, master: usize, history: u64) -> Verdict {
     let replica = |node: usize| {
-        let state = match (model.life(node), tier.network.both(CLIENT, host(node))) {
-            (Life::Up, true) => ReplicaState::Answers(Box::new(model.replication(node))),
-            (Life::Down, true) => ReplicaState::Down,
+        let state = match (model.process_state(node), tier.network.connected(CLIENT, host(node))) {
+            (ProcessState::Up, true) => ReplicaState::Answers(Box::new(model.replication(node))),
+            (ProcessState::Down, true) => ReplicaState::Down,
             _ if model.failing(master, node) == Failing::Agreed => ReplicaState::Down,
             _ => ReplicaState::Silent,
         };

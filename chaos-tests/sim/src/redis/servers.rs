@@ -19,10 +19,10 @@ pub(super) struct Servers {
 }
 
 /// The duration of a poll, which includes a timeout if any node did not respond.
-pub(super) fn latency(sights: &Sights) -> Micros {
-    let times_out = sights
+pub(super) fn latency(observations: &Sights) -> Micros {
+    let times_out = observations
         .values()
-        .any(|sight| matches!(sight, Sight::Silent | Sight::Unreachable { .. }));
+        .any(|observation| matches!(observation, Sight::Silent | Sight::Unreachable { .. }));
     if times_out { 600 * MS } else { 2 * MS }
 }
 
@@ -45,7 +45,7 @@ impl Servers {
             let hidden = self
                 .model
                 .nodes()
-                .filter(|other| !tier.network.both(host(node), host(*other)));
+                .filter(|other| !tier.network.connected(host(node), host(*other)));
             self.model.servers[node].hidden = hidden.map(|other| 1_u32 << other).sum();
             if self.sabotage == Some(Sabotage::BarsNotSet) {
                 self.model.servers[node].bar = None;
@@ -83,7 +83,7 @@ impl Servers {
         let delay = tier.rng.range(500 * MS, SECOND) + ahead.count() as u64 * SECOND;
         if *self.elections[node].get_or_insert(tier.now + delay) <= tier.now {
             self.model.take_over(node, from);
-            self.oracle.judge(
+            self.oracle.check_step(
                 tier,
                 Actor::Redis,
                 &Step::TakeOver {
@@ -95,7 +95,7 @@ impl Servers {
     }
 
     pub(super) fn poll(&self, tier: &Tier, from: usize) -> Sights {
-        self.model.poll(|node| tier.network.both(from, host(node)))
+        self.model.poll(|node| tier.network.connected(from, host(node)))
     }
 
     /// Executes a step from the host `from`, and returns whether it succeeded.
@@ -109,9 +109,9 @@ impl Servers {
     ) -> bool {
         let result = self
             .model
-            .execute(step, planned, |node| tier.network.both(from, host(node)));
+            .execute(step, planned, |node| tier.network.connected(from, host(node)));
         match result {
-            Some(true) => self.oracle.judge(tier, actor, step),
+            Some(true) => self.oracle.check_step(tier, actor, step),
             Some(false) => tier.log(|| format!("{actor:?} failed: {step}")),
             None => tier.fail("unexpected-step", step.to_string()),
         }

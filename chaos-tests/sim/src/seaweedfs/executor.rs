@@ -70,13 +70,16 @@ impl Executor {
             }
             false
         });
-        for Execution { supervisor, life, .. } in ended {
-            let may_release =
-                tier.network.both(supervisor, CLIENT) && self.repairs.iter().all(|it| it.execution.life != life);
+        for Execution {
+            supervisor, process_id, ..
+        } in ended
+        {
+            let may_release = tier.network.connected(supervisor, CLIENT)
+                && self.repairs.iter().all(|it| it.execution.process_id != process_id);
             servers
                 .master
                 .lock
-                .take_if(|(holder, _)| may_release && *holder == life);
+                .take_if(|(holder, _)| may_release && *holder == process_id);
         }
     }
 
@@ -89,9 +92,9 @@ impl Executor {
         started: &Started<SeaweedfsController>,
     ) -> Option<Outcome> {
         let (execution, at) = (started.execution, started.execution.supervisor);
-        let may_act = tier.confirm_leadership(execution) && tier.network.both(at, CLIENT);
+        let may_act = tier.confirm_leadership(execution) && tier.network.connected(at, CLIENT);
         if may_act {
-            oracle.judge(tier, servers, started);
+            oracle.check_action(tier, servers, started);
         }
         let report = |succeeded: bool| Report {
             failed: (!succeeded).then(|| "no answer".to_owned()),
@@ -154,9 +157,9 @@ impl Executor {
         if servers
             .master
             .lock
-            .get_or_insert((execution.life, tier.now + LOCK_TTL))
+            .get_or_insert((execution.process_id, tier.now + LOCK_TTL))
             .0
-            != execution.life
+            != execution.process_id
         {
             return Some(Outcome::Repaired(
                 step.clone(),
@@ -182,7 +185,12 @@ impl Executor {
 impl Repair {
     /// Advances the repair and returns its outcome, or `None` while it continues.
     fn advance(&mut self, tier: &mut Tier, servers: &mut Servers, oracle: &mut Oracle) -> Option<Outcome> {
-        let (Execution { supervisor, life, .. }, progress) = (self.execution, tier.progress(self.execution));
+        let (
+            Execution {
+                supervisor, process_id, ..
+            },
+            progress,
+        ) = (self.execution, tier.progress(self.execution));
         self.deposed.run_if(
             tier.now,
             progress == Progress::Running && !tier.confirm_leadership(self.execution),
@@ -196,7 +204,7 @@ impl Repair {
             .master
             .lock
             .as_mut()
-            .filter(|(holder, _)| *holder == life && tier.network.both(supervisor, CLIENT));
+            .filter(|(holder, _)| *holder == process_id && tier.network.connected(supervisor, CLIENT));
         let error = match (progress, lock) {
             (Progress::Suspended, _) => return None,
             (Progress::Gone | Progress::Cancelled, _) => None,

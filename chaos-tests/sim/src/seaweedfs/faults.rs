@@ -15,7 +15,7 @@ pub enum Fault {
     /// It is killed and stays down.
     Kill,
     /// It is killed during a write, and restarts with a torn copy.
-    Tear,
+    CrashDuringWrite,
     /// It restarts with an empty disk.
     LoseDisk,
     /// The server is frozen, and its agent reacts.
@@ -32,7 +32,7 @@ impl World<Seaweedfs> {
         let (server, restart) = (&mut servers.model.servers[at], tier.now + SECOND + tier.span());
         match fault {
             Fault::Kill => {}
-            Fault::Tear => server.tear(server.copies.keys().next().copied().unwrap_or(0)),
+            Fault::CrashDuringWrite => server.tear(server.copies.keys().next().copied().unwrap_or(0)),
             Fault::LoseDisk => server.copies.clear(),
             Fault::Freeze | Fault::FreezeMachine => {
                 servers.machines[at].is_frozen = true;
@@ -52,7 +52,10 @@ impl World<Seaweedfs> {
             warm_at: self.tier.now + 15 * SECOND,
             ..Master::default()
         };
-        servers.machines.iter_mut().for_each(|machine| machine.heard = None);
+        servers
+            .machines
+            .iter_mut()
+            .for_each(|machine| machine.last_heartbeat = None);
     }
 
     /// Requests a policy with a minimum of two copies.
@@ -116,7 +119,7 @@ impl World<Seaweedfs> {
                 }
                 self.run_for(3 * SECOND + span);
             }
-            14 | 15 => self.inject(at, Fault::Tear),
+            14 | 15 => self.inject(at, Fault::CrashDuringWrite),
             _ => self.inject(at, Fault::LoseDisk),
         }
     }

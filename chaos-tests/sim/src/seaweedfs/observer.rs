@@ -18,7 +18,7 @@ const SETTLING: Micros = 300 * MS;
 
 #[derive(Debug, Default)]
 pub(super) struct Observer {
-    life: Option<u64>,
+    process_id: Option<u64>,
     topology: Arc<Topology>,
     refresh: u64,
     ping_at: Micros,
@@ -39,13 +39,13 @@ fn is_due(next: &mut Micros, now: Micros, interval: Micros) -> bool {
 impl Observer {
     pub(super) fn step(&mut self, tier: &mut Tier, servers: &Servers, at: usize) {
         let Some(poll) = tier.poll(at) else { return };
-        if self.life != tier.life(at) {
+        if self.process_id != tier.process_id(at) {
             *self = Self {
-                life: tier.life(at),
+                process_id: tier.process_id(at),
                 ..Self::default()
             };
         }
-        let (now, started, reaches_master) = (tier.now, tier.moment(at), tier.network.both(at, CLIENT));
+        let (now, started, reaches_master) = (tier.now, tier.moment(at), tier.network.connected(at, CLIENT));
         if std::mem::replace(&mut self.refresh, poll.refresh) != poll.refresh {
             self.survey_at = self.survey_at.min(now + SETTLING);
         }

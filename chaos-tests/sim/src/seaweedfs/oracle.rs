@@ -27,7 +27,7 @@ struct Node {
     /// Runs while it is listed and answers.
     serving: Stopwatch,
     /// Runs while its restarts are forbidden, and one leader reaches its agent.
-    told: Stopwatch,
+    hold_delivered: Stopwatch,
     knows_halt: bool,
 }
 
@@ -56,11 +56,13 @@ impl Oracle {
             let is_held =
                 is_halted || (!record.maintenance.is_empty() && record.maintenance.contains_key(&address(at)));
             let is_listening = is_held && servers.model.servers[at].is_up && !machine.is_agent_frozen;
-            node.told
+            node.hold_delivered
                 .run_in(now, is_listening.then(|| tier.term_at(host(at))).flatten());
-            node.knows_halt = is_held && (node.knows_halt || node.told.elapsed() > PROPAGATION);
-            node.serving
-                .run_if(now, machine.heard.is_some() && servers.answers(tier, CLIENT, at));
+            node.knows_halt = is_held && (node.knows_halt || node.hold_delivered.elapsed() > PROPAGATION);
+            node.serving.run_if(
+                now,
+                machine.last_heartbeat.is_some() && servers.answers(tier, CLIENT, at),
+            );
         }
         if let Some(at) = servers.killed.drain(..).find(|at| self.nodes[*at].knows_halt) {
             tier.fail(
@@ -102,7 +104,7 @@ impl Oracle {
             && machines
                 .iter()
                 .zip(&model.servers)
-                .all(|(it, server)| it.heard.is_some() == server.is_up);
+                .all(|(it, server)| it.last_heartbeat.is_some() == server.is_up);
         let is_unreported = is_complete
             && !master.topology.servers.is_empty()
             && self.recorded.iter().any(|id| master.topology.volume(*id).is_none())
@@ -141,7 +143,7 @@ impl Oracle {
     }
 
     /// Checks an action that a confirmed leader starts.
-    pub(super) fn judge(&self, tier: &mut Tier, servers: &Servers, started: &Started<SeaweedfsController>) {
+    pub(super) fn check_action(&self, tier: &mut Tier, servers: &Servers, started: &Started<SeaweedfsController>) {
         let committed = &started.committed;
         let automatic = match &started.action {
             Action::Repair(step, ..) => {

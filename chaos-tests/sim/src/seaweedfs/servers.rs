@@ -40,7 +40,7 @@ pub(super) struct Machine {
     pub(super) is_frozen: bool,
     pub(super) is_agent_frozen: bool,
     /// When the master last received its heartbeat; `None` while it is not listed.
-    pub(super) heard: Option<Micros>,
+    pub(super) last_heartbeat: Option<Micros>,
     pub(super) start_at: Option<Micros>,
     frozen: Stopwatch,
     order: AgentOrder,
@@ -68,7 +68,7 @@ impl Servers {
         Self {
             machines: vec![
                 Machine {
-                    heard: Some(0),
+                    last_heartbeat: Some(0),
                     ..Machine::default()
                 };
                 model.servers.len()
@@ -88,7 +88,9 @@ impl Servers {
 
     /// Whether a volume server answers a call from the host `from`.
     pub(super) fn answers(&self, tier: &Tier, from: usize, server: usize) -> bool {
-        self.model.servers[server].is_up && !self.machines[server].is_frozen && tier.network.both(from, host(server))
+        self.model.servers[server].is_up
+            && !self.machines[server].is_frozen
+            && tier.network.connected(from, host(server))
     }
 
     pub(super) fn kill(&mut self, tier: &mut Tier, server: usize, start_at: Option<Micros>) {
@@ -110,11 +112,11 @@ impl Servers {
         for at in 0..self.machines.len() {
             self.run_agent(tier, at);
             let answers = self.answers(tier, CLIENT, at);
-            let heard = &mut self.machines[at].heard;
-            if answers && (heard.is_some() || tier.rng.chance(300)) {
-                *heard = Some(tier.now);
+            let last_heartbeat = &mut self.machines[at].last_heartbeat;
+            if answers && (last_heartbeat.is_some() || tier.rng.chance(300)) {
+                *last_heartbeat = Some(tier.now);
             }
-            heard.take_if(|then| tier.now > *then + LISTED_FOR);
+            last_heartbeat.take_if(|then| tier.now > *then + LISTED_FOR);
         }
         self.refresh_topology();
         if tier.now >= self.master.warm_at {
@@ -123,7 +125,9 @@ impl Servers {
     }
 
     fn refresh_topology(&mut self) {
-        let mut topology = self.model.topology(false, |at| self.machines[at].heard.is_some());
+        let mut topology = self
+            .model
+            .topology(false, |at| self.machines[at].last_heartbeat.is_some());
         topology.leader = format!("k{}", self.master.warm_at);
         let highest = topology
             .servers

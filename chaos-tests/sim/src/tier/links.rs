@@ -10,7 +10,7 @@ use crate::kernel::clock::Micros;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Execution {
     pub(crate) supervisor: usize,
-    pub(crate) life: u64,
+    pub(crate) process_id: u64,
     pub(super) term: Option<u64>,
     pub(super) id: ActionId,
 }
@@ -37,8 +37,8 @@ pub(crate) enum Progress {
 
 impl<C: Controller> Supervisors<C> {
     /// Identifies a supervisor's process.
-    pub(crate) fn life(&self, at: usize) -> Option<u64> {
-        self.voters[at].process.as_ref().map(|process| process.life)
+    pub(crate) fn process_id(&self, at: usize) -> Option<u64> {
+        self.voters[at].process.as_ref().map(|process| process.process_id)
     }
 
     /// A controller's current poll request; `None` while its supervisor is down or frozen.
@@ -48,7 +48,7 @@ impl<C: Controller> Supervisors<C> {
 
     /// The term of the leader, if there is one that reaches `host`.
     pub(crate) fn term_at(&self, host: usize) -> Option<u64> {
-        self.network.both(self.leader()?, host).then_some(self.raft.term)
+        self.network.connected(self.leader()?, host).then_some(self.raft.term)
     }
 
     pub(crate) fn observe(&mut self, at: usize, latency: Micros, observation: C::Observation) {
@@ -59,7 +59,7 @@ impl<C: Controller> Supervisors<C> {
         let process = self.voters[execution.supervisor]
             .process
             .as_ref()
-            .filter(|it| it.life == execution.life);
+            .filter(|it| it.process_id == execution.process_id);
         match process.and_then(|it| Some((it.backlog.is_some(), it.actions.get(&execution.id)?))) {
             None => Progress::Gone,
             Some((true, _)) => Progress::Suspended,
@@ -89,7 +89,7 @@ impl<C: Controller> Supervisors<C> {
     {
         for at in 0..VOTERS {
             let node = node.to_owned();
-            if self.network.both(host, at) {
+            if self.network.connected(host, at) {
                 self.feed(
                     at,
                     Event::Report {
@@ -116,7 +116,7 @@ impl<C: Controller> Supervisors<C> {
             .voters
             .iter_mut()
             .enumerate()
-            .filter(|(at, _)| self.network.both(host, *at));
+            .filter(|(at, _)| self.network.connected(host, *at));
         reached
             .filter_map(|(_, voter)| voter.process.as_mut()?.orders.remove(node))
             .collect()

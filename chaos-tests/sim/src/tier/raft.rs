@@ -85,7 +85,7 @@ impl<C: Controller> Supervisors<C> {
 
     fn has_quorum(&self, at: usize) -> bool {
         let votes = |voter: usize| {
-            self.awake(voter).is_some() && self.voters[voter].disk.is_some() && self.network.both(at, voter)
+            self.awake(voter).is_some() && self.voters[voter].disk.is_some() && self.network.connected(at, voter)
         };
         votes(at) && (0..VOTERS).filter(|voter| votes(*voter)).count() * 2 > VOTERS
     }
@@ -98,11 +98,11 @@ impl<C: Controller> Supervisors<C> {
                 continue;
             };
             let peer = self.rng.index(VOTERS);
-            if peer != at && self.awake(peer).is_some() && self.network.both(at, peer) {
+            if peer != at && self.awake(peer).is_some() && self.network.connected(at, peer) {
                 let spec = Some(self.voters[peer].spec.clone());
                 self.feed(at, Event::Declared { voter: id(peer), spec });
             }
-            if leader.is_some_and(|leader| self.network.both(at, leader)) {
+            if leader.is_some_and(|leader| self.network.connected(at, leader)) {
                 self.replicate(at);
             } else {
                 self.feed(

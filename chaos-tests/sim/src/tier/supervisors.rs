@@ -47,7 +47,11 @@ pub(crate) enum Defect {
 
 #[derive(Debug)]
 pub(super) enum Timer<C: Controller> {
-    Deliver { to: usize, life: u64, event: Box<Event<C>> },
+    Deliver {
+        to: usize,
+        process_id: u64,
+        event: Box<Event<C>>,
+    },
     Tick(usize),
     Start(usize),
     Thaw(usize),
@@ -72,7 +76,7 @@ pub(super) struct Voter<C: Controller> {
 pub(super) struct Process<C: Controller> {
     runner: Runner<C>,
     /// Identifies the process; unique in a run.
-    pub(super) life: u64,
+    pub(super) process_id: u64,
     /// The term in which it believes that it leads.
     pub(super) term: Option<u64>,
     pub(super) poll: C::Poll,
@@ -182,7 +186,7 @@ impl<C: Controller> Supervisors<C> {
     }
 
     pub(crate) fn log(&mut self, line: impl FnOnce() -> String) {
-        self.trace.say(self.now, line);
+        self.trace.log(self.now, line);
     }
 
     /// Ends the run with a broken invariant.
@@ -209,9 +213,11 @@ impl<C: Controller> Supervisors<C> {
     pub(super) fn advance(&mut self, until: Micros) {
         while let Some((at, timer)) = self.timers.pop_until(until) {
             self.now = at;
-            self.trace.mix(at, &());
+            self.trace.record_event(at, &());
             match timer {
-                Timer::Deliver { to, life, event } if self.life(to) == Some(life) => self.feed(to, *event),
+                Timer::Deliver { to, process_id, event } if self.process_id(to) == Some(process_id) => {
+                    self.feed(to, *event)
+                }
                 Timer::Deliver { .. } => {}
                 Timer::Tick(at) => self.tick(at),
                 Timer::Start(at) => self.start(at),
@@ -245,7 +251,7 @@ impl<C: Controller> Supervisors<C> {
                 (self.controller)(),
                 now,
             ),
-            life: self.serial,
+            process_id: self.serial,
             term: None,
             poll: C::Poll::default(),
             backlog: None,
@@ -275,12 +281,12 @@ impl<C: Controller> Supervisors<C> {
 
     /// Sends an event to the supervisor's current process.
     pub(super) fn deliver(&mut self, to: usize, wait: Micros, event: Event<C>) {
-        if let Some(life) = self.life(to) {
+        if let Some(process_id) = self.process_id(to) {
             self.after(
                 wait,
                 Timer::Deliver {
                     to,
-                    life,
+                    process_id,
                     event: Box::new(event),
                 },
             );
@@ -311,7 +317,7 @@ impl<C: Controller> Supervisors<C> {
             Output::Vote(vote) => {
                 for to in 0..VOTERS {
                     let wait = self.network.delay(&mut self.rng);
-                    if to != at && self.network.both(at, to) {
+                    if to != at && self.network.connected(at, to) {
                         self.deliver(to, wait, Event::Vote(vote.clone()));
                     }
                 }
@@ -321,7 +327,7 @@ impl<C: Controller> Supervisors<C> {
                 process.actions.insert(id, None);
                 let execution = Execution {
                     supervisor: at,
-                    life: process.life,
+                    process_id: process.process_id,
                     term: process.term,
                     id,
                 };

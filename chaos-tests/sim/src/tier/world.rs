@@ -187,7 +187,7 @@ impl<E: Cluster> World<E> {
             events: self.tier.trace.events,
             span: self.tier.now,
             repairs: self.cluster.repairs(),
-            promised: self.cluster.acknowledged(),
+            acknowledged_writes: self.cluster.acknowledged(),
             lines: self.tier.trace.into_lines(),
         }
     }

@@ -51,7 +51,7 @@ mod histories {
             }
             230 => world.router(),
             231..234 => world.change_leader(how.is_multiple_of(2)),
-            234..236 => world.ghost(),
+            234..236 => world.run_deposed_leader(),
             236 => {
                 let target = world.name(which);
                 world.switchover((!how.is_multiple_of(3)).then_some(target));
@@ -104,7 +104,7 @@ mod histories {
             self::step(&mut world, *step, faults);
             world.check();
         }
-        world.calm(240);
+        world.recover(240);
         world
     }
 
@@ -121,7 +121,7 @@ mod histories {
         fn every_promise_holds(steps in prop::collection::vec(any::<Step>(), 20..400)) {
             let world = run(&steps, true);
             prop_assert_eq!(history(&world.trace), Ok(()));
-            prop_assert!(world.lossy || world.unwell().is_empty(), "{:#?}", world.unwell());
+            prop_assert!(world.lossy || world.unhealthy_nodes().is_empty(), "{:#?}", world.unhealthy_nodes());
         }
 
         #[test]
@@ -146,7 +146,7 @@ mod histories {
                 }
             }
         }
-        world.calm(100);
+        world.recover(100);
         assert_eq!(i05_no_lost_ack::check(&world.trace), Ok(()));
         assert_eq!(i18_opens_when_whole::check(&world.trace), Ok(()));
         assert!(world.state.epoch > Epoch(15), "{}", world.state.epoch);
@@ -170,13 +170,13 @@ mod histories {
 
     #[test]
     fn an_election_without_the_whole_ack_set_is_caught() {
-        let found = caught(Sabotage::Hasty);
+        let found = caught(Sabotage::ElectsEarly);
         assert!(found.contains("I4") || found.contains("I5"), "{found:?}");
     }
 
     #[test]
     fn a_removal_without_cut_and_barrier_is_caught() {
-        let found = caught(Sabotage::Careless);
+        let found = caught(Sabotage::ShrinksAckSetEarly);
         assert!(found.contains("I3"), "{found:?}");
     }
 }

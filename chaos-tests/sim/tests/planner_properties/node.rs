@@ -105,7 +105,7 @@ impl Node {
         }
     }
 
-    pub(crate) const fn works(&self) -> bool {
+    pub(crate) const fn is_running(&self) -> bool {
         self.alive && !self.stopped
     }
 
@@ -145,9 +145,9 @@ impl Node {
 
     /// Whether its proxy accepts replicas: it is a primary with an epoch row, and has promised no higher epoch except
     /// for a freeze.
-    pub(crate) fn feeds(&self) -> bool {
+    pub(crate) fn accepts_replicas(&self) -> bool {
         let freezing = matches!(&self.order, Some(order) if matches!(order.task, Task::Freeze { .. }));
-        self.works()
+        self.is_running()
             && self
                 .primary()
                 .is_some_and(|primary| primary.row.is_some() && (primary.epoch == self.promised || freezing))
@@ -158,8 +158,8 @@ impl Node {
             .is_some_and(|primary| primary.unlocked && !primary.frozen)
     }
 
-    pub(crate) fn door_open(&self) -> bool {
-        self.works()
+    pub(crate) fn proxy_open(&self) -> bool {
+        self.is_running()
             && self
                 .primary()
                 .is_some_and(|primary| primary.unlocked && primary.epoch == self.promised)
@@ -258,7 +258,7 @@ impl Node {
             .order
             .as_ref()
             .is_some_and(|last| order.epoch == last.epoch && order.index < last.index);
-        if !self.works() || order.epoch < self.promised || stale {
+        if !self.is_running() || order.epoch < self.promised || stale {
             return false;
         }
         let repeated = self
@@ -281,7 +281,7 @@ impl Node {
 
     /// Executes the next step of the current order. `uid` supplies the ID of an epoch row.
     pub(crate) fn work(&mut self, uid: &mut u64, lose: usize) {
-        if !self.works() || self.server == Server::Broken {
+        if !self.is_running() || self.server == Server::Broken {
             return;
         }
         let Some(order) = self.order.clone() else {
@@ -313,7 +313,7 @@ impl Node {
 
     /// Restarts a dead server without an order, which is harmless behind the boot gate.
     pub(crate) fn boot_by_itself(&mut self) {
-        if self.works() && self.server == Server::Down {
+        if self.is_running() && self.server == Server::Down {
             self.boot();
         }
     }

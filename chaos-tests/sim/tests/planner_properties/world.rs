@@ -22,7 +22,7 @@ struct Leader {
     /// The state that it has applied; the current leader has the whole log.
     applied: State,
     /// Reports in transit to it, in order for each node.
-    mail: BTreeMap<NodeId, VecDeque<AgentReport>>,
+    inbox: BTreeMap<NodeId, VecDeque<AgentReport>>,
 }
 
 pub(crate) struct World {
@@ -51,9 +51,9 @@ pub(crate) struct World {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     /// Elects the first revoked node without waiting for the rest of the ack set.
-    Hasty,
+    ElectsEarly,
     /// Removes a member from the ack set without first stopping its acknowledgements, and without a barrier.
-    Careless,
+    ShrinksAckSetEarly,
 }
 
 impl World {
@@ -63,7 +63,7 @@ impl World {
         let leader = |name: &str| Leader {
             seen: Observations::new(SupervisorId::new(name), now),
             applied: State::default(),
-            mail: BTreeMap::new(),
+            inbox: BTreeMap::new(),
         };
         let nodes: BTreeMap<NodeId, Node> = (1..=3).map(Node::new).map(|node| (node.name.clone(), node)).collect();
         let mut world = Self {
@@ -126,8 +126,8 @@ impl World {
                 writable: node.writable(),
                 semi_sync: true,
                 ackers: ackers[name].clone(),
-                door: match node.primary() {
-                    Some(primary) if node.door_open() => DoorState::Open { epoch: primary.epoch },
+                proxy: match node.primary() {
+                    Some(primary) if node.proxy_open() => DoorState::Open { epoch: primary.epoch },
                     _ => DoorState::Closed,
                 },
                 leased: true,
@@ -181,16 +181,16 @@ impl World {
     }
 
     /// Describes the nodes that the current plan does not consider healthy.
-    pub(crate) fn unwell(&self) -> Vec<String> {
+    pub(crate) fn unhealthy_nodes(&self) -> Vec<String> {
         let plan = plan(&self.state, &self.leaders[self.leading].seen, self.now);
-        let unwell = plan.nodes.iter().filter(|(_, node)| node.state != NodeState::Healthy);
-        unwell
+        let unhealthy_nodes = plan.nodes.iter().filter(|(_, node)| node.state != NodeState::Healthy);
+        unhealthy_nodes
             .map(|(node, it)| format!("{node}: {:?}, {}", it.state, it.note))
             .collect()
     }
 
     /// Ends all faults and runs `rounds` rounds.
-    pub(crate) fn calm(&mut self, rounds: u32) {
+    pub(crate) fn recover(&mut self, rounds: u32) {
         for node in self.nodes.values_mut() {
             (node.alive, node.stopped, node.reachable, node.side) = (true, false, true, 0);
             // An applier that an operator stopped stays stopped, unless the node is currently a replica.
@@ -212,11 +212,11 @@ impl World {
         let held_back = last.map(|plan| plan.held_back).unwrap_or_default();
         self.trace.agreed = self.state.clone();
         self.trace.ending = Some(Ending {
-            calm: Duration::from_millis(u64::from(rounds) * 50),
+            fault_free_for: Duration::from_millis(u64::from(rounds) * 50),
             bound: Duration::from_secs(10),
-            whole: !self.lossy,
+            all_available: !self.lossy,
             phase: self.state.phase,
-            restless: self.state.epoch.0 - middle.0,
+            late_epoch_changes: self.state.epoch.0 - middle.0,
             held_back: held_back
                 .into_iter()
                 .map(|held| format!("{}: {}", held.what, held.waiting_for))

@@ -10,7 +10,7 @@ use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::redis::{Due, Policy, SLOTS, Sights, Step};
 use quorate_model::{Moment, Severity};
 use quorate_planner::redis::{Grace, Offsets, due, examine_declared};
-use quorate_sim::redis::model::{self, GOSSIP_MS, Life, Model, PIECES};
+use quorate_sim::redis::model::{self, GOSSIP_MS, Model, PIECES, ProcessState};
 
 use crate::cases::share_of;
 
@@ -37,7 +37,7 @@ enum Event {
     Thaw(usize),
     /// A replica stops replicating, for example because of a wrong password.
     Cut(usize),
-    Mend(usize),
+    RestoreReplication(usize),
     /// The pairs of nodes that the bits of `who` select exchange a ping.
     Gossip {
         who: u64,
@@ -60,9 +60,9 @@ enum Event {
         to: usize,
     },
     /// The migration executes its next command.
-    GoOn,
+    ContinueMigration,
     /// A supervisor polls and repairs.
-    Look,
+    Repair,
 }
 
 fn common() -> impl Strategy<Value = Event> {
@@ -73,11 +73,11 @@ fn common() -> impl Strategy<Value = Event> {
         1 => node().prop_map(Event::Freeze),
         2 => node().prop_map(Event::Thaw),
         1 => node().prop_map(Event::Cut),
-        1 => node().prop_map(Event::Mend),
+        1 => node().prop_map(Event::RestoreReplication),
         3 => any::<u64>().prop_map(|who| Event::Gossip { who }),
         3 => (1..4000_u64).prop_map(|ms| Event::Pass { ms }),
         6 => (0..SLOTS, any::<bool>(), 0..2_usize).prop_map(|(slot, wait, nth)| Event::Write { slot, wait, nth }),
-        8 => proptest::strategy::Just(Event::Look),
+        8 => proptest::strategy::Just(Event::Repair),
     ]
 }
 
@@ -91,7 +91,7 @@ fn moved() -> impl Strategy<Value = Event> {
     prop_oneof![
         20 => common(),
         6 => (0..PIECES.len() / 2, 1..=NODES).prop_map(|(nth, to)| Event::Move { piece: 2 * nth, to }),
-        12 => proptest::strategy::Just(Event::GoOn),
+        12 => proptest::strategy::Just(Event::ContinueMigration),
         8 => (0..PIECES.len() / 2, any::<bool>()).prop_map(|(nth, wait)| Event::Write { slot: *PIECES[2 * nth].start(), wait, nth: 0 }),
     ]
 }
@@ -105,25 +105,26 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn happen(&mut self, event: &Event) -> Result<(), TestCaseError> {
+    fn apply(&mut self, event: &Event) -> Result<(), TestCaseError> {
         let model = &mut self.model;
         // If both masters of a migration are lost, no node knows where the keys went.
-        let is_fragile = model.is_migrating() && model.nodes().any(|node| model.life(node) != Life::Up);
+        let is_fragile =
+            model.is_migrating() && model.nodes().any(|node| model.process_state(node) != ProcessState::Up);
         match *event {
-            Event::Kill(nth) if !is_fragile => model.stop(nth - 1, Life::Down),
-            Event::Freeze(nth) if !is_fragile => model.stop(nth - 1, Life::Frozen),
+            Event::Kill(nth) if !is_fragile => model.stop(nth - 1, ProcessState::Down),
+            Event::Freeze(nth) if !is_fragile => model.stop(nth - 1, ProcessState::Frozen),
             Event::Move { piece, to } if !model.is_migrating() => model.begin_migration(piece, to - 1),
             Event::Kill(_) | Event::Freeze(_) | Event::Move { .. } => {}
             Event::Start(nth) => model.start(nth - 1),
             Event::Thaw(nth) => model.thaw(nth - 1),
             Event::Cut(nth) => model.cut(nth - 1, true),
-            Event::Mend(nth) => model.cut(nth - 1, false),
+            Event::RestoreReplication(nth) => model.cut(nth - 1, false),
             Event::Gossip { who } => model.gossip(|nth| who >> nth & 1 == 1),
             Event::Pass { ms } => self.pass(ms),
             Event::Write { slot, wait, nth } => {
                 let piece = model::piece(slot);
-                let asked = model.claimants(piece).into_iter().take(nth + 1).next_back();
-                if let Some(master) = asked.and_then(|master| model.route(master, piece)) {
+                let addressed = model.claimants(piece).into_iter().take(nth + 1).next_back();
+                if let Some(master) = addressed.and_then(|master| model.route(master, piece)) {
                     model.write(master, piece, wait);
                 }
             }
@@ -132,8 +133,8 @@ impl Cluster {
                     model.take_over(nth - 1, from);
                 }
             }
-            Event::GoOn => model.continue_migration(),
-            Event::Look => self.repair()?,
+            Event::ContinueMigration => model.continue_migration(),
+            Event::Repair => self.repair()?,
         }
         Ok(())
     }
@@ -152,15 +153,15 @@ impl Cluster {
     }
 
     fn poll(&mut self) -> (Sights, Moment) {
-        let (mut sights, now) = (self.model.poll(|_| true), Moment::from_micros(self.now_ms * 1000));
-        self.offsets.compare(&mut sights, now);
-        (sights, now)
+        let (mut observations, now) = (self.model.poll(|_| true), Moment::from_micros(self.now_ms * 1000));
+        self.offsets.compare(&mut observations, now);
+        (observations, now)
     }
 
     fn repair(&mut self) -> Result<(), TestCaseError> {
         self.pass(POLL_MS);
-        let (sights, now) = self.poll();
-        let found = examine_declared(&sights, NODES, Policy::Store);
+        let (observations, now) = self.poll();
+        let found = examine_declared(&observations, NODES, Policy::Store);
         self.due.note(&found, now);
         let steps = due(&found, &self.due, Grace::default(), now).flat_map(|it| it.steps());
         // Without bars, any replica can win an election.
@@ -170,7 +171,7 @@ impl Cluster {
                 prop_assert!(age <= Some(LOST_MAX_MS), "{step} loses what is {age:?} ms old");
             }
             prop_assert!(
-                !step.loses_data() && self.model.execute(step, &sights, |_| true).is_some(),
+                !step.loses_data() && self.model.execute(step, &observations, |_| true).is_some(),
                 "{step}"
             );
         }
@@ -212,16 +213,16 @@ fn play(events: &[Event]) -> Result<(), TestCaseError> {
         due: Due::default(),
         offsets: Offsets::default(),
     };
-    events.iter().try_for_each(|event| cluster.happen(event))?;
+    events.iter().try_for_each(|event| cluster.apply(event))?;
     cluster.end()
 }
 
 /// The model confirmed this write without copying it, because the offsets happened to be equal.
 #[test]
 fn a_write_to_a_restarted_master_reaches_its_replica() -> Result<(), TestCaseError> {
-    use Event::{Kill, Look, Start, Write};
+    use Event::{Kill, Repair, Start, Write};
     let (slot, wait, nth) = (10_923, true, 0);
-    play(&[Kill(3), Start(3), Write { slot, wait, nth }, Kill(3), Look, Look])
+    play(&[Kill(3), Start(3), Write { slot, wait, nth }, Kill(3), Repair, Repair])
 }
 
 proptest! {

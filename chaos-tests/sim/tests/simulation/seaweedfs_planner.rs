@@ -13,7 +13,7 @@ use quorate_sim::seaweedfs::model::{Model, Server};
 
 const VOLUMES: u32 = 3;
 /// The number of polls after which everything must be repaired.
-const LOOKS_MAX: usize = 200;
+const POLLS_MAX: usize = 200;
 
 /// An event of a schedule. Its numbers select a volume or server.
 #[derive(Debug, Clone)]
@@ -26,7 +26,7 @@ enum Event {
     },
     /// One server stores a write, and a former holder of the volume falsely confirms it (W4 in docs/protocol.md). Only
     /// repairs run for about the next two minutes.
-    Falsely {
+    FalseAcknowledgement {
         volume: usize,
         nth: usize,
     },
@@ -55,29 +55,29 @@ enum Event {
     Disk {
         server: usize,
     },
-    /// A supervisor polls and repairs. Steps whose bit is set in `fail` are interrupted halfway. `patient` means that
+    /// A supervisor polls and repairs. Steps whose bit is set in `fail` are interrupted halfway. `grace_expired` means that
     /// the grace period has passed.
-    Look {
-        patient: bool,
+    Repair {
+        grace_expired: bool,
         fail: u8,
     },
     /// A new supervisor leads, without its predecessor's comparison state.
-    Forget,
+    ChangeLeader,
 }
 
 fn event() -> impl Strategy<Value = Event> {
     let some = || any::<usize>();
     prop_oneof![
         6 => (some(), prop_oneof![3 => Just(u8::MAX), 1 => any::<u8>()]).prop_map(|(volume, reaches)| Event::Write { volume, reaches }),
-        1 => (some(), some()).prop_map(|(volume, nth)| Event::Falsely { volume, nth }),
+        1 => (some(), some()).prop_map(|(volume, nth)| Event::FalseAcknowledgement { volume, nth }),
         2 => some().prop_map(|volume| Event::Delete { volume }),
         3 => some().prop_map(|server| Event::Down { server }),
         4 => some().prop_map(|server| Event::Up { server }),
         1 => (some(), some()).prop_map(|(volume, server)| Event::Compact { volume, server }),
         2 => (some(), some()).prop_map(|(volume, server)| Event::Tear { volume, server }),
         2 => some().prop_map(|server| Event::Disk { server }),
-        8 => (any::<bool>(), prop_oneof![2 => Just(0), 1 => any::<u8>()]).prop_map(|(patient, fail)| Event::Look { patient, fail }),
-        1 => Just(Event::Forget),
+        8 => (any::<bool>(), prop_oneof![2 => Just(0), 1 => any::<u8>()]).prop_map(|(grace_expired, fail)| Event::Repair { grace_expired, fail }),
+        1 => Just(Event::ChangeLeader),
     ]
 }
 
@@ -136,7 +136,7 @@ impl Cluster {
         };
         self.model.write(id, &[holders[nth % holders.len()]], true);
         for _ in 0..10 {
-            self.look(true, 0);
+            self.poll(true, 0);
             self.seconds += 10;
         }
     }
@@ -158,11 +158,11 @@ impl Cluster {
     }
 
     /// All servers are up, and no repair is left.
-    fn is_well(&mut self) -> bool {
-        let mended = self.steps(true).is_empty();
+    fn is_healthy(&mut self) -> bool {
+        let is_repaired = self.steps(true).is_empty();
         // Copies count as different only after their counters have differed for some time.
         self.seconds += 20;
-        mended && self.model.servers.iter().all(|server| server.is_up) && self.steps(true).is_empty()
+        is_repaired && self.model.servers.iter().all(|server| server.is_up) && self.steps(true).is_empty()
     }
 
     fn now(&self) -> Moment {
@@ -170,21 +170,21 @@ impl Cluster {
     }
 
     /// The steps that start together, with their rates.
-    fn steps(&mut self, patient: bool) -> Vec<(Step, u64)> {
+    fn steps(&mut self, grace_expired: bool) -> Vec<(Step, u64)> {
         let topology = self.model.topology(true, |_| true);
         let compare = self.compared.due(&topology, self.now());
         let found = examine(&topology, &Policies::new(), &self.compared);
-        let mend = found.troubles.iter().flat_map(|trouble| &trouble.steps);
-        let due = mend.filter(|step| patient || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
+        let repairs = found.troubles.iter().flat_map(|finding| &finding.steps);
+        let due = repairs.filter(|step| grace_expired || !matches!(step, Step::Copy { .. } | Step::Replace { .. }));
         let doubtful = self.compared.routine_comparisons(&topology, self.now());
         let steps = compare.iter().chain(due).chain(&doubtful);
         Busy::default().begin_all(&mut steps.map(|step| (step.clone(), 0)).collect())
     }
 
-    fn look(&mut self, patient: bool, fail: u8) {
+    fn poll(&mut self, grace_expired: bool, fail: u8) {
         let topology = self.model.topology(true, |_| true);
         self.seconds += 1;
-        for (nth, (step, _)) in self.steps(patient).iter().enumerate() {
+        for (nth, (step, _)) in self.steps(grace_expired).iter().enumerate() {
             let fails = fail >> (nth % 8) & 1 == 1;
             assert!(
                 self.model.execute(&mut step.clone(), fails).is_some(),
@@ -199,10 +199,10 @@ impl Cluster {
         }
     }
 
-    fn happen(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         match *event {
             Event::Write { volume, reaches } => self.write(id(volume), reaches),
-            Event::Falsely { volume, nth } => self.write_falsely(id(volume), nth),
+            Event::FalseAcknowledgement { volume, nth } => self.write_falsely(id(volume), nth),
             Event::Delete { volume } => self.delete(id(volume)),
             Event::Down { server } => self.server(server).is_up = false,
             Event::Up { server } => self.server(server).start(),
@@ -215,24 +215,24 @@ impl Cluster {
             }
             Event::Disk { server } => {
                 let mut all = self.model.servers.iter().flat_map(|server| server.copies.values());
-                if !all.any(|copy| copy.is_mounted && copy.is_torn()) && self.is_well() {
+                if !all.any(|copy| copy.is_mounted && copy.is_torn()) && self.is_healthy() {
                     self.server(server).copies.clear();
                 }
             }
-            Event::Look { patient, fail } => self.look(patient, fail),
-            Event::Forget => self.compared = AntiEntropyState::default(),
+            Event::Repair { grace_expired, fail } => self.poll(grace_expired, fail),
+            Event::ChangeLeader => self.compared = AntiEntropyState::default(),
         }
     }
 
     /// Restarts all servers, repairs until no step is left, and requires every volume to be intact.
     fn end(&mut self) -> Result<(), TestCaseError> {
         self.model.servers.iter_mut().for_each(Server::start);
-        for look in 0.. {
-            prop_assert!(look < LOOKS_MAX, "no end: {:?}", self.steps(true));
-            if self.is_well() {
+        for poll in 0.. {
+            prop_assert!(poll < POLLS_MAX, "no end: {:?}", self.steps(true));
+            if self.is_healthy() {
                 break;
             }
-            self.look(true, 0);
+            self.poll(true, 0);
         }
         for id in 1..=VOLUMES {
             prop_assert_eq!(self.model.defect(id), None, "volume {}", id);
@@ -251,7 +251,7 @@ proptest! {
     ) {
         let mut cluster = Cluster::new(servers, Placement::from_number(copies));
         for event in &events {
-            cluster.happen(event);
+            cluster.apply(event);
             prop_assert_eq!(cluster.model.lost(), None);
         }
         cluster.end()?;

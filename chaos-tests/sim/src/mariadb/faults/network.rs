@@ -2,7 +2,7 @@
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::Fault;
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::world::{VOTERS, World};
 
 impl World {
@@ -12,7 +12,7 @@ impl World {
         let nodes = self.nodes.len();
         let voters = nodes..nodes + VOTERS;
         let leader = self.supervisor_host(self.raft.leader.unwrap_or(0));
-        let span = self.span();
+        let span = self.fault_duration();
         let pairs: Vec<(usize, usize)> = match fault {
             Fault::CutHost => (0..hosts).map(|other| (node, other)).collect(),
             Fault::CutFromSupervisors => voters.map(|other| (node, other)).collect(),
@@ -40,7 +40,7 @@ impl World {
                 self.cut(pairs, span, false);
                 return;
             }
-            Fault::Split => self.halves(node),
+            Fault::Split => self.random_split(node),
             _ => vec![(self.rng.index(hosts), self.rng.index(hosts))],
         };
         let one_way = *fault == Fault::CutOneWay || self.rng.chance(200);
@@ -49,14 +49,14 @@ impl World {
 
     /// Splits the hosts in two, and returns the pairs that cross the split. Each other host joins `node` with a chance
     /// of 30%.
-    fn halves(&mut self, node: usize) -> Vec<(usize, usize)> {
+    fn random_split(&mut self, node: usize) -> Vec<(usize, usize)> {
         let hosts = self.paused.len();
         let with: Vec<bool> = (0..hosts).map(|host| host == node || self.rng.chance(300)).collect();
         let both = (0..hosts).flat_map(|a| (0..hosts).map(move |b| (a, b)));
         both.filter(|(a, b)| with[*a] && !with[*b]).collect()
     }
 
-    /// Blocks these paths for `span`, in both directions or in one.
+    /// Blocks these paths for `fault_duration`, in both directions or in one.
     fn cut(&mut self, pairs: Vec<(usize, usize)>, span: Micros, one_way: bool) {
         let inward = self.rng.chance(500);
         let mut cut = Vec::new();
@@ -72,7 +72,7 @@ impl World {
             self.network.block(*from, *to);
         }
         self.trace
-            .say(self.now, || format!("cut for {} ms: {cut:?}", span / 1000));
-        self.after(span, What::Fault(Fault::Mend(cut)));
+            .log(self.now, || format!("cut for {} ms: {cut:?}", span / 1000));
+        self.after(span, SimEvent::Fault(Fault::EndPartition(cut)));
     }
 }

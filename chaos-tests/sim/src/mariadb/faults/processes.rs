@@ -5,7 +5,7 @@ use quorate_supervisor::mariadb::machine::Request;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::Fault;
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::world::{VOTERS, World};
 
 pub(crate) fn maintenance(node: &NodeId, on: bool) -> Request {
@@ -20,7 +20,7 @@ pub(crate) fn maintenance(node: &NodeId, on: bool) -> Request {
 impl World {
     pub(super) fn fault_freeze(&mut self, fault: &Fault) {
         let node = self.victim();
-        let span = self.span();
+        let span = self.fault_duration();
         if *fault != Fault::FreezeServer {
             self.pause(node, span);
         }
@@ -28,33 +28,33 @@ impl World {
             self.nodes[node].frozen = true;
             self.nodes[node].freezes += 1;
             let nonce = self.nodes[node].freezes;
-            self.after(span, What::ThawServer { node, nonce });
+            self.after(span, SimEvent::ThawServer { node, nonce });
         }
     }
 
-    pub(super) fn fault_supervisors(&mut self) {
+    pub(super) fn crash_all_supervisors(&mut self) {
         for supervisor in 0..VOTERS {
             self.crash_supervisor(supervisor);
-            let wait = self.span();
-            self.after(wait, What::SupervisorStart { supervisor });
+            let wait = self.fault_duration();
+            self.after(wait, SimEvent::SupervisorStart { supervisor });
         }
     }
 
     /// Injects the faults that the parent module does not handle, and passes partitions on.
-    pub(super) fn fault_elsewhere(&mut self, fault: &Fault) {
+    pub(super) fn inject_other_fault(&mut self, fault: &Fault) {
         let leader = self.raft.leader;
         let some = self.rng.index(VOTERS);
         match fault {
             Fault::CrashSupervisor | Fault::CrashLeader => {
                 let supervisor = leader.filter(|_| *fault == Fault::CrashLeader).unwrap_or(some);
                 self.crash_supervisor(supervisor);
-                let wait = self.span();
-                self.after(wait, What::SupervisorStart { supervisor });
+                let wait = self.fault_duration();
+                self.after(wait, SimEvent::SupervisorStart { supervisor });
             }
-            Fault::CrashSupervisors => self.fault_supervisors(),
+            Fault::CrashSupervisors => self.crash_all_supervisors(),
             Fault::FreezeSupervisor | Fault::FreezeLeader => {
                 let supervisor = leader.filter(|_| *fault == Fault::FreezeLeader).unwrap_or(some);
-                let (host, span) = (self.supervisor_host(supervisor), self.span());
+                let (host, span) = (self.supervisor_host(supervisor), self.fault_duration());
                 self.pause(host, span);
             }
             Fault::Election => {
@@ -64,10 +64,10 @@ impl World {
             }
             Fault::CrashRouter | Fault::FreezeRouter => {
                 let router = self.rng.index(self.routers.len());
-                let span = self.span();
+                let span = self.fault_duration();
                 if *fault == Fault::CrashRouter {
                     self.crash_router(router);
-                    self.after(span, What::RouterStart { router });
+                    self.after(span, SimEvent::RouterStart { router });
                 } else {
                     let host = self.router_host(router);
                     self.pause(host, span);
@@ -87,7 +87,7 @@ impl World {
             Fault::Switchover | Fault::Pause | Fault::Resume | Fault::Maintenance | Fault::EndMaintenance(_) => {
                 self.fault_operator(fault);
             }
-            Fault::Mend(pairs) => {
+            Fault::EndPartition(pairs) => {
                 for (from, to) in pairs {
                     self.network.unblock(*from, *to);
                 }
@@ -121,29 +121,29 @@ impl World {
                 }
             }
             Fault::Pause => {
-                let span = self.span();
-                self.after(span, What::Fault(Fault::Resume));
+                let span = self.fault_duration();
+                self.after(span, SimEvent::Fault(Fault::Resume));
                 let duration = self.rng.chance(500).then(|| std::time::Duration::from_micros(span));
                 Request::Pause { why, duration }
             }
             Fault::Maintenance => {
-                let (node, span) = (self.victim(), 2 * self.span());
-                self.after(span, What::Fault(Fault::EndMaintenance(node)));
+                let (node, span) = (self.victim(), 2 * self.fault_duration());
+                self.after(span, SimEvent::Fault(Fault::EndMaintenance(node)));
                 maintenance(&self.nodes[node].id, true)
             }
             Fault::EndMaintenance(node) => maintenance(&self.nodes[*node].id, false),
             _ => Request::Resume { why },
         };
-        self.ask(&request);
+        self.submit_request(&request);
     }
 
-    /// Freezes the agent, supervisor or router on `host` for `span`, as SIGSTOP does.
+    /// Freezes the agent, supervisor or router on `host` for `fault_duration`, as SIGSTOP does.
     pub(crate) fn pause(&mut self, host: usize, span: Micros) {
         self.paused[host] = true;
         self.pauses[host] += 1;
         let nonce = self.pauses[host];
         self.trace
-            .say(self.now, || format!("host {host} stands still for {} ms", span / 1000));
-        self.after(span, What::Unpause { host, nonce });
+            .log(self.now, || format!("host {host} stands still for {} ms", span / 1000));
+        self.after(span, SimEvent::Unpause { host, nonce });
     }
 }

@@ -2,7 +2,7 @@
 
 use quorate_agent::machine::Event;
 
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::world::{VOTERS, World};
 
 impl World {
@@ -13,22 +13,22 @@ impl World {
             return;
         }
         self.paused[host] = false;
-        self.trace.say(self.now, || format!("host {host} goes on"));
+        self.trace.log(self.now, || format!("host {host} goes on"));
         let backlog = std::mem::take(&mut self.backlog[host]);
         if host < self.nodes.len() && self.rng.chance(500) {
-            self.stream_word(host);
+            self.deliver_stream_status(host);
         }
-        for what in backlog {
-            self.at(self.now, what);
+        for queued in backlog {
+            self.at(self.now, queued);
         }
         if host < self.nodes.len() {
-            let life = self.nodes[host].agent.life;
+            let generation = self.nodes[host].agent.generation;
             let event = Box::new(Event::Tick);
             self.after(
                 1,
-                What::Agent {
+                SimEvent::Agent {
                     node: host,
-                    life,
+                    generation,
                     event,
                 },
             );
@@ -40,14 +40,14 @@ impl World {
             return;
         }
         self.nodes[node].frozen = false;
-        for what in std::mem::take(&mut self.nodes[node].icebox) {
-            self.at(self.now, what);
+        for queued in std::mem::take(&mut self.nodes[node].server_backlog) {
+            self.at(self.now, queued);
         }
     }
 
     /// Ends all faults and restarts stopped processes. The cluster must then recover without an operator.
     pub(crate) fn heal(&mut self) {
-        self.trace.say(self.now, || "HEAL".to_owned());
+        self.trace.log(self.now, || "HEAL".to_owned());
         self.healed = Some(self.now);
         self.network.heal();
         for host in 0..self.paused.len() {
@@ -58,15 +58,15 @@ impl World {
             let nonce = self.nodes[node].freezes;
             self.thaw_server(node, nonce);
             self.nodes[node].stalled_until = self.nodes[node].stalled_until.min(self.now);
-            self.nodes[node].apply = self.nodes[node].apply.min(2_000);
-            self.after(500_000, What::AgentStart { node });
+            self.nodes[node].apply_time = self.nodes[node].apply_time.min(2_000);
+            self.after(500_000, SimEvent::AgentStart { node });
         }
         for supervisor in 0..VOTERS {
-            self.after(500_000, What::SupervisorStart { supervisor });
+            self.after(500_000, SimEvent::SupervisorStart { supervisor });
         }
         for router in 0..self.routers.len() {
-            self.after(500_000, What::RouterStart { router });
+            self.after(500_000, SimEvent::RouterStart { router });
         }
-        self.mark_progress();
+        self.reset_progress();
     }
 }

@@ -7,7 +7,7 @@ use quorate_agent::machine::{Durable, Event, Identity, Machine, ProxyPolicy, Set
 use quorate_model::mariadb::DoorState;
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::links::Dialler;
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
@@ -25,8 +25,8 @@ impl World {
             server_id: node.server_id,
         };
         let local = node.clock.local(self.now);
-        node.agent.life += 1;
-        node.agent.door = ProxyPolicy::closed();
+        node.agent.generation += 1;
+        node.agent.proxy = ProxyPolicy::closed();
         node.agent.relay = None;
         node.agent.last_report = None;
         node.agent.rebuild = None;
@@ -34,16 +34,16 @@ impl World {
         node.agent.comes_back = true;
         node.agent.cancelled.clear();
         node.agent.machine = Some(Machine::new(identity, Settings::default(), node.agent.durable, local));
-        let life = node.agent.life;
-        self.trace.say(self.now, || format!("m{}: agent starts", at + 1));
+        let generation = node.agent.generation;
+        self.trace.log(self.now, || format!("m{}: agent starts", at + 1));
         for link in 0..self.links.len() {
             if self.links[link].dialler == Dialler::Agent(at) {
                 let wait = self.rng.below(20_000);
-                self.after(wait, What::Dial { link });
+                self.after(wait, SimEvent::Dial { link });
             }
         }
-        self.after(50_000, What::AgentObserve { node: at, life });
-        self.tell_agent(at, Event::Stream(None));
+        self.after(50_000, SimEvent::AgentObserve { node: at, generation });
+        self.deliver_to_agent(at, Event::Stream(None));
     }
 
     /// Kills the agent, and its server with it. If `host` is set, the whole host fails, so no connection is reset.
@@ -52,9 +52,9 @@ impl World {
             return;
         }
         self.trace
-            .say(self.now, || format!("m{}: agent dies (host gone: {host})", at + 1));
+            .log(self.now, || format!("m{}: agent dies (host gone: {host})", at + 1));
         let agent = &mut self.nodes[at].agent;
-        agent.life += 1;
+        agent.generation += 1;
         // Any prefix of the pending state file writes may have reached the disk.
         for durable in std::mem::take(&mut agent.writing) {
             if self.rng.chance(500) {
@@ -63,7 +63,7 @@ impl World {
                 break;
             }
         }
-        self.nodes[at].agent.door = ProxyPolicy::closed();
+        self.nodes[at].agent.proxy = ProxyPolicy::closed();
         self.nodes[at].agent.relay = None;
         self.backlog[at].clear();
         self.paused[at] = false;
@@ -71,25 +71,25 @@ impl World {
             self.break_links_of(Dialler::Agent(at), true);
         }
         self.nodes[at].power_cut = host;
-        self.bury_server(at, host);
+        self.remove_server(at, host);
         self.cut_clients_at(at, host);
         self.cut_tunnels(at, host);
     }
 
     /// Delivers an event, unless it was meant for an earlier process.
-    pub(crate) fn agent_hears(&mut self, at: usize, life: u32, event: Event) {
-        if self.nodes[at].agent.life == life {
-            self.tell_agent(at, event);
+    pub(crate) fn deliver_to_agent_if_current(&mut self, at: usize, generation: u32, event: Event) {
+        if self.nodes[at].agent.generation == generation {
+            self.deliver_to_agent(at, event);
         }
     }
 
     /// Delivers an event to the agent's state machine, or queues it while the process is frozen.
-    pub(crate) fn tell_agent(&mut self, at: usize, event: Event) {
-        let life = self.nodes[at].agent.life;
+    pub(crate) fn deliver_to_agent(&mut self, at: usize, event: Event) {
+        let generation = self.nodes[at].agent.generation;
         if self.paused[at] {
-            self.backlog[at].push(What::Agent {
+            self.backlog[at].push(SimEvent::Agent {
                 node: at,
-                life,
+                generation,
                 event: Box::new(event),
             });
             return;
@@ -97,14 +97,14 @@ impl World {
         let node = &self.nodes[at];
         let local = node.clock.local(self.now);
         // As in production, the stream's status is delivered before every event.
-        let word = Event::Stream(node.stream.last_byte.map(|byte| node.clock.local(byte)));
+        let status = Event::Stream(node.stream.last_byte.map(|byte| node.clock.local(byte)));
         let event = Some(event).filter(|event| !matches!(event, Event::Stream(_)));
-        for event in [Some(word), event].into_iter().flatten() {
+        for event in [Some(status), event].into_iter().flatten() {
             let Some(machine) = self.nodes[at].agent.machine.as_mut() else {
                 return;
             };
             for effect in machine.handle(local, event) {
-                self.agent_does(at, effect);
+                self.execute_agent_effect(at, effect);
             }
         }
         self.schedule_wake(at);
@@ -115,43 +115,43 @@ impl World {
         let Some(machine) = &node.agent.machine else { return };
         let wake = node.clock.real(machine.wake()).max(self.now + 1);
         if wake < node.agent.wake_at || node.agent.wake_at <= self.now {
-            let life = node.agent.life;
+            let generation = node.agent.generation;
             self.nodes[at].agent.wake_at = wake;
-            self.at(wake, What::AgentWake { node: at, life });
+            self.at(wake, SimEvent::AgentWake { node: at, generation });
         }
     }
 
-    pub(crate) fn wake_agent(&mut self, at: usize, life: u32) {
+    pub(crate) fn wake_agent(&mut self, at: usize, generation: u32) {
         let agent = &self.nodes[at].agent;
-        if agent.life != life || agent.wake_at != self.now {
+        if agent.generation != generation || agent.wake_at != self.now {
             return;
         }
         if self.paused[at] {
             self.nodes[at].agent.wake_at = Micros::MAX;
             return;
         }
-        self.stream_word(at);
+        self.deliver_stream_status(at);
         if self.nodes[at].agent.wake_at <= self.now {
             self.schedule_wake(at);
         }
     }
 
     /// Delivers the replication stream's status, which also serves as a tick.
-    pub(crate) fn stream_word(&mut self, at: usize) {
+    pub(crate) fn deliver_stream_status(&mut self, at: usize) {
         let node = &self.nodes[at];
         let last = node.stream.last_byte.map(|byte| node.clock.local(byte));
-        self.tell_agent(at, Event::Stream(last));
+        self.deliver_to_agent(at, Event::Stream(last));
     }
 
     /// Polls the server, and schedules the next poll.
-    pub(crate) fn observe(&mut self, at: usize, life: u32) {
+    pub(crate) fn observe(&mut self, at: usize, generation: u32) {
         let node = &self.nodes[at];
-        if node.agent.life != life {
+        if node.agent.generation != generation {
             return;
         }
         let Some(machine) = &node.agent.machine else { return };
         let every = u64::try_from(machine.observe_every().as_micros()).unwrap_or(100_000);
-        self.after(every, What::AgentObserve { node: at, life });
+        self.after(every, SimEvent::AgentObserve { node: at, generation });
         if self.paused[at] {
             return;
         }
@@ -166,23 +166,30 @@ impl World {
             let (boot, facts) = (server.boot, server.facts(&node.disk));
             let event = Box::new(Event::Facts { boot, facts });
             let wait = self.rng.range(300, 6_000);
-            self.after(wait, What::Agent { node: at, life, event });
+            self.after(
+                wait,
+                SimEvent::Agent {
+                    node: at,
+                    generation,
+                    event,
+                },
+            );
         }
-        self.stream_word(at);
+        self.deliver_stream_status(at);
     }
 
     /// Completes a write of the state file, and checks that the promise does not decrease (I2).
-    pub(crate) fn persisted(&mut self, at: usize, life: u32, durable: Durable) {
-        if self.nodes[at].agent.life != life {
+    pub(crate) fn persisted(&mut self, at: usize, generation: u32, durable: Durable) {
+        if self.nodes[at].agent.generation != generation {
             return;
         }
         if self.nodes[at].stalled_until > self.now {
             let until = self.nodes[at].stalled_until;
             self.at(
                 until + 500,
-                What::AgentPersisted {
+                SimEvent::AgentPersisted {
                     node: at,
-                    life,
+                    generation,
                     durable,
                 },
             );
@@ -205,19 +212,19 @@ impl World {
             self.nodes[at].agent.durable = durable;
             self.record_promise(at, durable.promised);
         }
-        self.tell_agent(at, Event::Persisted(durable));
+        self.deliver_to_agent(at, Event::Persisted(durable));
     }
 
     /// Whether the agent is running and not frozen. Otherwise it forwards no traffic.
-    pub(crate) fn agent_works(&self, at: usize) -> bool {
+    pub(crate) fn agent_is_running(&self, at: usize) -> bool {
         self.nodes[at].agent.machine.is_some() && !self.paused[at]
     }
 
     /// Whether this node's proxy is open for `epoch` and has a valid lease.
-    pub(crate) fn door_serves(&self, at: usize, epoch: u64) -> bool {
+    pub(crate) fn proxy_serves(&self, at: usize, epoch: u64) -> bool {
         let node = &self.nodes[at];
-        let open = matches!(node.agent.door.state, DoorState::Open { epoch: of } if of.0 == epoch);
-        let leased = self.sabotage == Some(Sabotage::DoorIgnoresLease)
+        let open = matches!(node.agent.proxy.state, DoorState::Open { epoch: of } if of.0 == epoch);
+        let leased = self.sabotage == Some(Sabotage::ProxyIgnoresLease)
             || node
                 .agent
                 .machine

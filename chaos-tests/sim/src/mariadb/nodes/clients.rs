@@ -3,13 +3,13 @@
 use quorate_model::mariadb::DoorState;
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::{Answer, What};
-use crate::mariadb::hosts::{Asked, Session};
+use crate::mariadb::event::{ClientReply, SimEvent};
+use crate::mariadb::hosts::{PendingRequest, Session};
 use crate::mariadb::nodes::database::Waiter;
 use crate::mariadb::world::World;
 
 /// A client's request timeout. A write that times out may still have committed.
-const PATIENCE: Micros = 2_500_000;
+const REQUEST_TIMEOUT: Micros = 2_500_000;
 
 impl World {
     /// Runs a client's next action: connects if it has no session, and otherwise sends a request.
@@ -34,37 +34,37 @@ impl World {
         };
         let turn = self.clients[at].turn + 1;
         self.clients[at].turn = turn;
-        self.clients[at].asked = Some(Asked { at: self.now, write });
+        self.clients[at].pending = Some(PendingRequest { at: self.now, write });
         let Some(session) = self.clients[at].session else {
             return;
         };
         let wait = self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::ClientArrives {
+            SimEvent::ClientArrives {
                 client: at,
                 session: session.number,
                 write,
                 tries: 0,
             },
         );
-        self.after(PATIENCE, What::ClientTimeout { client: at, turn });
+        self.after(REQUEST_TIMEOUT, SimEvent::ClientTimeout { client: at, turn });
     }
 
     fn next_turn(&mut self, at: usize, wait: Micros) {
         let client = &mut self.clients[at];
         client.turn += 1;
-        client.asked = None;
+        client.pending = None;
         let turn = client.turn;
         let wait = wait / 2 + self.rng.below(wait + 1);
-        self.after(wait, What::Client { client: at, turn });
+        self.after(wait, SimEvent::Client { client: at, turn });
     }
 
     fn begin_session(&mut self, at: usize) {
         let router = &self.routers[self.clients[at].router];
         let table = router.table.as_ref();
         let target = table.and_then(|table| Some((table.writable.as_ref()?.node.clone(), table.epoch.0)));
-        let Some((node, epoch)) = target.filter(|(_, epoch)| *epoch >= router.floor) else {
+        let Some((node, epoch)) = target.filter(|(_, epoch)| *epoch >= router.min_epoch) else {
             self.next_turn(at, 30_000);
             return;
         };
@@ -74,7 +74,7 @@ impl World {
         let wait = 2 * self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::ClientConnect {
+            SimEvent::ClientConnect {
                 client: at,
                 turn,
                 node,
@@ -90,13 +90,13 @@ impl World {
         }
         let router = self.clients[at].router;
         let host = self.router_host(router);
-        let admitted = self.nodes[node].agent.door.admitted.admits(&self.routers[router].id);
+        let admitted = self.nodes[node].agent.proxy.admitted.admits(&self.routers[router].id);
         let server = self.nodes[node].server.as_ref().filter(|server| server.answering);
         let boot = server.map(|server| server.boot);
         let runs = self.routers[router].machine.is_some() && !self.paused[host];
-        let works = self.agent_works(node) && self.network.both(host, node) && !self.nodes[node].frozen;
-        let current = epoch >= self.routers[router].floor;
-        let opens = works && admitted && current && runs && self.door_serves(node, epoch);
+        let works = self.agent_is_running(node) && self.network.connected(host, node) && !self.nodes[node].frozen;
+        let current = epoch >= self.routers[router].min_epoch;
+        let opens = works && admitted && current && runs && self.proxy_serves(node, epoch);
         match boot.filter(|_| opens) {
             Some(boot) => {
                 let number = self.unique();
@@ -117,19 +117,19 @@ impl World {
     }
 
     /// Delivers a request to the agent's proxy, or retries while the path, agent, server or disk is blocked.
-    pub(crate) fn client_arrives(&mut self, at: usize, number: u64, write: Option<u64>, tries: u8) {
+    pub(crate) fn deliver_request(&mut self, at: usize, number: u64, write: Option<u64>, tries: u8) {
         let Some(session) = self.session(at, number) else {
             return;
         };
         let router = self.clients[at].router;
         let host = self.router_host(router);
         let node = session.node;
-        let flows = self.network.open(host, node) && self.agent_works(node) && !self.paused[host];
+        let flows = self.network.open(host, node) && self.agent_is_running(node) && !self.paused[host];
         if !flows || self.nodes[node].frozen || self.nodes[node].stalled_until > self.now {
             if tries < 100 {
                 self.after(
                     30_000,
-                    What::ClientArrives {
+                    SimEvent::ClientArrives {
                         client: at,
                         session: number,
                         write,
@@ -139,7 +139,7 @@ impl World {
             }
             return;
         }
-        if !self.door_serves(node, session.epoch) {
+        if !self.proxy_serves(node, session.epoch) {
             self.close(at);
             return;
         }
@@ -151,13 +151,13 @@ impl World {
             self.close(at);
             return;
         };
-        self.judge_service(node, session.epoch);
+        self.check_service(node, session.epoch);
         match write {
             None => {
-                let seq = self.nodes[node].disk.seen();
-                self.answer_client(node, at, number, None, Answer::Rows { seq });
+                let seq = self.nodes[node].disk.last_committed();
+                self.reply_to_client(node, at, number, None, ClientReply::Rows { seq });
             }
-            Some(_) if read_only => self.answer_client(node, at, number, write, Answer::Refused),
+            Some(_) if read_only => self.reply_to_client(node, at, number, write, ClientReply::Refused),
             Some(write) => self.commit_on(
                 node,
                 Waiter::Client {
@@ -170,11 +170,18 @@ impl World {
     }
 
     /// Sends the server's reply towards the client.
-    pub(crate) fn answer_client(&mut self, _node: usize, at: usize, session: u64, write: Option<u64>, answer: Answer) {
+    pub(crate) fn reply_to_client(
+        &mut self,
+        _node: usize,
+        at: usize,
+        session: u64,
+        write: Option<u64>,
+        answer: ClientReply,
+    ) {
         let wait = self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::ClientAnswered {
+            SimEvent::ClientAnswered {
                 client: at,
                 session,
                 write,
@@ -185,20 +192,20 @@ impl World {
     }
 
     /// Delivers a reply to the client if the proxy still serves its epoch, and checks it against the invariants.
-    pub(crate) fn client_answered(&mut self, at: usize, number: u64, write: Option<u64>, answer: Answer, tries: u8) {
+    pub(crate) fn deliver_reply(&mut self, at: usize, number: u64, write: Option<u64>, answer: ClientReply, tries: u8) {
         let Some(session) = self.session(at, number) else {
             return;
         };
-        let Some(asked) = self.clients[at].asked.filter(|asked| asked.write == write) else {
+        let Some(pending) = self.clients[at].pending.filter(|pending| pending.write == write) else {
             return;
         };
         let host = self.router_host(self.clients[at].router);
         let node = session.node;
-        if !self.network.open(node, host) || !self.agent_works(node) || self.paused[host] {
+        if !self.network.open(node, host) || !self.agent_is_running(node) || self.paused[host] {
             if tries < 100 {
                 self.after(
                     30_000,
-                    What::ClientAnswered {
+                    SimEvent::ClientAnswered {
                         client: at,
                         session: number,
                         write,
@@ -213,23 +220,23 @@ impl World {
             .server
             .as_ref()
             .is_some_and(|server| server.boot == session.boot);
-        if !same || !self.door_serves(node, session.epoch) {
+        if !same || !self.proxy_serves(node, session.epoch) {
             self.close(at);
             return;
         }
         match answer {
-            Answer::Ok { seq, uid } => self.judge_promise(node, session.epoch, seq, uid),
-            Answer::Rows { seq } => {
-                self.judge_read(node, session.epoch, asked.at, seq);
+            ClientReply::Ok { seq, uid } => self.check_acknowledged_write(node, session.epoch, seq, uid),
+            ClientReply::Rows { seq } => {
+                self.check_read(node, session.epoch, pending.at, seq);
                 let router = self.clients[at].router;
-                self.record_read(router, session.epoch, asked.at);
+                self.record_read(router, session.epoch, pending.at);
             }
-            Answer::Refused => {}
+            ClientReply::Refused => {}
         }
-        if answer != Answer::Refused {
-            self.clients[at].answers += 1;
+        if answer != ClientReply::Refused {
+            self.clients[at].replies += 1;
         }
-        let think = self.config.think;
+        let think = self.config.think_time;
         self.next_turn(at, think);
     }
 
@@ -273,12 +280,12 @@ impl World {
 
     /// Closes the connections that the proxy no longer admits after a change of its state.
     pub(crate) fn recheck_clients_at(&mut self, node: usize) {
-        let door = &self.nodes[node].agent.door;
-        let open = match door.state {
+        let proxy = &self.nodes[node].agent.proxy;
+        let open = match proxy.state {
             DoorState::Open { epoch } => Some(epoch.0),
             DoorState::Closed | DoorState::Replicas { .. } | DoorState::ReadOnly { .. } => None,
         };
-        let admitted = door.admitted.clone();
+        let admitted = proxy.admitted.clone();
         for at in 0..self.clients.len() {
             let router = self.routers[self.clients[at].router].id.clone();
             let cut = self.clients[at].session.is_some_and(|session| {

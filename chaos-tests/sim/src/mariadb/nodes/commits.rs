@@ -4,7 +4,7 @@ use quorate_agent::machine::{Event, StepResult};
 use quorate_model::Epoch;
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::{Answer, What};
+use crate::mariadb::event::{ClientReply, SimEvent};
 use crate::mariadb::nodes::database::{Freeze, Txn, Waiter};
 use crate::mariadb::world::World;
 
@@ -58,30 +58,37 @@ impl World {
                 break;
             };
             server.waiting.pop_front();
-            self.answer_waiter(at, seq, waiter);
+            self.reply_to_waiter(at, seq, waiter);
         }
         self.try_freeze(at);
     }
 
-    fn answer_waiter(&mut self, at: usize, seq: u64, waiter: Waiter) {
+    fn reply_to_waiter(&mut self, at: usize, seq: u64, waiter: Waiter) {
         let Some(txn) = self.nodes[at].disk.find(seq) else {
             return;
         };
         match waiter {
             Waiter::Client { client, session, write } => {
-                let answer = Answer::Ok { seq, uid: txn.uid };
-                self.answer_client(at, client, session, Some(write), answer);
+                let answer = ClientReply::Ok { seq, uid: txn.uid };
+                self.reply_to_client(at, client, session, Some(write), answer);
             }
-            Waiter::Probe { life, probe } => {
+            Waiter::Probe { generation, probe } => {
                 let event = Box::new(Event::ProbeDone { probe, ok: true });
-                self.after(200, What::Agent { node: at, life, event });
+                self.after(
+                    200,
+                    SimEvent::Agent {
+                        node: at,
+                        generation,
+                        event,
+                    },
+                );
             }
-            Waiter::Epoch { life, step, .. } => {
+            Waiter::Epoch { generation, step, .. } => {
                 self.edit(at, |server| {
                     server.epoch_row_waits = false;
                     server.epoch_row = seq;
                 });
-                if self.nodes[at].agent.life == life {
+                if self.nodes[at].agent.generation == generation {
                     self.step_result(at, step, StepResult::Written(txn.gtid()));
                 }
             }
@@ -92,17 +99,17 @@ impl World {
     pub(crate) fn try_freeze(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(server) = node.server.as_mut() else { return };
-        let Freeze::Asked { life, step, .. } = server.freeze else {
+        let Freeze::Requested { generation, step, .. } = server.freeze else {
             return;
         };
         if !server.waiting.is_empty() {
             return;
         }
-        server.freeze = Freeze::Holds;
+        server.freeze = Freeze::Active;
         let position = node.disk.position(node.disk.end());
         self.trace
-            .say(self.now, || format!("m{}: commits frozen at {position}", at + 1));
-        if self.nodes[at].agent.life == life {
+            .log(self.now, || format!("m{}: commits frozen at {position}", at + 1));
+        if self.nodes[at].agent.generation == generation {
             self.step_result(at, step, StepResult::Frozen(position));
         }
     }
@@ -111,7 +118,7 @@ impl World {
         let Some(server) = self.nodes[at].server.as_ref().filter(|server| server.boot == boot) else {
             return;
         };
-        if matches!(server.freeze, Freeze::Asked { step: asked, .. } if asked == step) {
+        if matches!(server.freeze, Freeze::Requested { step: asked, .. } if asked == step) {
             self.thaw_commits(at);
             self.step_done(at, step, Err("commits could not be frozen in time".to_owned()));
         }
@@ -143,19 +150,19 @@ impl World {
             return;
         }
         if node.frozen {
-            self.nodes[at].icebox.push(What::Apply { node: at, boot });
+            self.nodes[at].server_backlog.push(SimEvent::Apply { node: at, boot });
             return;
         }
         if node.stalled_until > self.now {
             let until = node.stalled_until;
-            self.at(until + 100, What::Apply { node: at, boot });
+            self.at(until + 100, SimEvent::Apply { node: at, boot });
             return;
         }
         let Some(txn) = node.disk.next_to_apply() else { return };
         self.nodes[at].disk.apply(txn);
         if self.nodes[at].disk.next_to_apply().is_some() {
-            let wait: Micros = self.nodes[at].apply;
-            self.after(wait, What::Apply { node: at, boot });
+            let wait: Micros = self.nodes[at].apply_time;
+            self.after(wait, SimEvent::Apply { node: at, boot });
         }
     }
 }

@@ -44,10 +44,10 @@ pub(crate) struct Disk {
     pub(crate) relay: Vec<Txn>,
     /// Whether it got data while outside the ack set, so that it may legitimately have transactions that no other node
     /// has.
-    pub(crate) bystander: bool,
+    pub(crate) received_outside_ack_set: bool,
     /// Whether InnoDB has a commit that was truncated from the binlog. The server reports this at its next start, and
     /// needs a rebuild.
-    pub(crate) strayed: bool,
+    pub(crate) has_unlogged_commit: bool,
     /// The last sequence number in the binlog for each server ID.
     last_of: BTreeMap<u32, u64>,
 }
@@ -64,8 +64,8 @@ impl Disk {
         let mut copy = Self {
             binlog: self.binlog.clone(),
             // A node that is being rebuilt is in no ack set.
-            bystander: true,
-            strayed: self.strayed,
+            received_outside_ack_set: true,
+            has_unlogged_commit: self.has_unlogged_commit,
             ..Self::default()
         };
         copy.truncate(self.committed);
@@ -100,12 +100,12 @@ impl Disk {
     }
 
     /// All transactions, applied or only received, in order.
-    pub(crate) fn everything(&self) -> impl Iterator<Item = &Txn> {
+    pub(crate) fn transactions(&self) -> impl Iterator<Item = &Txn> {
         self.binlog.iter().chain(self.unapplied())
     }
 
     /// The last sequence number that InnoDB has committed, and that a read therefore sees.
-    pub(crate) fn seen(&self) -> u64 {
+    pub(crate) fn last_committed(&self) -> u64 {
         self.committed
             .checked_sub(1)
             .and_then(|last| self.binlog.get(last))
@@ -156,7 +156,7 @@ impl Disk {
     pub(crate) fn keep_up_to(&mut self, seq: u64) -> Vec<Txn> {
         let kept = self.binlog.partition_point(|txn| txn.seq <= seq);
         let lost = self.binlog.get(kept..self.committed).unwrap_or_default().to_vec();
-        self.strayed |= !lost.is_empty();
+        self.has_unlogged_commit |= !lost.is_empty();
         self.truncate(kept);
         lost
     }
@@ -185,9 +185,9 @@ pub(crate) enum Waiter {
     /// A client's write.
     Client { client: usize, session: u64, write: u64 },
     /// A probe of the commit path, or a nudge.
-    Probe { life: u32, probe: Probe },
+    Probe { generation: u32, probe: Probe },
     /// The epoch row.
-    Epoch { life: u32, step: u64, epoch: u64 },
+    Epoch { generation: u32, step: u64, epoch: u64 },
 }
 
 /// A freeze of commits.
@@ -195,13 +195,13 @@ pub(crate) enum Waiter {
 pub(crate) enum Freeze {
     No,
     /// The freeze waits for the commits that await an acknowledgement. Later commits queue behind it.
-    Asked {
-        life: u32,
+    Requested {
+        generation: u32,
         step: u64,
         until: Micros,
     },
     /// The freeze is in effect.
-    Holds,
+    Active,
 }
 
 /// A running server process.
@@ -273,7 +273,7 @@ impl Server {
             applier: self.applier,
             replication_error: self.error.clone(),
             strayed: disk
-                .strayed
+                .has_unlogged_commit
                 .then(|| "has a commit that was cut off its binlog".to_owned()),
             ..ServerFacts::default()
         }

@@ -5,7 +5,7 @@ use quorate_agent::machine::{Event, Target};
 use quorate_model::mariadb::IoThread;
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
 
@@ -22,7 +22,7 @@ impl World {
         if self.sabotage == Some(Sabotage::RevokeSkipped) && target.is_none() {
             return;
         }
-        self.trace.say(self.now, || format!("m{}: relay {target:?}", at + 1));
+        self.trace.log(self.now, || format!("m{}: relay {target:?}", at + 1));
         self.nodes[at].agent.relay = target;
         self.drop_stream(at, true);
         self.try_attach(at, 1_000);
@@ -32,17 +32,17 @@ impl World {
     pub(crate) fn try_attach(&mut self, at: usize, wait: Micros) {
         let node = &mut self.nodes[at];
         let Some(server) = &node.server else { return };
-        if server.io == IoThread::No || node.stream.trying || node.stream.source.is_some() {
+        if server.io == IoThread::No || node.stream.is_connecting || node.stream.source.is_some() {
             return;
         }
-        node.stream.trying = true;
+        node.stream.is_connecting = true;
         let boot = server.boot;
         let wait = wait + self.rng.below(wait + 1);
-        self.after(wait, What::Attach { node: at, boot });
+        self.after(wait, SimEvent::Attach { node: at, boot });
     }
 
     pub(crate) fn connect_stream(&mut self, at: usize, boot: u64) {
-        self.nodes[at].stream.trying = false;
+        self.nodes[at].stream.is_connecting = false;
         if self.nodes[at].server.as_ref().is_none_or(|server| server.boot != boot) {
             self.try_attach(at, 10_000);
             return;
@@ -67,7 +67,7 @@ impl World {
         }
         server.io = IoThread::Yes;
         server.io_pos = Some(from);
-        self.nodes[at].disk.bystander = false;
+        self.nodes[at].disk.received_outside_ack_set = false;
         let stream = self.unique();
         let now = self.now;
         let state = &mut self.nodes[at].stream;
@@ -77,12 +77,12 @@ impl World {
         state.last_byte = Some(now);
         state.stalled = None;
         self.nodes[source].tunnels.insert(at, stream);
-        self.trace.say(now, || {
+        self.trace.log(now, || {
             format!("m{}: stream {stream} from m{} after {from}", at + 1, source + 1)
         });
-        self.stream_word(at);
+        self.deliver_stream_status(at);
         let wait = self.network.delay(&mut self.rng);
-        self.after(wait, What::Stream { node: at, stream });
+        self.after(wait, SimEvent::Stream { node: at, stream });
     }
 
     /// The relay's target, if it is reachable and its proxy accepts replicas in the target's epoch.
@@ -91,11 +91,11 @@ impl World {
         let target = node.agent.relay.as_ref()?;
         let source = self.node_of(&target.node)?;
         let primary = &self.nodes[source];
-        let let_in = primary.door_epoch() == Some(target.epoch.0) || self.sabotage == Some(Sabotage::AckGateOff);
+        let let_in = primary.proxy_epoch() == Some(target.epoch.0) || self.sabotage == Some(Sabotage::AckGateOff);
         let server = primary.server.as_ref().is_some_and(|server| server.answering);
-        (self.agent_works(at)
-            && self.agent_works(source)
-            && self.network.both(at, source)
+        (self.agent_is_running(at)
+            && self.agent_is_running(source)
+            && self.network.connected(at, source)
             && let_in
             && server
             && !primary.frozen
@@ -109,32 +109,32 @@ impl World {
             if self.nodes[at].stream.source == Some(source) {
                 let stream = self.nodes[at].stream.number;
                 let wait = self.network.delay(&mut self.rng);
-                self.after(wait, What::Stream { node: at, stream });
+                self.after(wait, SimEvent::Stream { node: at, stream });
             }
         }
     }
 
     /// Transfers the next transactions that the replica lacks and acknowledges them. Retries or closes a stalled
     /// stream.
-    pub(crate) fn move_stream(&mut self, at: usize, number: u64) {
+    pub(crate) fn advance_stream(&mut self, at: usize, number: u64) {
         let stream = &self.nodes[at].stream;
         let Some(source) = stream.source.filter(|_| stream.number == number) else {
             return;
         };
-        let alive = self.agent_works(source) && self.network.both(source, at);
+        let alive = self.agent_is_running(source) && self.network.connected(source, at);
         if alive && self.nodes[source].tunnels.get(&at) != Some(&number) && self.sabotage.is_none() {
             // The primary's agent was restarted, so it does not know this connection and resets it.
             self.drop_stream(at, true);
             self.try_attach(at, 100_000);
             return;
         }
-        let flows = self.agent_works(at)
-            && self.agent_works(source)
+        let flows = self.agent_is_running(at)
+            && self.agent_is_running(source)
             && !self.nodes[at].frozen
             && !self.nodes[source].frozen
             && self.nodes[at].stalled_until <= self.now
             && self.network.open(source, at);
-        let path = self.network.both(source, at) && self.agent_works(source) && self.agent_works(at);
+        let path = self.network.connected(source, at) && self.agent_is_running(source) && self.agent_is_running(at);
         if !flows || !path {
             let now = self.now;
             let since = *self.nodes[at].stream.stalled.get_or_insert(now);
@@ -144,11 +144,11 @@ impl World {
                 return;
             }
             if !flows {
-                if self.nodes[at].stream.next_look <= now {
-                    self.nodes[at].stream.next_look = now + 20_000;
+                if self.nodes[at].stream.next_retry <= now {
+                    self.nodes[at].stream.next_retry = now + 20_000;
                     self.after(
                         20_000,
-                        What::Stream {
+                        SimEvent::Stream {
                             node: at,
                             stream: number,
                         },
@@ -171,7 +171,7 @@ impl World {
             if more {
                 self.after(
                     500,
-                    What::Stream {
+                    SimEvent::Stream {
                         node: at,
                         stream: number,
                     },
@@ -188,7 +188,7 @@ impl World {
         if stream.last_byte == Some(now) {
             self.after(
                 HEARTBEAT,
-                What::Stream {
+                SimEvent::Stream {
                     node: at,
                     stream: number,
                 },
@@ -209,20 +209,20 @@ impl World {
             .unwrap_or(0);
         let binlog = &self.nodes[source].disk.binlog;
         let start = binlog.partition_point(|txn| txn.seq <= from);
-        let news: Vec<_> = binlog.iter().skip(start).take(BATCH).copied().collect();
-        let Some(last) = news.last().map(|txn| txn.seq) else {
+        let batch: Vec<_> = binlog.iter().skip(start).take(BATCH).copied().collect();
+        let Some(last) = batch.last().map(|txn| txn.seq) else {
             return false;
         };
         let id = self.nodes[at].id.clone();
         let member = self.raft.agreed().ack_set.contains_key(&id);
         let node = &mut self.nodes[at];
-        node.disk.bystander |= !member;
-        node.disk.relay.extend(news);
+        node.disk.received_outside_ack_set |= !member;
+        node.disk.relay.extend(batch);
         if let Some(server) = &mut node.server {
             server.io_pos = Some(last);
             if server.applier {
-                let wait = node.apply;
-                self.after(wait, What::Apply { node: at, boot });
+                let wait = node.apply_time;
+                self.after(wait, SimEvent::Apply { node: at, boot });
             }
         }
         true
@@ -236,7 +236,7 @@ impl World {
         let wait = self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::Ack {
+            SimEvent::Ack {
                 primary: source,
                 boot,
                 replica: at,
@@ -256,10 +256,10 @@ impl World {
         if node.tunnels.get(&replica) != Some(&stream) && gate {
             return;
         }
-        if !self.network.open(replica, primary) || !self.agent_works(primary) || node.frozen {
+        if !self.network.open(replica, primary) || !self.agent_is_running(primary) || node.frozen {
             self.after(
                 20_000,
-                What::Ack {
+                SimEvent::Ack {
                     primary,
                     boot,
                     replica,
@@ -269,22 +269,22 @@ impl World {
             );
             return;
         }
-        let passes = node.agent.door.ackable.contains(&self.nodes[replica].id);
+        let passes = node.agent.proxy.ackable.contains(&self.nodes[replica].id);
         if gate && !passes {
             return;
         }
-        if self.healed.is_none() && self.rng.chance(self.config.lost_acks) {
+        if self.healed.is_none() && self.rng.chance(self.config.lost_ack_permille) {
             // The connection breaks and loses the acknowledgement. The transactions that were received are not sent
             // again.
             self.cut_tunnel(primary, replica);
             return;
         }
-        self.judge_ack(primary, replica, seq);
+        self.check_replica_ack(primary, replica, seq);
         self.acknowledged(primary, seq);
     }
 
     /// Closes the replica's end of a stream.
-    pub(crate) fn drop_stream(&mut self, at: usize, tell: bool) {
+    pub(crate) fn drop_stream(&mut self, at: usize, notify_agent: bool) {
         let Some(source) = self.nodes[at].stream.source.take() else {
             return;
         };
@@ -298,23 +298,23 @@ impl World {
             server.io = IoThread::Connecting;
         }
         self.trace
-            .say(self.now, || format!("m{}: stream {stream} ends", at + 1));
+            .log(self.now, || format!("m{}: stream {stream} ends", at + 1));
         let wait = self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::TunnelClosed {
+            SimEvent::TunnelClosed {
                 primary: source,
                 replica: at,
                 stream,
             },
         );
-        if tell && self.nodes[at].agent.machine.is_some() {
-            let life = self.nodes[at].agent.life;
+        if notify_agent && self.nodes[at].agent.machine.is_some() {
+            let generation = self.nodes[at].agent.generation;
             self.after(
                 100,
-                What::Agent {
+                SimEvent::Agent {
                     node: at,
-                    life,
+                    generation,
                     event: Box::new(Event::Stream(None)),
                 },
             );
@@ -333,7 +333,7 @@ impl World {
             return;
         };
         let wait = self.network.delay(&mut self.rng);
-        self.after(wait, What::StreamBroken { node: replica, stream });
+        self.after(wait, SimEvent::StreamBroken { node: replica, stream });
     }
 
     pub(crate) fn stream_broken(&mut self, at: usize, stream: u64) {
@@ -345,7 +345,7 @@ impl World {
             self.drop_stream(at, true);
             self.try_attach(at, 100_000);
         } else {
-            self.after(40_000, What::StreamBroken { node: at, stream });
+            self.after(40_000, SimEvent::StreamBroken { node: at, stream });
         }
     }
 

@@ -5,7 +5,7 @@ use quorate_agent::machine::{BinlogRecovery, Disk, Event, Probe, Step, StepResul
 use quorate_model::Epoch;
 use quorate_model::mariadb::IoThread;
 
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::nodes::database::{Freeze, Server, Txn, Waiter};
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
@@ -18,7 +18,7 @@ impl World {
             return;
         }
         self.trace
-            .say(self.now, || format!("m{}: server starts, boot {boot}", at + 1));
+            .log(self.now, || format!("m{}: server starts, boot {boot}", at + 1));
         self.nodes[at].server = Some(Server::starting(boot));
         self.nodes[at].frozen = false;
         self.nodes[at].binlog = binlog;
@@ -27,14 +27,14 @@ impl World {
         if self.rng.chance(10) {
             self.after(
                 wait,
-                What::ServerDies {
+                SimEvent::ServerDies {
                     node: at,
                     boot,
                     exit: "exit code 1",
                 },
             );
         } else {
-            self.after(wait, What::ServerUp { node: at, boot });
+            self.after(wait, SimEvent::ServerUp { node: at, boot });
         }
     }
 
@@ -48,11 +48,13 @@ impl World {
             return;
         }
         if stalled > self.now {
-            self.at(stalled + 1_000, What::ServerUp { node: at, boot });
+            self.at(stalled + 1_000, SimEvent::ServerUp { node: at, boot });
             return;
         }
         if self.nodes[at].frozen {
-            self.nodes[at].icebox.push(What::ServerUp { node: at, boot });
+            self.nodes[at]
+                .server_backlog
+                .push(SimEvent::ServerUp { node: at, boot });
             return;
         }
         let power_cut = std::mem::take(&mut self.nodes[at].power_cut);
@@ -65,17 +67,17 @@ impl World {
             server.answering = true;
         }
         let node = &self.nodes[at];
-        let (life, received, end) = (node.agent.life, node.disk.received(), node.disk.end());
-        self.trace.say(self.now, || {
+        let (generation, received, end) = (node.agent.generation, node.disk.received(), node.disk.end());
+        self.trace.log(self.now, || {
             format!(
                 "m{}: server up, boot {boot}, binlog ends at {end}, relay at {received}",
                 at + 1
             )
         });
-        self.judge_boot(at);
+        self.check_boot(at);
         let Some(server) = &self.nodes[at].server else { return };
         let facts = server.facts(&self.nodes[at].disk);
-        self.agent_hears(at, life, Event::ServerUp { boot, facts });
+        self.deliver_to_agent_if_current(at, generation, Event::ServerUp { boot, facts });
     }
 
     fn recover(&mut self, at: usize, power_cut: bool) {
@@ -113,7 +115,7 @@ impl World {
         server.killed = true;
         let stalled = self.nodes[at].stalled_until.saturating_sub(self.now);
         let wait = stalled + self.rng.range(500, 8_000);
-        self.after(wait, What::ServerDies { node: at, boot, exit });
+        self.after(wait, SimEvent::ServerDies { node: at, boot, exit });
     }
 
     pub(crate) fn server_dies(&mut self, at: usize, boot: u64, exit: &'static str) {
@@ -123,11 +125,11 @@ impl World {
         if exit == "exit code 1" && self.nodes[at].server.as_ref().is_some_and(|server| server.answering) {
             return;
         }
-        self.bury_server(at, false);
-        let life = self.nodes[at].agent.life;
-        self.agent_hears(
+        self.remove_server(at, false);
+        let generation = self.nodes[at].agent.generation;
+        self.deliver_to_agent_if_current(
             at,
-            life,
+            generation,
             Event::ServerExited {
                 boot,
                 exit: exit.into(),
@@ -136,32 +138,39 @@ impl World {
         let position = Some(self.nodes[at].disk.position(self.nodes[at].disk.end()));
         let wait = self.rng.range(300, 20_000);
         let event = Box::new(Event::FinalBinlog { boot, position });
-        self.after(wait, What::Agent { node: at, life, event });
+        self.after(
+            wait,
+            SimEvent::Agent {
+                node: at,
+                generation,
+                event,
+            },
+        );
     }
 
     /// Removes a dead server process, with its volatile state and its connections.
-    pub(crate) fn bury_server(&mut self, at: usize, silently: bool) {
+    pub(crate) fn remove_server(&mut self, at: usize, silently: bool) {
         if self.nodes[at].server.take().is_none() {
             return;
         }
-        self.trace.say(self.now, || format!("m{}: server is dead", at + 1));
+        self.trace.log(self.now, || format!("m{}: server is dead", at + 1));
         self.nodes[at].frozen = false;
-        self.nodes[at].icebox.clear();
-        self.nodes[at].stream.trying = false;
+        self.nodes[at].server_backlog.clear();
+        self.nodes[at].stream.is_connecting = false;
         self.drop_stream(at, true);
         self.cut_tunnels(at, silently);
         self.cut_clients_at(at, silently);
     }
 
     /// Executes a step of the agent. A step that cannot finish yet is scheduled again.
-    pub(crate) fn step(&mut self, at: usize, life: u32, boot: u64, id: u64, step: Step) {
+    pub(crate) fn step(&mut self, at: usize, generation: u32, boot: u64, id: u64, step: Step) {
         let node = &self.nodes[at];
-        if node.agent.life != life {
+        if node.agent.generation != generation {
             return;
         }
-        let again = What::Step {
+        let again = SimEvent::Step {
             node: at,
-            life,
+            generation,
             boot,
             id,
             step: step.clone(),
@@ -175,11 +184,18 @@ impl World {
                 id,
                 result: StepResult::Failed("the server is gone".into()),
             });
-            self.after(1_000, What::Agent { node: at, life, event });
+            self.after(
+                1_000,
+                SimEvent::Agent {
+                    node: at,
+                    generation,
+                    event,
+                },
+            );
             return;
         }
         if node.frozen {
-            self.nodes[at].icebox.push(again);
+            self.nodes[at].server_backlog.push(again);
             return;
         }
         if node.stalled_until > self.now {
@@ -197,15 +213,21 @@ impl World {
             Step::Drain { received } => self.drain(at, id, &received, again),
             Step::Attach { .. } => self.attach(at, id),
             Step::Arm => self.arm(at, id),
-            Step::WriteEpoch { .. } => self.write_epoch(at, life, id, &step, again),
+            Step::WriteEpoch { .. } => self.write_epoch(at, generation, id, &step, again),
             Step::Protect { on } => self.protect(at, id, on),
             Step::Unlock => self.unlock(at, id),
             Step::Freeze { limit } => {
                 let until = self.now + u64::try_from(limit.as_micros()).unwrap_or(0);
-                self.edit(at, |server| server.freeze = Freeze::Asked { life, step: id, until });
+                self.edit(at, |server| {
+                    server.freeze = Freeze::Requested {
+                        generation,
+                        step: id,
+                        until,
+                    }
+                });
                 self.at(
                     until,
-                    What::FreezeEnds {
+                    SimEvent::FreezeEnds {
                         node: at,
                         boot,
                         step: id,
@@ -236,13 +258,13 @@ impl World {
     }
 
     pub(crate) fn step_result(&mut self, at: usize, id: u64, result: StepResult) {
-        let life = self.nodes[at].agent.life;
+        let generation = self.nodes[at].agent.generation;
         let wait = self.rng.range(100, 3_000);
         self.after(
             wait,
-            What::Agent {
+            SimEvent::Agent {
                 node: at,
-                life,
+                generation,
                 event: Box::new(Event::StepDone { id, result }),
             },
         );
@@ -250,7 +272,7 @@ impl World {
 
     fn salvage(&mut self, at: usize, id: u64) {
         if self.sabotage == Some(Sabotage::SalvageSkipped) {
-            self.judge_discard(at);
+            self.check_discard(at);
             self.nodes[at].disk.relay.clear();
         }
         while let Some(txn) = self.nodes[at].disk.next_to_apply() {
@@ -272,7 +294,7 @@ impl World {
         self.step_done(at, id, Ok(()));
     }
 
-    fn drain(&mut self, at: usize, id: u64, received: &quorate_model::mariadb::GtidSet, again: What) {
+    fn drain(&mut self, at: usize, id: u64, received: &quorate_model::mariadb::GtidSet, again: SimEvent) {
         let node = &self.nodes[at];
         if node.disk.position(node.disk.end()).covers(received) {
             self.step_done(at, id, Ok(()));
@@ -300,7 +322,7 @@ impl World {
             return;
         }
         self.drop_stream(at, true);
-        self.judge_discard(at);
+        self.check_discard(at);
         let node = &mut self.nodes[at];
         node.disk.relay.clear();
         // The adapter flushes the redo log first, so that applied transactions no longer depend on the relay log.
@@ -320,7 +342,7 @@ impl World {
             self.step_done(at, id, Err("received transactions are not applied".to_owned()));
             return;
         }
-        self.judge_arming(at);
+        self.check_arming(at);
         self.drop_stream(at, true);
         let armed = self.sabotage != Some(Sabotage::NeverArmed);
         self.edit(at, |server| {
@@ -342,7 +364,7 @@ impl World {
 
     fn unlock(&mut self, at: usize, id: u64) {
         self.edit(at, |server| server.read_only = false);
-        self.judge_writers();
+        self.check_single_writer();
         // The replication settings are reset, which deletes the relay logs.
         let disk = &mut self.nodes[at].disk;
         disk.relay.clear();
@@ -350,7 +372,7 @@ impl World {
         self.step_done(at, id, Ok(()));
     }
 
-    fn write_epoch(&mut self, at: usize, life: u32, id: u64, step: &Step, again: What) {
+    fn write_epoch(&mut self, at: usize, generation: u32, id: u64, step: &Step, again: SimEvent) {
         let Some(server) = &self.nodes[at].server else { return };
         if server.epoch_row_waits {
             // The row is locked by the earlier attempt, which still waits for its acknowledgement.
@@ -360,32 +382,50 @@ impl World {
         let epoch = step_epoch(step).unwrap_or(0);
         self.edit(at, |server| server.epoch_row_waits = true);
         self.trace
-            .say(self.now, || format!("m{}: writes the row of epoch {epoch}", at + 1));
-        self.commit_on(at, Waiter::Epoch { life, step: id, epoch });
+            .log(self.now, || format!("m{}: writes the row of epoch {epoch}", at + 1));
+        self.commit_on(
+            at,
+            Waiter::Epoch {
+                generation,
+                step: id,
+                epoch,
+            },
+        );
     }
 
-    pub(crate) fn probe(&mut self, at: usize, life: u32, probe: Probe) {
+    pub(crate) fn probe(&mut self, at: usize, generation: u32, probe: Probe) {
         let node = &self.nodes[at];
-        if node.agent.life != life {
+        if node.agent.generation != generation {
             return;
         }
         // The agent probes the disk itself, so a frozen server does not delay that probe.
         if node.frozen && probe != Probe::Disk {
-            self.nodes[at].icebox.push(What::Probe { node: at, life, probe });
+            self.nodes[at].server_backlog.push(SimEvent::Probe {
+                node: at,
+                generation,
+                probe,
+            });
             return;
         }
         let answering = node.server.as_ref().is_some_and(|server| server.answering);
         if !answering && probe != Probe::Disk {
-            self.agent_hears(at, life, Event::ProbeDone { probe, ok: false });
+            self.deliver_to_agent_if_current(at, generation, Event::ProbeDone { probe, ok: false });
             return;
         }
         match probe {
             Probe::Disk if node.stalled_until > self.now => {
                 let until = node.stalled_until;
-                self.at(until + 100, What::Probe { node: at, life, probe });
+                self.at(
+                    until + 100,
+                    SimEvent::Probe {
+                        node: at,
+                        generation,
+                        probe,
+                    },
+                );
             }
-            Probe::Disk => self.agent_hears(at, life, Event::DiskProbed(Disk::Writable)),
-            Probe::Commit { .. } | Probe::Nudge { .. } => self.commit_on(at, Waiter::Probe { life, probe }),
+            Probe::Disk => self.deliver_to_agent_if_current(at, generation, Event::DiskProbed(Disk::Writable)),
+            Probe::Commit { .. } | Probe::Nudge { .. } => self.commit_on(at, Waiter::Probe { generation, probe }),
         }
     }
 }

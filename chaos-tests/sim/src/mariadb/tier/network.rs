@@ -5,8 +5,8 @@ use quorate_router::machine as router;
 use quorate_supervisor::mariadb::machine as supervisor;
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::{Downward, Upward, What};
-use crate::mariadb::links::{Dialler, Lane};
+use crate::mariadb::event::{Downward, SimEvent, Upward};
+use crate::mariadb::links::{Dialler, MessageQueue};
 use crate::mariadb::world::World;
 
 /// The retransmission interval of a message whose path is blocked, as in TCP.
@@ -30,30 +30,30 @@ impl World {
     /// Makes one connection attempt, and retries with exponential backoff if it fails.
     pub(crate) fn dial(&mut self, at: usize) {
         let (dialler, supervisor) = (self.links[at].dialler, self.links[at].supervisor);
-        if self.links[at].life.is_some() || !self.dialler_runs(dialler) {
+        if self.links[at].generation.is_some() || !self.dialler_runs(dialler) {
             return;
         }
         let (here, there) = (self.dialler_host(dialler), self.supervisor_host(supervisor));
         let answers = self.supervisors[supervisor].machine.is_some() && !self.paused[there] && !self.paused[here];
-        if !answers || !self.network.both(here, there) {
-            let pause = self.links[at].pause;
-            self.links[at].pause = (pause * 2).min(1_000_000);
-            let wait = pause / 2 + self.rng.below(pause / 2 + 1);
-            self.after(wait, What::Dial { link: at });
+        if !answers || !self.network.connected(here, there) {
+            let backoff = self.links[at].backoff;
+            self.links[at].backoff = (backoff * 2).min(1_000_000);
+            let wait = backoff / 2 + self.rng.below(backoff / 2 + 1);
+            self.after(wait, SimEvent::Dial { link: at });
             return;
         }
         let link = &mut self.links[at];
-        link.lives += 1;
-        link.life = Some(link.lives);
-        link.up = Lane::default();
-        link.down = Lane::default();
+        link.connections += 1;
+        link.generation = Some(link.connections);
+        link.up = MessageQueue::default();
+        link.down = MessageQueue::default();
         link.stalled = None;
-        link.pause = 50_000;
+        link.backoff = 50_000;
         match dialler {
             Dialler::Agent(node) => {
                 let node = self.nodes[node].id.clone();
-                self.tell_supervisor(supervisor, supervisor::Event::AgentConnected { node });
-                self.agent_links_up(dialler, at);
+                self.deliver_to_supervisor(supervisor, supervisor::Event::AgentConnected { node });
+                self.send_latest_report(dialler, at);
             }
             Dialler::Router(_) => {
                 let table = self.supervisors[supervisor]
@@ -63,13 +63,13 @@ impl World {
                 if let Some(table) = table {
                     self.send_down(at, Downward::Routes(table));
                 }
-                self.agent_links_up(dialler, at);
+                self.send_latest_report(dialler, at);
             }
         }
     }
 
     /// Sends the latest report of an agent or router over its new connection.
-    fn agent_links_up(&mut self, dialler: Dialler, at: usize) {
+    fn send_latest_report(&mut self, dialler: Dialler, at: usize) {
         let last = match dialler {
             Dialler::Agent(node) => self.nodes[node].agent.last_report.clone().map(Upward::Report),
             Dialler::Router(router) => self.routers[router].last_report.clone().map(Upward::Router),
@@ -80,17 +80,19 @@ impl World {
     }
 
     pub(crate) fn send_up(&mut self, at: usize, message: Upward) {
-        let Some(life) = self.links[at].life else { return };
+        let Some(generation) = self.links[at].generation else {
+            return;
+        };
         let ready = self.now + self.network.delay(&mut self.rng);
-        let lane = &mut self.links[at].up;
-        lane.queue.push_back((ready, message));
-        if !lane.scheduled {
-            lane.scheduled = true;
+        let direction = &mut self.links[at].up;
+        direction.queue.push_back((ready, message));
+        if !direction.scheduled {
+            direction.scheduled = true;
             self.at(
                 ready,
-                What::Pump {
+                SimEvent::DeliverMessages {
                     link: at,
-                    life,
+                    generation,
                     up: true,
                 },
             );
@@ -98,17 +100,19 @@ impl World {
     }
 
     pub(crate) fn send_down(&mut self, at: usize, message: Downward) {
-        let Some(life) = self.links[at].life else { return };
+        let Some(generation) = self.links[at].generation else {
+            return;
+        };
         let ready = self.now + self.network.delay(&mut self.rng);
-        let lane = &mut self.links[at].down;
-        lane.queue.push_back((ready, message));
-        if !lane.scheduled {
-            lane.scheduled = true;
+        let direction = &mut self.links[at].down;
+        direction.queue.push_back((ready, message));
+        if !direction.scheduled {
+            direction.scheduled = true;
             self.at(
                 ready,
-                What::Pump {
+                SimEvent::DeliverMessages {
                     link: at,
-                    life,
+                    generation,
                     up: false,
                 },
             );
@@ -116,17 +120,17 @@ impl World {
     }
 
     /// Delivers the messages that are due in one direction. Breaks a link that has been partitioned for too long.
-    pub(crate) fn pump(&mut self, at: usize, life: u64, up: bool) {
-        if self.links[at].life != Some(life) {
+    pub(crate) fn deliver_messages(&mut self, at: usize, generation: u64, up: bool) {
+        if self.links[at].generation != Some(generation) {
             return;
         }
         let (dialler, supervisor) = (self.links[at].dialler, self.links[at].supervisor);
         let (here, there) = (self.dialler_host(dialler), self.supervisor_host(supervisor));
-        if self.network.both(here, there) {
+        if self.network.connected(here, there) {
             self.links[at].stalled = None;
         } else {
             let since = *self.links[at].stalled.get_or_insert(self.now);
-            if self.now - since > self.config.link_dies_after {
+            if self.now - since > self.config.link_timeout {
                 self.break_link(at, false);
                 return;
             }
@@ -137,10 +141,17 @@ impl World {
             self.network.open(there, here)
         };
         if !open {
-            self.after(RETRANSMIT, What::Pump { link: at, life, up });
+            self.after(
+                RETRANSMIT,
+                SimEvent::DeliverMessages {
+                    link: at,
+                    generation,
+                    up,
+                },
+            );
             return;
         }
-        while self.links[at].life == Some(life) {
+        while self.links[at].generation == Some(generation) {
             let now = self.now;
             if up {
                 let Some(message) = ready(&mut self.links[at].up, now) else {
@@ -154,7 +165,7 @@ impl World {
                 self.deliver_down(dialler, message);
             }
         }
-        if self.links[at].life != Some(life) {
+        if self.links[at].generation != Some(generation) {
             return;
         }
         let link = &mut self.links[at];
@@ -164,7 +175,14 @@ impl World {
             link.down.queue.front().map(|m| m.0)
         };
         match next {
-            Some(next) => self.at(next, What::Pump { link: at, life, up }),
+            Some(next) => self.at(
+                next,
+                SimEvent::DeliverMessages {
+                    link: at,
+                    generation,
+                    up,
+                },
+            ),
             None if up => link.up.scheduled = false,
             None => link.down.scheduled = false,
         }
@@ -175,48 +193,62 @@ impl World {
             Upward::Report(report) => supervisor::Event::Report(report),
             Upward::Router(report) => supervisor::Event::RouterReport(report),
         };
-        self.tell_supervisor(supervisor, event);
+        self.deliver_to_supervisor(supervisor, event);
     }
 
     fn deliver_down(&mut self, dialler: Dialler, message: Downward) {
         match (dialler, message) {
             (Dialler::Agent(node), Downward::Order(order)) => {
                 // An order is sometimes duplicated, but never delivered after a later order of the same supervisor.
-                if self.rng.chance(self.config.ghosts) {
-                    self.tell_agent(node, agent::Event::Order(order.clone()));
+                if self.rng.chance(self.config.duplicate_permille) {
+                    self.deliver_to_agent(node, agent::Event::Order(order.clone()));
                 }
-                self.tell_agent(node, agent::Event::Order(order));
+                self.deliver_to_agent(node, agent::Event::Order(order));
             }
             (Dialler::Agent(node), Downward::Lease(grant)) => {
-                self.late_at_times(node, &agent::Event::Lease(grant.clone()));
-                self.tell_agent(node, agent::Event::Lease(grant));
+                self.maybe_duplicate_later(node, &agent::Event::Lease(grant.clone()));
+                self.deliver_to_agent(node, agent::Event::Lease(grant));
             }
             (Dialler::Router(router), Downward::Routes(table)) => {
-                if self.rng.chance(self.config.ghosts) {
+                if self.rng.chance(self.config.duplicate_permille) {
                     let late = self.rng.below(3_000_000);
-                    let life = self.routers[router].life;
+                    let generation = self.routers[router].generation;
                     let event = Box::new(router::Event::Table(table.clone()));
-                    self.after(late, What::Router { router, life, event });
+                    self.after(
+                        late,
+                        SimEvent::Router {
+                            router,
+                            generation,
+                            event,
+                        },
+                    );
                 }
-                self.tell_router(router, router::Event::Table(table));
+                self.deliver_to_router(router, router::Event::Table(table));
             }
             _ => {}
         }
     }
 
     /// Sometimes delivers a duplicate much later and out of order, as an old connection could.
-    fn late_at_times(&mut self, node: usize, event: &agent::Event) {
-        if self.rng.chance(self.config.ghosts) {
+    fn maybe_duplicate_later(&mut self, node: usize, event: &agent::Event) {
+        if self.rng.chance(self.config.duplicate_permille) {
             let late = self.rng.below(4_000_000);
-            let life = self.nodes[node].agent.life;
+            let generation = self.nodes[node].agent.generation;
             let event = Box::new(event.clone());
-            self.after(late, What::Agent { node, life, event });
+            self.after(
+                late,
+                SimEvent::Agent {
+                    node,
+                    generation,
+                    event,
+                },
+            );
         }
     }
 
     /// Closes a link, either by a TCP reset, which the supervisor can distinguish, or by a timeout.
     pub(crate) fn break_link(&mut self, at: usize, reset: bool) {
-        if self.links[at].life.take().is_none() {
+        if self.links[at].generation.take().is_none() {
             return;
         }
         let (dialler, supervisor) = (self.links[at].dialler, self.links[at].supervisor);
@@ -225,19 +257,19 @@ impl World {
         if let Dialler::Agent(node) = dialler {
             let node = self.nodes[node].id.clone();
             let wait = if reset { self.network.delay(&mut self.rng) } else { 0 };
-            let life = self.supervisors[supervisor].life;
+            let generation = self.supervisors[supervisor].generation;
             let event = Box::new(supervisor::Event::AgentDisconnected { node, reset });
             self.after(
                 wait,
-                What::Supervisor {
+                SimEvent::Supervisor {
                     supervisor,
-                    life,
+                    generation,
                     event,
                 },
             );
         }
         let wait = 50_000 + self.rng.below(50_000);
-        self.after(wait, What::Dial { link: at });
+        self.after(wait, SimEvent::Dial { link: at });
     }
 
     /// Closes every link of an agent or router. `reset` is set if its host is still up to send TCP resets.
@@ -250,9 +282,9 @@ impl World {
     }
 }
 
-fn ready<T>(lane: &mut Lane<T>, now: Micros) -> Option<T> {
-    if lane.queue.front()?.0 > now {
+fn ready<T>(direction: &mut MessageQueue<T>, now: Micros) -> Option<T> {
+    if direction.queue.front()?.0 > now {
         return None;
     }
-    lane.queue.pop_front().map(|(_, message)| message)
+    direction.queue.pop_front().map(|(_, message)| message)
 }

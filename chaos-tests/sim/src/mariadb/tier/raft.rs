@@ -11,10 +11,10 @@ use quorate_model::{Cause, Change, Command, Reply};
 use quorate_supervisor::mariadb::machine::{self as supervisor, ProposalOutcome};
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::What;
+use crate::mariadb::event::SimEvent;
 use crate::mariadb::world::{VOTERS, World};
 
-const BEAT: Micros = 80_000;
+const HEARTBEAT: Micros = 80_000;
 
 impl World {
     fn votes(&self, supervisor: usize) -> bool {
@@ -25,27 +25,27 @@ impl World {
         let here = self.supervisor_host(leader);
         let reached = (0..VOTERS)
             .filter(|voter| {
-                *voter == leader || (self.votes(*voter) && self.network.both(here, self.supervisor_host(*voter)))
+                *voter == leader || (self.votes(*voter) && self.network.connected(here, self.supervisor_host(*voter)))
             })
             .count();
         self.votes(leader) && reached * 2 > VOTERS
     }
 
     /// Replicates if the leader reaches a quorum. Otherwise elects a new leader once the election timeout has passed.
-    pub(crate) fn raft_beat(&mut self) {
-        self.after(BEAT, What::RaftBeat);
+    pub(crate) fn raft_heartbeat(&mut self) {
+        self.after(HEARTBEAT, SimEvent::RaftHeartbeat);
         if let Some(leader) = self.raft.leader.filter(|leader| self.has_quorum(*leader)) {
             self.raft.quorum_at = self.now;
             let wait = 2 * self.network.delay(&mut self.rng);
             let term = self.raft.term;
-            self.after(wait, What::RaftAcked { term, sent: self.now });
+            self.after(wait, SimEvent::RaftAcked { term, sent: self.now });
             self.replicate(leader);
             return;
         }
-        if self.raft.patience == 0 {
-            self.raft.patience = self.config.election + self.rng.below(300_000);
+        if self.raft.election_timeout == 0 {
+            self.raft.election_timeout = self.config.election_timeout + self.rng.below(300_000);
         }
-        if self.now - self.raft.quorum_at < self.raft.patience {
+        if self.now - self.raft.quorum_at < self.raft.election_timeout {
             return;
         }
         let candidates: Vec<usize> = (0..VOTERS).filter(|voter| self.has_quorum(*voter)).collect();
@@ -60,17 +60,17 @@ impl World {
         let here = self.supervisor_host(leader);
         let (term, upto) = (self.raft.term, self.raft.committed());
         for voter in (0..VOTERS).filter(|voter| *voter != leader) {
-            if !self.votes(voter) || !self.network.both(here, self.supervisor_host(voter)) {
+            if !self.votes(voter) || !self.network.connected(here, self.supervisor_host(voter)) {
                 continue;
             }
-            let life = self.supervisors[voter].life;
+            let generation = self.supervisors[voter].generation;
             let wait = self.network.delay(&mut self.rng);
             if self.supervisors[voter].leads.is_some_and(|led| led < term) {
                 self.after(
                     wait,
-                    What::RaftStepDown {
+                    SimEvent::RaftStepDown {
                         supervisor: voter,
-                        life,
+                        generation,
                         term,
                     },
                 );
@@ -78,21 +78,21 @@ impl World {
             if self.supervisors[voter].applied < upto {
                 self.after(
                     wait,
-                    What::RaftApply {
+                    SimEvent::RaftApply {
                         supervisor: voter,
-                        life,
+                        generation,
                         upto,
                     },
                 );
             }
         }
         if self.supervisors[leader].applied < upto {
-            let life = self.supervisors[leader].life;
+            let generation = self.supervisors[leader].generation;
             self.after(
                 1_000,
-                What::RaftApply {
+                SimEvent::RaftApply {
                     supervisor: leader,
-                    life,
+                    generation,
                     upto,
                 },
             );
@@ -109,7 +109,7 @@ impl World {
         self.raft.term += 1;
         self.raft.leader = Some(winner);
         self.raft.quorum_at = self.now;
-        self.raft.patience = 0;
+        self.raft.election_timeout = 0;
         // The blank entry that every term begins with.
         self.raft.index += 1;
         let mut state: State = (**self.raft.agreed()).clone();
@@ -117,46 +117,46 @@ impl World {
         self.raft.states.push(Arc::new(state));
         let (term, upto) = (self.raft.term, self.raft.committed());
         self.trace
-            .say(self.now, || format!("raft: s{} leads term {term}", winner + 1));
-        let life = self.supervisors[winner].life;
+            .log(self.now, || format!("raft: s{} leads term {term}", winner + 1));
+        let generation = self.supervisors[winner].generation;
         let wait = self.rng.range(500, 30_000);
         self.after(
             wait,
-            What::RaftApply {
+            SimEvent::RaftApply {
                 supervisor: winner,
-                life,
+                generation,
                 upto,
             },
         );
         self.after(
             wait + 1,
-            What::RaftLead {
+            SimEvent::RaftLead {
                 supervisor: winner,
-                life,
+                generation,
                 term,
             },
         );
     }
 
-    pub(crate) fn raft_lead(&mut self, supervisor: usize, life: u32, term: u64) {
-        if self.raft.term == term && self.supervisors[supervisor].life == life {
+    pub(crate) fn raft_lead(&mut self, supervisor: usize, generation: u32, term: u64) {
+        if self.raft.term == term && self.supervisors[supervisor].generation == generation {
             self.supervisors[supervisor].leads = Some(term);
-            self.tell_supervisor(supervisor, supervisor::Event::Leadership { leading: true, term });
+            self.deliver_to_supervisor(supervisor, supervisor::Event::Leadership { leading: true, term });
         }
     }
 
-    pub(crate) fn raft_step_down(&mut self, supervisor: usize, life: u32, term: u64) {
+    pub(crate) fn raft_step_down(&mut self, supervisor: usize, generation: u32, term: u64) {
         let host = &mut self.supervisors[supervisor];
-        if host.life != life || host.leads.is_none_or(|led| led >= term) {
+        if host.generation != generation || host.leads.is_none_or(|led| led >= term) {
             return;
         }
         host.leads = None;
-        let limbo = std::mem::take(&mut host.limbo);
-        for key in limbo {
+        let unresolved = std::mem::take(&mut host.unresolved_proposals);
+        for key in unresolved {
             let outcome = ProposalOutcome::Unknown("the term is over".to_owned());
-            self.tell_supervisor(supervisor, supervisor::Event::ProposalDone { key, outcome });
+            self.deliver_to_supervisor(supervisor, supervisor::Event::ProposalDone { key, outcome });
         }
-        self.tell_supervisor(supervisor, supervisor::Event::Leadership { leading: false, term });
+        self.deliver_to_supervisor(supervisor, supervisor::Event::Leadership { leading: false, term });
     }
 
     pub(crate) fn raft_acked(&mut self, term: u64, sent: Micros) {
@@ -166,7 +166,7 @@ impl World {
         }
         let clock = self.supervisors[leader].clock;
         let age = clock.local(self.now).since(clock.local(sent));
-        self.tell_supervisor(leader, supervisor::Event::QuorumAcked { age });
+        self.deliver_to_supervisor(leader, supervisor::Event::QuorumAcked { age });
     }
 
     pub(crate) fn propose(&mut self, supervisor: usize, command: Command) {
@@ -174,23 +174,23 @@ impl World {
         let (leads, term) = (self.supervisors[supervisor].leads, self.raft.term);
         if leads.is_none() || self.rng.chance(10) {
             let outcome = ProposalOutcome::NotProposed("no leader here".to_owned());
-            let life = self.supervisors[supervisor].life;
+            let generation = self.supervisors[supervisor].generation;
             let event = Box::new(supervisor::Event::ProposalDone { key, outcome });
             self.after(
                 100,
-                What::Supervisor {
+                SimEvent::Supervisor {
                     supervisor,
-                    life,
+                    generation,
                     event,
                 },
             );
             return;
         }
-        self.supervisors[supervisor].limbo.push(key);
+        self.supervisors[supervisor].unresolved_proposals.push(key);
         if leads == Some(term) && self.raft.leader == Some(supervisor) {
             self.raft.pending.push(command);
             let wait = 1_000 + 2 * self.network.delay(&mut self.rng) + self.rng.below(5_000);
-            self.after(wait, What::RaftCommit { term });
+            self.after(wait, SimEvent::RaftCommit { term });
         }
     }
 
@@ -200,7 +200,7 @@ impl World {
             return;
         }
         if !self.has_quorum(leader) {
-            self.after(50_000, What::RaftCommit { term });
+            self.after(50_000, SimEvent::RaftCommit { term });
             return;
         }
         let pending = std::mem::take(&mut self.raft.pending);
@@ -209,19 +209,21 @@ impl World {
             let reply = self.commit(&command);
             replies.push((command.key, reply));
         }
-        let life = self.supervisors[leader].life;
+        let generation = self.supervisors[leader].generation;
         let upto = self.raft.committed();
         let wait = self.rng.below(2_000);
         self.after(
             wait,
-            What::RaftApply {
+            SimEvent::RaftApply {
                 supervisor: leader,
-                life,
+                generation,
                 upto,
             },
         );
         for (key, reply) in replies {
-            self.supervisors[leader].limbo.retain(|other| *other != key);
+            self.supervisors[leader]
+                .unresolved_proposals
+                .retain(|other| *other != key);
             // The reply can arrive before or after the applied state, or never: the state's journal also has the
             // outcome.
             if matches!(reply, Reply::Refused { .. }) || self.rng.chance(900) {
@@ -230,9 +232,9 @@ impl World {
                 let event = Box::new(supervisor::Event::ProposalDone { key, outcome });
                 self.after(
                     wait,
-                    What::Supervisor {
+                    SimEvent::Supervisor {
                         supervisor: leader,
-                        life,
+                        generation,
                         event,
                     },
                 );
@@ -247,11 +249,11 @@ impl World {
         let reply = state.apply(self.raft.index, command);
         let index = self.raft.index;
         self.trace
-            .say(self.now, || format!("raft: {index} {:?} -> {reply:?}", command.change));
+            .log(self.now, || format!("raft: {index} {:?} -> {reply:?}", command.change));
         let applied = matches!(reply, Reply::Applied { .. });
         self.raft.states.push(Arc::new(state));
         if applied {
-            self.judge_commit(&before, command);
+            self.check_commit(&before, command);
             self.record_decision(&before, command);
             self.ambush(&command.change);
         }
@@ -259,7 +261,7 @@ impl World {
     }
 
     /// Checks a committed command against I1, I4, I5 and I19.
-    fn judge_commit(&mut self, before: &State, command: &Command) {
+    fn check_commit(&mut self, before: &State, command: &Command) {
         let after = self.raft.agreed().clone();
         if after.epoch < before.epoch {
             self.breach("I1", format!("epoch {} after {}", after.epoch, before.epoch));
@@ -276,20 +278,20 @@ impl World {
                     self.breach("I1", format!("a second election in epoch {}", after.epoch));
                 }
                 let candidate = candidate.clone();
-                self.judge_election(before, &candidate);
+                self.check_election(before, &candidate);
             }
-            Change::Open { .. } => self.judge_opening(),
+            Change::Open { .. } => self.check_opening(),
             _ => {}
         }
     }
 
-    pub(crate) fn raft_apply(&mut self, supervisor: usize, life: u32, upto: usize) {
+    pub(crate) fn raft_apply(&mut self, supervisor: usize, generation: u32, upto: usize) {
         let host = &mut self.supervisors[supervisor];
-        if host.life != life || host.applied >= upto {
+        if host.generation != generation || host.applied >= upto {
             return;
         }
         host.applied = upto;
         let state = self.raft.states[upto].clone();
-        self.tell_supervisor(supervisor, supervisor::Event::Applied(state));
+        self.deliver_to_supervisor(supervisor, supervisor::Event::Applied(state));
     }
 }

@@ -5,7 +5,7 @@ use quorate_model::{ClusterId, Epoch};
 use quorate_router::machine::{Effect, Event, Load, Machine};
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::{Upward, What};
+use crate::mariadb::event::{SimEvent, Upward};
 use crate::mariadb::links::Dialler;
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
@@ -19,32 +19,32 @@ impl World {
         }
         self.break_links_of(Dialler::Router(at), true);
         let host = &mut self.routers[at];
-        host.life += 1;
+        host.generation += 1;
         host.table = None;
-        host.floor = 0;
+        host.min_epoch = 0;
         host.last_report = None;
         host.ticking = false;
         host.machine = Some(Machine::new(host.id.clone(), ClusterId::new("sim")));
-        let (life, restored) = (host.life, host.disk.clone());
-        self.trace.say(self.now, || format!("r{}: starts", at + 1));
+        let (generation, restored) = (host.generation, host.disk.clone());
+        self.trace.log(self.now, || format!("r{}: starts", at + 1));
         if let Some(table) = restored {
-            self.tell_router(at, Event::Restored(table));
+            self.deliver_to_router(at, Event::Restored(table));
         }
         for link in 0..self.links.len() {
             if self.links[link].dialler == Dialler::Router(at) {
                 let wait = self.rng.below(50_000);
-                self.after(wait, What::Dial { link });
+                self.after(wait, SimEvent::Dial { link });
             }
         }
-        self.after(1_000, What::RouterTick { router: at, life });
+        self.after(1_000, SimEvent::RouterTick { router: at, generation });
     }
 
     pub(crate) fn crash_router(&mut self, at: usize) {
         if self.routers[at].machine.take().is_none() {
             return;
         }
-        self.trace.say(self.now, || format!("r{}: dies", at + 1));
-        self.routers[at].life += 1;
+        self.trace.log(self.now, || format!("r{}: dies", at + 1));
+        self.routers[at].generation += 1;
         let host = self.router_host(at);
         self.backlog[host].clear();
         self.paused[host] = false;
@@ -52,19 +52,19 @@ impl World {
         self.cut_clients_of(at, u64::MAX);
     }
 
-    pub(crate) fn router_hears(&mut self, at: usize, life: u32, event: Event) {
-        if self.routers[at].life == life {
-            self.tell_router(at, event);
+    pub(crate) fn deliver_to_router_if_current(&mut self, at: usize, generation: u32, event: Event) {
+        if self.routers[at].generation == generation {
+            self.deliver_to_router(at, event);
         }
     }
 
-    pub(crate) fn tell_router(&mut self, at: usize, event: Event) {
+    pub(crate) fn deliver_to_router(&mut self, at: usize, event: Event) {
         let host = self.router_host(at);
-        let life = self.routers[at].life;
+        let generation = self.routers[at].generation;
         if self.paused[host] {
-            self.backlog[host].push(What::Router {
+            self.backlog[host].push(SimEvent::Router {
                 router: at,
-                life,
+                generation,
                 event: Box::new(event),
             });
             return;
@@ -75,47 +75,47 @@ impl World {
         };
         let effects = machine.handle(local, event);
         for effect in effects {
-            self.router_does(at, effect);
+            self.execute_router_effect(at, effect);
         }
     }
 
-    pub(crate) fn tick_router(&mut self, at: usize, life: u32) {
-        if self.routers[at].life != life {
+    pub(crate) fn tick_router(&mut self, at: usize, generation: u32) {
+        if self.routers[at].generation != generation {
             return;
         }
         let host = self.router_host(at);
         if self.paused[host] {
             if !std::mem::replace(&mut self.routers[at].ticking, true) {
-                self.backlog[host].push(What::RouterTick { router: at, life });
+                self.backlog[host].push(SimEvent::RouterTick { router: at, generation });
             }
             return;
         }
         self.routers[at].ticking = false;
-        self.after(TICK, What::RouterTick { router: at, life });
-        self.tell_router(at, Event::Tick(Load::default()));
+        self.after(TICK, SimEvent::RouterTick { router: at, generation });
+        self.deliver_to_router(at, Event::Tick(Load::default()));
     }
 
-    fn router_does(&mut self, at: usize, effect: Effect) {
-        let life = self.routers[at].life;
+    fn execute_router_effect(&mut self, at: usize, effect: Effect) {
+        let generation = self.routers[at].generation;
         match effect {
             Effect::Cut { below } => {
                 if self.sabotage != Some(Sabotage::RouterKeepsOldConnections) {
-                    self.routers[at].floor = self.routers[at].floor.max(below.0);
+                    self.routers[at].min_epoch = self.routers[at].min_epoch.max(below.0);
                     self.cut_clients_of(at, below.0);
                 }
                 let wait = self.rng.below(self.config.drain);
                 let event = Box::new(Event::Drained { below });
                 self.after(
                     wait,
-                    What::Router {
+                    SimEvent::Router {
                         router: at,
-                        life,
+                        generation,
                         event,
                     },
                 );
             }
             Effect::Use(table) => {
-                self.trace.say(self.now, || {
+                self.trace.log(self.now, || {
                     format!("r{}: uses epoch {} {:?}", at + 1, table.epoch, table.writable)
                 });
                 self.routers[at].table = Some(table);
@@ -124,15 +124,15 @@ impl World {
                 let wait = self.rng.range(300, 8_000);
                 self.after(
                     wait,
-                    What::RouterPersisted {
+                    SimEvent::RouterPersisted {
                         router: at,
-                        life,
+                        generation,
                         table: Box::new(table),
                     },
                 );
             }
             Effect::Report(report) => {
-                self.judge_confirmation(at, report.confirmed);
+                self.check_confirmation(at, report.confirmed);
                 self.routers[at].last_report = Some(report.clone());
                 for link in 0..self.links.len() {
                     if self.links[link].dialler == Dialler::Router(at) {
@@ -143,8 +143,8 @@ impl World {
         }
     }
 
-    pub(crate) fn router_persisted(&mut self, at: usize, life: u32, table: RouteTable) {
-        if self.routers[at].life != life {
+    pub(crate) fn router_persisted(&mut self, at: usize, generation: u32, table: RouteTable) {
+        if self.routers[at].generation != generation {
             return;
         }
         let epoch: Epoch = table.epoch;
@@ -155,6 +155,6 @@ impl World {
         if newer {
             self.routers[at].disk = Some(table);
         }
-        self.tell_router(at, Event::Persisted { epoch });
+        self.deliver_to_router(at, Event::Persisted { epoch });
     }
 }

@@ -7,7 +7,7 @@ use quorate_model::mariadb::VoterView;
 use quorate_supervisor::mariadb::machine::{Effect, Event, Machine, OperatorRequest, Request, Settings};
 
 use crate::kernel::clock::Micros;
-use crate::mariadb::event::{Downward, What};
+use crate::mariadb::event::{Downward, SimEvent};
 use crate::mariadb::links::Dialler;
 use crate::mariadb::world::{VOTERS, World};
 
@@ -21,9 +21,9 @@ impl World {
         let nonce = self.unique();
         let spec = self.spec.clone();
         let host = &mut self.supervisors[at];
-        host.life += 1;
+        host.generation += 1;
         host.leads = None;
-        host.limbo.clear();
+        host.unresolved_proposals.clear();
         host.ticking = false;
         let settings = Settings {
             me: host.id.clone(),
@@ -34,36 +34,42 @@ impl World {
             authority: Duration::from_millis(1500),
         };
         host.machine = Some(Machine::new(settings, host.clock.local(self.now)));
-        let (life, applied) = (host.life, host.applied);
-        self.trace.say(self.now, || format!("s{}: starts", at + 1));
+        let (generation, applied) = (host.generation, host.applied);
+        self.trace.log(self.now, || format!("s{}: starts", at + 1));
         if applied > 0 {
             let state = self.raft.states[applied].clone();
-            self.tell_supervisor(at, Event::Applied(state));
+            self.deliver_to_supervisor(at, Event::Applied(state));
         }
         for link in 0..self.links.len() {
             if self.links[link].supervisor == at {
                 let wait = self.rng.below(100_000);
-                self.after(wait, What::Dial { link });
+                self.after(wait, SimEvent::Dial { link });
             }
         }
-        self.after(TICK, What::SupervisorTick { supervisor: at, life });
+        self.after(
+            TICK,
+            SimEvent::SupervisorTick {
+                supervisor: at,
+                generation,
+            },
+        );
     }
 
     pub(crate) fn crash_supervisor(&mut self, at: usize) {
         if self.supervisors[at].machine.take().is_none() {
             return;
         }
-        self.trace.say(self.now, || format!("s{}: dies", at + 1));
+        self.trace.log(self.now, || format!("s{}: dies", at + 1));
         let host = self.supervisor_host(at);
-        let boxed = &mut self.supervisors[at];
-        boxed.life += 1;
-        boxed.leads = None;
+        let supervisor = &mut self.supervisors[at];
+        supervisor.generation += 1;
+        supervisor.leads = None;
         if self.raft.leader == Some(at) {
             self.raft.leader = None;
         }
-        let boxed = &mut self.supervisors[at];
+        let supervisor = &mut self.supervisors[at];
         // The last applied entries may have to be applied again.
-        boxed.applied = boxed
+        supervisor.applied = supervisor
             .applied
             .saturating_sub(usize::try_from(self.rng.below(3)).unwrap_or(0));
         self.backlog[host].clear();
@@ -75,19 +81,19 @@ impl World {
         }
     }
 
-    pub(crate) fn supervisor_hears(&mut self, at: usize, life: u32, event: Event) {
-        if self.supervisors[at].life == life {
-            self.tell_supervisor(at, event);
+    pub(crate) fn deliver_to_supervisor_if_current(&mut self, at: usize, generation: u32, event: Event) {
+        if self.supervisors[at].generation == generation {
+            self.deliver_to_supervisor(at, event);
         }
     }
 
-    pub(crate) fn tell_supervisor(&mut self, at: usize, event: Event) {
+    pub(crate) fn deliver_to_supervisor(&mut self, at: usize, event: Event) {
         let host = self.supervisor_host(at);
-        let life = self.supervisors[at].life;
+        let generation = self.supervisors[at].generation;
         if self.paused[host] {
-            self.backlog[host].push(What::Supervisor {
+            self.backlog[host].push(SimEvent::Supervisor {
                 supervisor: at,
-                life,
+                generation,
                 event: Box::new(event),
             });
             return;
@@ -98,25 +104,34 @@ impl World {
         };
         let effects = machine.handle(local, event);
         for effect in effects {
-            self.supervisor_does(at, effect);
+            self.execute_supervisor_effect(at, effect);
         }
     }
 
-    pub(crate) fn tick_supervisor(&mut self, at: usize, life: u32) {
-        if self.supervisors[at].life != life {
+    pub(crate) fn tick_supervisor(&mut self, at: usize, generation: u32) {
+        if self.supervisors[at].generation != generation {
             return;
         }
         let host = self.supervisor_host(at);
         if self.paused[host] {
             // A frozen process queues one tick, not one for each interval.
             if !std::mem::replace(&mut self.supervisors[at].ticking, true) {
-                self.backlog[host].push(What::SupervisorTick { supervisor: at, life });
+                self.backlog[host].push(SimEvent::SupervisorTick {
+                    supervisor: at,
+                    generation,
+                });
             }
             return;
         }
         self.supervisors[at].ticking = false;
-        self.after(TICK, What::SupervisorTick { supervisor: at, life });
-        self.tell_supervisor(
+        self.after(
+            TICK,
+            SimEvent::SupervisorTick {
+                supervisor: at,
+                generation,
+            },
+        );
+        self.deliver_to_supervisor(
             at,
             Event::Tick {
                 unix: UnixMillis(self.now / 1000),
@@ -124,16 +139,16 @@ impl World {
         );
     }
 
-    fn supervisor_does(&mut self, at: usize, effect: Effect) {
+    fn execute_supervisor_effect(&mut self, at: usize, effect: Effect) {
         match effect {
             Effect::Propose(command) => {
                 self.trace
-                    .say(self.now, || format!("s{}: proposes {:?}", at + 1, command.change));
+                    .log(self.now, || format!("s{}: proposes {:?}", at + 1, command.change));
                 self.record_plan(at);
                 self.propose(at, command);
             }
             Effect::Send { node, order } => {
-                self.trace.say(self.now, || format!("s{}: to {node} {order:?}", at + 1));
+                self.trace.log(self.now, || format!("s{}: to {node} {order:?}", at + 1));
                 if let Some(link) = self.link_to(at, self.node_of(&node)) {
                     self.send_down(link, Downward::Order(order));
                 }
@@ -144,7 +159,7 @@ impl World {
                 }
             }
             Effect::Routes(table) => {
-                self.trace.say(self.now, || {
+                self.trace.log(self.now, || {
                     format!("s{}: routes epoch {} {:?}", at + 1, table.epoch, table.writable)
                 });
                 for link in 0..self.links.len() {
@@ -158,7 +173,7 @@ impl World {
                     let wait = self.network.delay(&mut self.rng);
                     self.after(
                         wait,
-                        What::View {
+                        SimEvent::View {
                             from: at,
                             to,
                             view: Box::new(view.clone()),
@@ -168,7 +183,7 @@ impl World {
             }
             Effect::Answer { request, answer } => {
                 self.trace
-                    .say(self.now, || format!("s{}: answers {request}: {answer:?}", at + 1));
+                    .log(self.now, || format!("s{}: answers {request}: {answer:?}", at + 1));
             }
             Effect::Alarm(violations) => {
                 if let Some(first) = violations.first() {
@@ -188,20 +203,20 @@ impl World {
 
     pub(crate) fn deliver_view(&mut self, from: usize, to: usize, view: VoterView) {
         if self.network.open(self.supervisor_host(from), self.supervisor_host(to)) {
-            self.tell_supervisor(to, Event::VoterView(view));
+            self.deliver_to_supervisor(to, Event::VoterView(view));
         }
     }
 
     /// Sends an operator's request to every supervisor; the leader executes it.
-    pub(crate) fn ask(&mut self, request: &Request) {
+    pub(crate) fn submit_request(&mut self, request: &Request) {
         for at in 0..VOTERS {
             let id = self.unique();
-            let asked = OperatorRequest {
+            let submitted = OperatorRequest {
                 id,
                 by: "operator".to_owned(),
                 request: request.clone(),
             };
-            self.tell_supervisor(at, Event::Request(asked));
+            self.deliver_to_supervisor(at, Event::Request(submitted));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_model::redis::Failing;
 
-use super::{Known, Model, Server};
+use super::{Model, PeerRecord, Server};
 
 impl Model {
     /// The `chosen` pairs of connected nodes exchange a ping.
@@ -12,7 +12,7 @@ impl Model {
         for to in self.nodes() {
             for from in self.nodes() {
                 if to != from && self.connected(to, from) && chosen(to * self.servers.len() + from) {
-                    self.hear(to, from);
+                    self.receive_ping(to, from);
                 }
             }
         }
@@ -20,16 +20,16 @@ impl Model {
 
     /// Delivers a ping from `from` to `to`. The higher epoch wins a slot, and a sender with a lower one gets an
     /// `UPDATE`.
-    pub(super) fn hear(&mut self, to: usize, from: usize) {
+    pub(super) fn receive_ping(&mut self, to: usize, from: usize) {
         let now_ms = self.now_ms;
         let Ok([me, sender]) = self.servers.get_disjoint_mut([to, from]) else {
             return;
         };
         me.current_epoch = me.current_epoch.max(sender.current_epoch);
-        me.nodes[from] = Known {
+        me.nodes[from] = PeerRecord {
             master: sender.master,
             epoch: sender.epoch,
-            heard_ms: now_ms,
+            last_ping_ms: now_ms,
         };
         let (mut taken, mut update) = (Vec::new(), None);
         for (piece, owner) in me.owners.into_iter().enumerate() {
@@ -46,7 +46,7 @@ impl Model {
                 }
             }
         }
-        me.give_up(to, &taken, from, now_ms);
+        me.accept_claim(to, &taken, from, now_ms);
         // A replica of a replica switches to that replica's master.
         if let Some(above) = me
             .master
@@ -65,13 +65,13 @@ impl Model {
             (sender.nodes[owner].epoch, sender.nodes[owner].master) = (epoch, None);
             let mut owned = me.pieces_of(owner);
             owned.retain(|piece| !sender.importing.contains_key(piece));
-            sender.give_up(from, &owned, owner, now_ms);
+            sender.accept_claim(from, &owned, owner, now_ms);
         }
     }
 
-    /// Whether `speaker` has received no ping from `node` within `cluster-node-timeout`.
-    fn misses(&self, speaker: usize, node: usize) -> bool {
-        speaker != node && self.now_ms - self.servers[speaker].nodes[node].heard_ms > self.timeout_ms
+    /// Whether `observer` has received no ping from `node` within `cluster-node-timeout`.
+    fn suspects(&self, observer: usize, node: usize) -> bool {
+        observer != node && self.now_ms - self.servers[observer].nodes[node].last_ping_ms > self.timeout_ms
     }
 
     /// Whether `node` reaches a majority of the masters for which `agrees` holds.
@@ -79,14 +79,14 @@ impl Model {
         let masters: BTreeSet<usize> = self.servers[node].owners.into_iter().flatten().collect();
         let votes = masters
             .iter()
-            .filter(|it| self.leads(**it) && self.connected(node, **it) && agrees(**it));
+            .filter(|it| self.is_running_master(**it) && self.connected(node, **it) && agrees(**it));
         votes.count() * 2 > masters.len()
     }
 
-    pub(in crate::redis) fn failing(&self, speaker: usize, node: usize) -> Failing {
-        if !self.misses(speaker, node) {
+    pub(in crate::redis) fn failing(&self, observer: usize, node: usize) -> Failing {
+        if !self.suspects(observer, node) {
             Failing::No
-        } else if self.has_majority(speaker, |master| self.misses(master, node)) {
+        } else if self.has_majority(observer, |master| self.suspects(master, node)) {
             Failing::Agreed
         } else {
             Failing::Suspected
@@ -100,7 +100,7 @@ impl Model {
         let of = server
             .master
             .filter(|of| server.bar.is_none() && !self.connected(node, *of))?;
-        let votes = |master: usize| self.misses(master, of) && self.servers[master].owners.contains(&Some(of));
+        let votes = |master: usize| self.suspects(master, of) && self.servers[master].owners.contains(&Some(of));
         self.has_majority(node, votes).then_some(of)
     }
 
@@ -118,7 +118,7 @@ impl Model {
         self.new_history(node);
         for other in self.nodes() {
             if self.connected(other, node) {
-                self.hear(other, node);
+                self.receive_ping(other, node);
             }
         }
     }
@@ -127,13 +127,13 @@ impl Model {
     pub(in crate::redis) fn demote(&mut self, node: usize, successor: usize) {
         let server = &mut self.servers[node];
         server.nodes[successor].master = None;
-        server.give_up(node, &server.pieces_of(node), successor, self.now_ms);
+        server.accept_claim(node, &server.pieces_of(node), successor, self.now_ms);
     }
 }
 
 impl Server {
     /// Accepts a newer claim. A shard that loses all its slots follows the claimant; a master that keeps some deletes the other keys.
-    fn give_up(&mut self, own: usize, pieces: &[usize], to: usize, now_ms: u64) {
+    fn accept_claim(&mut self, own: usize, pieces: &[usize], to: usize, now_ms: u64) {
         let master = self.master.unwrap_or(own);
         let mut lost = pieces.to_vec();
         lost.retain(|piece| self.owners[*piece].replace(to) == Some(master));

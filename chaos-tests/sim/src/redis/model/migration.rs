@@ -6,7 +6,7 @@ use super::{Model, Server, WRITE_BYTES};
 
 /// A running migration of one piece.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Mover {
+pub(super) struct Migration {
     piece: usize,
     from: usize,
     to: usize,
@@ -20,8 +20,8 @@ enum Stage {
     Import,
     Migrate,
     Key,
-    Own,
-    Tell,
+    AssignAtTarget,
+    AssignAtOthers,
 }
 
 impl Server {
@@ -34,15 +34,15 @@ impl Model {
     /// Whether a migration is running, or has left a slot open.
     #[must_use]
     pub fn is_migrating(&self) -> bool {
-        self.mover.is_some() || self.servers.iter().any(Server::has_open_slot)
+        self.migration.is_some() || self.servers.iter().any(Server::has_open_slot)
     }
 
     /// Starts or resumes the migration of a piece, unless one is running.
     pub fn begin_migration(&mut self, piece: usize, to: usize) {
-        if let Some(from) =
-            self.servers[to].owners[piece].filter(|from| *from != to && self.leads(*from) && self.leads(to))
+        if let Some(from) = self.servers[to].owners[piece]
+            .filter(|from| *from != to && self.is_running_master(*from) && self.is_running_master(to))
         {
-            self.mover.get_or_insert(Mover {
+            self.migration.get_or_insert(Migration {
                 piece,
                 from,
                 to,
@@ -53,36 +53,36 @@ impl Model {
 
     /// Disconnects the migrating client.
     pub const fn interrupt_migration(&mut self) {
-        self.mover = None;
+        self.migration = None;
     }
 
     /// Executes the next command of the running migration. A failure ends it.
     pub fn continue_migration(&mut self) {
-        let Some(Mover { piece, from, to, stage }) = self.mover else {
+        let Some(Migration { piece, from, to, stage }) = self.migration else {
             return;
         };
         let next = match stage {
             Stage::Import => self.set_importing(to, piece, from).then_some(Stage::Migrate),
             Stage::Migrate => self.set_migrating(from, piece, to).then_some(Stage::Key),
-            Stage::Key => (self.leads(from) && self.leads(to)).then(|| {
+            Stage::Key => (self.is_running_master(from) && self.is_running_master(to)).then(|| {
                 self.move_key(piece, from, to, Winner::Sender);
-                Stage::Own
+                Stage::AssignAtTarget
             }),
-            Stage::Own => self.leads(to).then(|| {
-                self.own(piece, to);
-                Stage::Tell
+            Stage::AssignAtTarget => self.is_running_master(to).then(|| {
+                self.assign_at_target(piece, to);
+                Stage::AssignAtOthers
             }),
-            Stage::Tell => {
-                self.tell(piece, to);
+            Stage::AssignAtOthers => {
+                self.assign_at_others(piece, to);
                 None
             }
         };
-        self.mover = next.map(|stage| Mover { piece, from, to, stage });
+        self.migration = next.map(|stage| Migration { piece, from, to, stage });
     }
 
     /// `SETSLOT NODE` and `SETSLOT IMPORTING`.
     pub(super) fn set_importing(&mut self, node: usize, piece: usize, owner: usize) -> bool {
-        let leads = self.leads(node);
+        let leads = self.is_running_master(node);
         let server = &mut self.servers[node];
         let has_keys = !server.keys[piece].is_empty() && server.owners[piece] == Some(node);
         if !leads || server.nodes[owner].master.is_some() || has_keys {
@@ -119,22 +119,22 @@ impl Model {
     }
 
     /// `SETSLOT NODE` at the target. A replica may learn of it only after its master has died.
-    pub(super) fn own(&mut self, piece: usize, to: usize) {
+    pub(super) fn assign_at_target(&mut self, piece: usize, to: usize) {
         let server = &mut self.servers[to];
         server.importing.remove(&piece);
         server.owners[piece] = Some(to);
         server.bump_epoch();
         for other in self.nodes() {
-            if self.leads(other) && self.connected(other, to) {
-                self.hear(other, to);
+            if self.is_running_master(other) && self.connected(other, to) {
+                self.receive_ping(other, to);
             }
         }
     }
 
     /// `SETSLOT NODE` at the other masters.
-    pub(super) fn tell(&mut self, piece: usize, to: usize) {
+    pub(super) fn assign_at_others(&mut self, piece: usize, to: usize) {
         for node in self.nodes() {
-            let leads = self.leads(node);
+            let leads = self.is_running_master(node);
             let server = &mut self.servers[node];
             if node != to && leads && (server.owners[piece] != Some(node) || server.keys[piece].is_empty()) {
                 server.owners[piece] = Some(to);

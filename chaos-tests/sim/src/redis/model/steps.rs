@@ -3,7 +3,7 @@
 use quorate_model::redis::{Nodes, Sights, SlotSet, Step, Winner, inherit};
 use quorate_planner::redis::replicas_of;
 
-use super::{Life, Model, PIECES, first_slot, id, node as index, piece};
+use super::{Model, PIECES, ProcessState, first_slot, id, node as index, piece};
 
 fn pieces(slots: &SlotSet) -> impl Iterator<Item = usize> {
     (0..PIECES.len()).filter(|piece| slots.contains(first_slot(*piece)))
@@ -15,7 +15,7 @@ impl Model {
     pub fn execute(&mut self, step: &Step, planned: &Sights, reaches: impl Fn(usize) -> bool) -> Option<bool> {
         let answering: Vec<usize> = self
             .nodes()
-            .filter(|node| self.life(*node) == Life::Up && reaches(*node))
+            .filter(|node| self.process_state(*node) == ProcessState::Up && reaches(*node))
             .collect();
         let (node, other) = match step {
             Step::TakeOver { node, .. }
@@ -46,7 +46,7 @@ impl Model {
             Step::Reopen { .. } | Step::Finish { .. } | Step::Return { .. } => {
                 return Some(self.repair_migration(step, other, node));
             }
-            Step::Reassign { slots, .. } | Step::Claim { slots, .. } if self.leads(node) => {
+            Step::Reassign { slots, .. } | Step::Claim { slots, .. } if self.is_running_master(node) => {
                 self.servers[node].bump_epoch();
                 pieces(slots).for_each(|piece| self.servers[node].owners[piece] = Some(node));
             }
@@ -74,7 +74,7 @@ impl Model {
                 (view.replication.link_up || !server.link_up)
                     && (view.replication.barred || server.bar <= Some(server.offset))
             }
-            sibling => !answering.contains(&sibling) || !self.leads(sibling),
+            sibling => !answering.contains(&sibling) || !self.is_running_master(sibling),
         })
     }
 
@@ -83,10 +83,10 @@ impl Model {
         if self.servers[node].master != Some(from) {
             return false;
         }
-        self.mover = None;
+        self.migration = None;
         let masters: Vec<Nodes> = answering
             .iter()
-            .filter(|it| self.leads(**it))
+            .filter(|it| self.is_running_master(**it))
             .map(|it| self.view(*it).nodes)
             .collect();
         let inheritance = inherit(&self.view(node).nodes, &masters, &id(from));
@@ -108,17 +108,17 @@ impl Model {
     }
 
     fn repair_migration(&mut self, step: &Step, from: usize, to: usize) -> bool {
-        let both_lead = self.leads(from) && self.leads(to);
+        let both_lead = self.is_running_master(from) && self.is_running_master(to);
         match *step {
             Step::Reopen { slot, .. } => {
                 return self.set_importing(to, piece(slot), from) && self.set_migrating(from, piece(slot), to);
             }
             Step::Finish { slot, winner, .. }
-                if self.mover.is_none() && both_lead && self.set_importing(to, piece(slot), from) =>
+                if self.migration.is_none() && both_lead && self.set_importing(to, piece(slot), from) =>
             {
                 self.move_key(piece(slot), from, to, winner);
-                self.own(piece(slot), to);
-                self.tell(piece(slot), to);
+                self.assign_at_target(piece(slot), to);
+                self.assign_at_others(piece(slot), to);
             }
             Step::Return { slot, .. } if both_lead && self.set_importing(from, piece(slot), to) => {
                 self.move_key(piece(slot), from, to, Winner::Receiver);

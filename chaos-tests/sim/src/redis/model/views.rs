@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 use quorate_model::redis::{NodeLine, Replication, Role, Sight, Sights, SlotSet, View};
 
-use super::{Known, Life, Model, PIECES, address, first_slot, id};
+use super::{Model, PIECES, PeerRecord, ProcessState, address, first_slot, id};
 
 impl Model {
     /// Polls all nodes, for a client that `reaches` some of them.
     pub fn poll(&self, reaches: impl Fn(usize) -> bool) -> Sights {
-        let sight = |node: usize| match self.life(node) {
-            Life::Up if reaches(node) => Sight::Answers(Box::new(self.view(node))),
-            Life::Frozen if reaches(node) => Sight::Silent,
-            Life::Down if reaches(node) => Sight::Refuses,
+        let observation = |node: usize| match self.process_state(node) {
+            ProcessState::Up if reaches(node) => Sight::Answers(Box::new(self.view(node))),
+            ProcessState::Frozen if reaches(node) => Sight::Silent,
+            ProcessState::Down if reaches(node) => Sight::Refuses,
             _ => Sight::Unreachable {
                 why: "timed out".to_owned(),
             },
         };
-        self.nodes().map(|node| (address(node), sight(node))).collect()
+        self.nodes().map(|node| (address(node), observation(node))).collect()
     }
 
     /// The nodes that `master` lists as its replicas.
@@ -26,13 +26,13 @@ impl Model {
             .filter(move |node| *node != master && self.servers[master].nodes[*node].master == Some(master))
     }
 
-    /// The line for `node` in the `CLUSTER NODES` reply of `speaker`.
-    pub(in crate::redis) fn line(&self, speaker: usize, node: usize) -> NodeLine {
-        let (server, myself) = (&self.servers[speaker], speaker == node);
-        let own = Known {
+    /// The line for `node` in the `CLUSTER NODES` reply of `observer`.
+    pub(in crate::redis) fn line(&self, observer: usize, node: usize) -> NodeLine {
+        let (server, myself) = (&self.servers[observer], observer == node);
+        let own = PeerRecord {
             master: server.master,
             epoch: server.epoch,
-            heard_ms: 0,
+            last_ping_ms: 0,
         };
         let known = if myself { own } else { server.nodes[node] };
         let mut slots = SlotSet::default();
@@ -56,12 +56,12 @@ impl Model {
             bus_port: 1,
             myself,
             role: known.master.map_or(Role::Master, |of| Role::Replica { of: id(of) }),
-            failing: self.failing(speaker, node),
+            failing: self.failing(observer, node),
             handshake: false,
             pinged_unix_ms: 0,
-            heard_unix_ms: known.heard_ms,
+            heard_unix_ms: known.last_ping_ms,
             config_epoch: known.epoch,
-            connected: myself || self.life(node) != Life::Down,
+            connected: myself || self.process_state(node) != ProcessState::Down,
             slots,
             migrating: open(&server.migrating),
             importing: open(&server.importing),
@@ -74,7 +74,7 @@ impl Model {
             .servers
             .iter()
             .enumerate()
-            .filter(|(_, it)| it.master == Some(node) && it.link_up && it.life != Life::Down);
+            .filter(|(_, it)| it.master == Some(node) && it.link_up && it.process_state != ProcessState::Down);
         let bar = server.bar.filter(|_| server.master.is_some());
         Replication {
             source: server.master.map(address),
@@ -105,7 +105,7 @@ impl Model {
             commands: 0,
             version: "7.0.15".to_owned(),
             valkey: false,
-            moving: self.mover.is_some() && server.has_open_slot(),
+            moving: self.migration.is_some() && server.has_open_slot(),
             refuses: None,
             brief: false,
             disk_fails: false,

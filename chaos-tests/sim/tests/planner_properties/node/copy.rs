@@ -12,7 +12,9 @@ impl Node {
     /// The rebuild that its order requests, and the source node.
     pub(crate) fn rebuild(&self) -> Option<(OperationId, NodeId)> {
         match self.order.as_ref().map(|order| &order.task) {
-            Some(Task::Rebuild { operation, source, .. }) if self.works() => Some((operation.clone(), source.clone())),
+            Some(Task::Rebuild { operation, source, .. }) if self.is_running() => {
+                Some((operation.clone(), source.clone()))
+            }
             _ => None,
         }
     }
@@ -20,7 +22,7 @@ impl Node {
     /// The data that a copy of it would have: everything that InnoDB has committed.
     pub(crate) fn committed(&self) -> Option<&[Txn]> {
         match &self.server {
-            _ if !self.works() => None,
+            _ if !self.is_running() => None,
             Server::Down | Server::Broken => None,
             Server::Quiet | Server::Replica { .. } => Some(&self.binlog),
             Server::Primary(primary) => self.binlog.get(..primary.acked),

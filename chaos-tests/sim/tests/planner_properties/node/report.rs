@@ -12,8 +12,8 @@ use super::copy::COPY_PARTS;
 use super::{Node, Server, position, position_of};
 
 impl Node {
-    /// Builds its next report. `fed` is whether its replication stream is connected.
-    pub(crate) fn report(&mut self, fed: bool) -> AgentReport {
+    /// Builds its next report. `is_replicating` is whether its replication stream is connected.
+    pub(crate) fn report(&mut self, is_replicating: bool) -> AgentReport {
         self.seq += 1;
         let primary = self.primary();
         AgentReport {
@@ -25,7 +25,7 @@ impl Node {
             promised: self.promised,
             fenced: primary.map_or(self.promised, |primary| self.promised.min(primary.epoch)),
             door: match primary {
-                Some(primary) if self.door_open() => DoorState::Open { epoch: primary.epoch },
+                Some(primary) if self.proxy_open() => DoorState::Open { epoch: primary.epoch },
                 Some(primary) => DoorState::Replicas { epoch: primary.epoch },
                 None => DoorState::Closed,
             },
@@ -34,14 +34,14 @@ impl Node {
             server: match self.server {
                 Server::Down => ServerState::Down { exit: None },
                 _ => ServerState::Running {
-                    facts: self.facts(fed),
+                    facts: self.facts(is_replicating),
                     age: Duration::ZERO,
                 },
             },
             progress: self.progress(),
             vouch: !matches!(self.server, Server::Down | Server::Broken),
             pristine: self.server != Server::Down && self.len() == 0 && !self.damaged,
-            source_silence: fed.then_some(Duration::ZERO),
+            source_silence: is_replicating.then_some(Duration::ZERO),
             probes: ProbeFacts::default(),
             lease: LeaseKind::None,
             final_binlog: self.final_binlog.clone(),
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    fn facts(&self, fed: bool) -> ServerFacts {
+    fn facts(&self, is_replicating: bool) -> ServerFacts {
         let mut state: BTreeMap<u32, u64> = BTreeMap::new();
         for (txn, seq) in self.binlog.iter().zip(1..) {
             state.insert(txn.server, seq);
@@ -78,7 +78,7 @@ impl Node {
             received: position_of(self.held().copied(), self.len()),
             read_only: !self.writable(),
             semi_sync_armed: self.primary().is_some(),
-            io: if fed { IoThread::Yes } else { IoThread::No },
+            io: if is_replicating { IoThread::Yes } else { IoThread::No },
             applier: matches!(self.server, Server::Replica { .. } | Server::Quiet) && !self.applier_stopped,
             ..ServerFacts::default()
         }

@@ -33,7 +33,7 @@ impl World {
             }
             self.propose("planner", change.clone());
         }
-        let orders = self.within_flight(&plan);
+        let orders = self.restrict_to_pending_ack_set(&plan);
         self.send(self.leading, orders);
         if let Some((_, epoch)) = &plan.lease {
             self.leaders[self.leading].seen.last_grant = Some((*epoch, self.now));
@@ -45,7 +45,7 @@ impl World {
     fn sabotaged(&self, seen: &Observations) -> Option<Change> {
         let epoch = self.state.epoch;
         match (self.sabotage?, self.state.phase) {
-            (Sabotage::Hasty, Phase::Revoking) if !self.state.timeline.terms().is_empty() => {
+            (Sabotage::ElectsEarly, Phase::Revoking) if !self.state.timeline.terms().is_empty() => {
                 let revoked = |report: &&AgentReport| report.progress == Progress::Revoked { epoch };
                 let first = seen.agents.values().map(|seen| &seen.value).find(revoked)?;
                 let ServerState::Running { facts, .. } = &first.server else {
@@ -63,7 +63,7 @@ impl World {
                     evidence: Vec::new(),
                 })
             }
-            (Sabotage::Careless, Phase::Open) if self.state.ack_set.len() > 1 => {
+            (Sabotage::ShrinksAckSetEarly, Phase::Open) if self.state.ack_set.len() > 1 => {
                 let mut ack_set = self.state.ack_set.clone();
                 ack_set.pop_last();
                 Some(Change::AckSetChanged {
@@ -77,7 +77,7 @@ impl World {
     }
 
     /// The plan's orders, without the members that a pending ack set change removes. The supervisor does the same.
-    fn within_flight(&self, plan: &Plan) -> Vec<(NodeId, Order)> {
+    fn restrict_to_pending_ack_set(&self, plan: &Plan) -> Vec<(NodeId, Order)> {
         let mut orders: Vec<(NodeId, Order)> = plan.orders.clone().into_iter().collect();
         if let Some(Change::AckSetChanged { ack_set: coming, .. }) =
             self.pending.as_ref().map(|command| &command.change)
@@ -92,7 +92,7 @@ impl World {
     }
 
     /// The deposed leader acts as if it still led: its orders are sent, but its proposals are lost.
-    pub(crate) fn ghost(&mut self) {
+    pub(crate) fn run_deposed_leader(&mut self) {
         let leader = &self.leaders[1 - self.leading];
         let plan = self.checked(&leader.applied, &leader.seen);
         self.send(1 - self.leading, plan.orders.into_iter().collect());

@@ -36,7 +36,8 @@ impl World {
         let prefix = len == 0
             || (len <= from.binlog.len()
                 && node.at(len - 1).map(|txn| txn.uid) == from.binlog.get(len - 1).map(|txn| txn.uid));
-        (node.works() && from.feeds() && same && prefix && node.side == from.side).then(|| source.clone())
+        (node.is_running() && from.accepts_replicas() && same && prefix && node.side == from.side)
+            .then(|| source.clone())
     }
 
     /// A replica receives up to `most` transactions from its primary, and acknowledges them if it is allowed to.
@@ -103,7 +104,7 @@ impl World {
         self.uid += 1;
         let uid = self.uid;
         let node = self.node(which);
-        if node.writable() && node.door_open() {
+        if node.writable() && node.proxy_open() {
             let server = node.server_id;
             node.binlog.push(Txn {
                 server,
@@ -170,12 +171,12 @@ impl World {
         let name = self.name(which);
         let fed = self.fed(&name).is_some();
         let node = self.node(which);
-        if !node.works() || !node.reachable {
+        if !node.is_running() || !node.reachable {
             return;
         }
         let report = node.report(fed);
         for leader in &mut self.leaders {
-            leader.mail.entry(name.clone()).or_default().push_back(report.clone());
+            leader.inbox.entry(name.clone()).or_default().push_back(report.clone());
         }
     }
 
@@ -185,7 +186,7 @@ impl World {
         let now = self.now;
         let leader = &mut self.leaders[at_leader % 2];
         for _ in 0..most {
-            let Some(report) = leader.mail.get_mut(&name).and_then(VecDeque::pop_front) else {
+            let Some(report) = leader.inbox.get_mut(&name).and_then(VecDeque::pop_front) else {
                 return;
             };
             leader.seen.hear(now, report);

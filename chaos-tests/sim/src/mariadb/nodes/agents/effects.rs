@@ -4,23 +4,23 @@ use quorate_agent::machine::{Effect, Event, ProxyPolicy};
 use quorate_model::Epoch;
 use quorate_model::mariadb::{AgentReport, DoorState, ServerState};
 
-use crate::mariadb::event::{Upward, What};
+use crate::mariadb::event::{SimEvent, Upward};
 use crate::mariadb::links::Dialler;
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
 
 impl World {
-    pub(super) fn agent_does(&mut self, at: usize, effect: Effect) {
-        let life = self.nodes[at].agent.life;
+    pub(super) fn execute_agent_effect(&mut self, at: usize, effect: Effect) {
+        let generation = self.nodes[at].agent.generation;
         match effect {
             Effect::Persist(durable) => {
                 self.nodes[at].agent.writing.push(durable);
                 let wait = self.rng.range(300, 6_000);
                 self.after(
                     wait,
-                    What::AgentPersisted {
+                    SimEvent::AgentPersisted {
                         node: at,
-                        life,
+                        generation,
                         durable,
                     },
                 );
@@ -28,15 +28,15 @@ impl World {
             Effect::Start { boot, binlog } => self.start_server(at, boot, binlog),
             Effect::Kill { boot, .. } => self.kill_server(at, boot, "killed by signal 9"),
             Effect::Step { id, step } => {
-                self.judge_step(at, &step);
-                self.trace.say(self.now, || format!("m{}: step {id} {step:?}", at + 1));
+                self.check_step(at, &step);
+                self.trace.log(self.now, || format!("m{}: step {id} {step:?}", at + 1));
                 let boot = self.nodes[at].server.as_ref().map_or(0, |server| server.boot);
                 let wait = self.rng.range(200, 3_000);
                 self.after(
                     wait,
-                    What::Step {
+                    SimEvent::Step {
                         node: at,
-                        life,
+                        generation,
                         boot,
                         id,
                         step,
@@ -46,10 +46,10 @@ impl World {
             Effect::CancelStep { id } => {
                 self.nodes[at].agent.cancelled.insert(id);
             }
-            Effect::ProxyPolicy(door) => self.set_door(at, door),
+            Effect::ProxyPolicy(proxy) => self.set_proxy(at, proxy),
             Effect::Relay(target) => self.set_relay(at, target),
             Effect::Report(report) => self.send_report(at, &report),
-            Effect::RequestFailsafe { epoch, seq, release } => self.ask_failsafe(at, epoch, seq, release),
+            Effect::RequestFailsafe { epoch, seq, release } => self.request_failsafe(at, epoch, seq, release),
             Effect::ReplyFailsafe { to, epoch, seq, ttl } => {
                 if let Some(to) = self.node_of(&to) {
                     let by = self.nodes[at].id.clone();
@@ -60,17 +60,24 @@ impl World {
             Effect::Rebuild(job) => self.rebuild(at, job),
             Effect::Probe(probe) => {
                 let wait = self.rng.range(200, 2_000);
-                self.after(wait, What::Probe { node: at, life, probe });
+                self.after(
+                    wait,
+                    SimEvent::Probe {
+                        node: at,
+                        generation,
+                        probe,
+                    },
+                );
             }
             Effect::Exit => {
                 self.crash_agent(at, false);
-                self.after(1_000_000, What::AgentStart { node: at });
+                self.after(1_000_000, SimEvent::AgentStart { node: at });
             }
         }
     }
 
     fn send_report(&mut self, at: usize, report: &AgentReport) {
-        self.trace.say(self.now, || {
+        self.trace.log(self.now, || {
             format!(
                 "m{}: report {} promised {} door {:?} {:?} {:?} vouch {} ackable {:?} io {:?}",
                 at + 1,
@@ -78,7 +85,7 @@ impl World {
                 report.promised,
                 report.door,
                 report.progress,
-                server_words(report),
+                describe_server(report),
                 report.vouch,
                 report.ackable,
                 report.source_silence,
@@ -92,20 +99,20 @@ impl World {
         }
     }
 
-    fn set_door(&mut self, at: usize, door: ProxyPolicy) {
-        self.trace.say(self.now, || {
-            format!("m{}: door {:?} acks {:?}", at + 1, door.state, door.ackable)
+    fn set_proxy(&mut self, at: usize, proxy: ProxyPolicy) {
+        self.trace.log(self.now, || {
+            format!("m{}: door {:?} acks {:?}", at + 1, proxy.state, proxy.ackable)
         });
-        let before = std::mem::replace(&mut self.nodes[at].agent.door, door);
-        if self.sabotage == Some(Sabotage::DoorIgnoresLease)
+        let before = std::mem::replace(&mut self.nodes[at].agent.proxy, proxy);
+        if self.sabotage == Some(Sabotage::ProxyIgnoresLease)
             && let DoorState::Open { epoch } = before.state
-            && self.nodes[at].agent.door.state == (DoorState::Replicas { epoch })
+            && self.nodes[at].agent.proxy.state == (DoorState::Replicas { epoch })
         {
-            self.nodes[at].agent.door.state = before.state;
+            self.nodes[at].agent.proxy.state = before.state;
         }
-        self.judge_door(at);
+        self.check_proxy(at);
         self.check_instant();
-        let epoch = self.nodes[at].door_epoch();
+        let epoch = self.nodes[at].proxy_epoch();
         let cut: Vec<usize> = self.nodes[at]
             .tunnels
             .keys()
@@ -120,11 +127,11 @@ impl World {
 
     /// Sends a failsafe lease request to every connected replica that may acknowledge, or a release to every connected
     /// replica.
-    fn ask_failsafe(&mut self, at: usize, epoch: Epoch, seq: u64, release: bool) {
+    fn request_failsafe(&mut self, at: usize, epoch: Epoch, seq: u64, release: bool) {
         let from = self.nodes[at].id.clone();
         let tunnels: Vec<usize> = self.nodes[at].tunnels.keys().copied().collect();
         for to in tunnels {
-            if !release && !self.nodes[at].agent.door.ackable.contains(&self.nodes[to].id) {
+            if !release && !self.nodes[at].agent.proxy.ackable.contains(&self.nodes[to].id) {
                 continue;
             }
             let event = Box::new(Event::FailsafeRequested {
@@ -142,7 +149,7 @@ impl World {
         let wait = self.network.delay(&mut self.rng);
         self.after(
             wait,
-            What::Failsafe {
+            SimEvent::Failsafe {
                 from,
                 to,
                 tries: 0,
@@ -153,11 +160,11 @@ impl World {
 
     pub(crate) fn failsafe(&mut self, from: usize, to: usize, tries: u8, event: Event) {
         if self.network.open(from, to) {
-            self.tell_agent(to, event);
+            self.deliver_to_agent(to, event);
         } else if tries < 40 {
             self.after(
                 40_000,
-                What::Failsafe {
+                SimEvent::Failsafe {
                     from,
                     to,
                     tries: tries + 1,
@@ -168,7 +175,7 @@ impl World {
     }
 }
 
-fn server_words(report: &AgentReport) -> String {
+fn describe_server(report: &AgentReport) -> String {
     match &report.server {
         ServerState::Running { facts, .. } => format!(
             "up(bin {} recv {} ro {} armed {} io {:?} waiting {})",
