@@ -117,7 +117,7 @@ pub(crate) fn state(bytes: &[u8]) -> Result<Tier, String> {
         return whole(&value);
     }
     // The snapshot is from a build that supported only one cluster.
-    whole(&value).map(Tier::of_one)
+    whole(&value).map(Tier::from_single_cluster)
 }
 
 /// Decodes a value and fails if a field would be lost. serde by itself ignores unknown fields.

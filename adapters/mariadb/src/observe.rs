@@ -183,7 +183,7 @@ impl Facts {
             acknowledgers: self.semi_sync.clients,
             io: replication.map_or(IoThread::No, |r| r.io),
             applier: replication.is_some_and(|r| r.applier),
-            confirms_nothing: self.semi_sync.slave_enabled
+            semi_sync_replica_off: self.semi_sync.slave_enabled
                 && !self.semi_sync.slave_on
                 && replication.is_some_and(|r| r.io == IoThread::Yes),
             replication_error: replication
@@ -191,8 +191,8 @@ impl Facts {
                 .map(|error| legacy::replication_error(&error.text, error.code)),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
             local: self.local.clone(),
-            strayed: self.strayed.clone(),
-            unappliable: self
+            local_change: self.strayed.clone(),
+            apply_failure: self
                 .unappliable()
                 .map(|error| legacy::replication_error(&error.text, error.code)),
         }

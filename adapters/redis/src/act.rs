@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Sights, Step, Winner};
+use quorate_model::redis::{NodeId, Observations, Step, Winner};
 use redis::cmd;
 use tokio::time::sleep;
 
@@ -37,7 +37,7 @@ impl Client {
     ///
     /// # Errors
     /// A node refuses a command or is unreachable, or a precondition of the step no longer holds.
-    pub async fn execute(&self, step: &Step, observations: &Sights) -> Result<(), StepError> {
+    pub async fn execute(&self, step: &Step, observations: &Observations) -> Result<(), StepError> {
         match step {
             Step::TakeOver { node, from } => self.take_over(node, from, IncompleteCopy::Refused, observations).await,
             Step::TakeOverLossy { node, from } => {
@@ -60,7 +60,7 @@ impl Client {
                 let mut connection = self.connection(node, observations, STEP_MAX).await?;
                 connection.cluster(&["REPLICATE", master.as_str()]).await.map(drop)
             }
-            Step::Settle { node, slot } => self.set_stable(node, *slot, observations).await,
+            Step::SetStable { node, slot } => self.set_stable(node, *slot, observations).await,
             Step::Finish { slot, from, to, winner } => {
                 let mut mover = self.mover(from, to, observations).await?;
                 // After a failover either side may have lost its migration flag. The source would then accept writes
@@ -69,7 +69,7 @@ impl Client {
                 mover.finish(&[*slot], *winner).await.map(drop)
             }
             Step::Reopen { slot, from, to } => self.reopen(*slot, from, to, observations).await,
-            Step::Return { slot, from, to } => {
+            Step::ReturnKeys { slot, from, to } => {
                 // The node may still list a former master as the owner, and would then refuse.
                 self.set_importing(from, *slot, to, observations).await?;
                 self.mover(from, to, observations)
@@ -84,7 +84,7 @@ impl Client {
                 // A reset empties only a replica's memory. Its next start would load the old keys from the AOF.
                 connection.execute(&cmd("FLUSHALL"), "FLUSHALL").await.map(drop)
             }
-            Step::Functions { node, from } => self.copy_functions(node, from, observations).await,
+            Step::CopyFunctions { node, from } => self.copy_functions(node, from, observations).await,
             Step::Claim { node, slots } => self.claim(node, slots, observations).await,
         }
     }
@@ -94,7 +94,7 @@ impl Client {
         node: &NodeId,
         from: &NodeId,
         incomplete_copy: IncompleteCopy,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let mut connection = self.connection(node, observations, STEP_MAX).await?;
         check_candidate(&mut connection, node, from, incomplete_copy, observations).await?;
@@ -111,7 +111,7 @@ impl Client {
     /// Performs the equivalent of Redis's manual failover without its election, in which masters refuse to vote for up
     /// to twice the node timeout after another failover. Writes are paused until the replica has caught up and become
     /// the master.
-    async fn hand_over(&self, node: &NodeId, from: &NodeId, observations: &Sights) -> Result<(), StepError> {
+    async fn hand_over(&self, node: &NodeId, from: &NodeId, observations: &Observations) -> Result<(), StepError> {
         let mut master = self.connection(from, observations, STEP_MAX).await?;
         let mut replica = self.connection(node, observations, STEP_MAX).await?;
         let promoted = async {
@@ -136,7 +136,7 @@ impl Client {
         .0
     }
 
-    async fn bar(&self, node: &NodeId, barred: bool, observations: &Sights) -> Result<(), StepError> {
+    async fn bar(&self, node: &NodeId, barred: bool, observations: &Observations) -> Result<(), StepError> {
         let bar = if barred { Bar::Set } else { Bar::Lifted };
         bar.apply(&mut self.connection(node, observations, REPLY_TIMEOUT).await?)
             .await
@@ -147,7 +147,7 @@ impl Client {
         on: &NodeId,
         node: &NodeId,
         address: &str,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, "6379"));
         let ip = resolve(host).await?.to_string();
@@ -157,7 +157,13 @@ impl Client {
         connection.cluster(&["MEET", &ip, port, &bus]).await.map(drop)
     }
 
-    async fn reopen(&self, slot: u16, from: &NodeId, to: &NodeId, observations: &Sights) -> Result<(), StepError> {
+    async fn reopen(
+        &self,
+        slot: u16,
+        from: &NodeId,
+        to: &NodeId,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
         self.set_importing(to, slot, from, observations).await?;
         let mut source = self.connection(from, observations, STEP_MAX).await?;
         source.set_slots(&[slot], "MIGRATING", to).await
@@ -169,7 +175,7 @@ impl Client {
         node: &NodeId,
         slot: u16,
         owner: &NodeId,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         // If the slot has moved to `node` since the poll, `node` would give it up and neither would own it.
         if !self.claimed_by(owner, observations).await?.contains(slot) {
@@ -180,7 +186,7 @@ impl Client {
         connection.set_slots(&[slot], "IMPORTING", owner).await
     }
 
-    async fn set_stable(&self, node: &NodeId, slot: u16, observations: &Sights) -> Result<(), StepError> {
+    async fn set_stable(&self, node: &NodeId, slot: u16, observations: &Observations) -> Result<(), StepError> {
         let mut connection = self.connection(node, observations, STEP_MAX).await?;
         connection
             .cluster(&["SETSLOT", &slot.to_string(), "STABLE"])
@@ -188,7 +194,7 @@ impl Client {
             .map(drop)
     }
 
-    async fn copy_functions(&self, node: &NodeId, from: &NodeId, observations: &Sights) -> Result<(), StepError> {
+    async fn copy_functions(&self, node: &NodeId, from: &NodeId, observations: &Observations) -> Result<(), StepError> {
         let mut source = self.connection(from, observations, STEP_MAX).await?;
         let copy_functions: Vec<u8> = source.query(cmd("FUNCTION").arg("DUMP"), "FUNCTION DUMP").await?;
         let mut target = self.connection(node, observations, STEP_MAX).await?;
@@ -262,7 +268,7 @@ async fn check_candidate(
     node: &NodeId,
     from: &NodeId,
     incomplete_copy: IncompleteCopy,
-    observations: &Sights,
+    observations: &Observations,
 ) -> Result<(), StepError> {
     let text = connection.replication().await?;
     let info = Info::of(&text);

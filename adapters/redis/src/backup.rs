@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use quorate_model::redis::{Sights, key_slot};
+use quorate_model::redis::{Observations, key_slot};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
@@ -78,7 +78,7 @@ impl NodeConnection {
 impl Client {
     /// For each key, whether the owner of its slot has it; `None` if the owner does not reply or redirects to another
     /// master.
-    pub async fn exist(&self, backups: &[Backup], observations: &Sights) -> Vec<Option<bool>> {
+    pub async fn exist(&self, backups: &[Backup], observations: &Observations) -> Vec<Option<bool>> {
         let mut found = vec![None; backups.len()];
         for owner in views(observations).filter_map(|view| view.own()) {
             let all = backups.iter().zip(&mut found);

@@ -4,7 +4,7 @@
 //! cluster ignores that setting, and `INFO` reports it. It has 31 bits, so it holds only the lower 30 bits of an
 //! offset, which are compared as serial numbers (RFC 1982).
 
-use quorate_model::redis::{NodeId, Sights};
+use quorate_model::redis::{NodeId, Observations};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
@@ -35,7 +35,7 @@ impl Client {
         &self,
         replica: &NodeId,
         offset: Option<u64>,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let bar = offset.map_or(Bar::Lifted, Bar::Until);
         bar.apply(&mut self.connection(replica, observations, STEP_MAX).await?)

@@ -1,6 +1,6 @@
 //! Steps that change slot ownership without moving keys.
 
-use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::cmd;
 
 use crate::act::STEP_MAX;
@@ -14,7 +14,7 @@ impl Client {
         node: &NodeId,
         from: &NodeId,
         slots: &SlotSet,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let mut line = self.connection(node, observations, STEP_MAX).await?;
         let known = line.nodes().await?;
@@ -22,7 +22,7 @@ impl Client {
             return Err(StepError::Changed(format!("the slots of {from} have changed")));
         };
         if let Some(address) = &dead.address
-            && matches!(self.poll_address(address).await, Sight::Answers(view) if view.id == *from)
+            && matches!(self.poll_address(address).await, Observation::Reachable(view) if view.id == *from)
         {
             return Err(StepError::Changed(format!("{from} is back")));
         }
@@ -49,7 +49,7 @@ impl Client {
         node: &NodeId,
         owner: &NodeId,
         slots: &SlotSet,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let slots: Vec<u16> = slots.iter().collect();
         let mut claimant = self.connection(node, observations, STEP_MAX).await?;
@@ -71,14 +71,19 @@ impl Client {
     }
 
     /// The slots that a node currently reports as its own.
-    pub(crate) async fn claimed_by(&self, node: &NodeId, observations: &Sights) -> Result<SlotSet, StepError> {
+    pub(crate) async fn claimed_by(&self, node: &NodeId, observations: &Observations) -> Result<SlotSet, StepError> {
         let mut known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
         Ok(known.remove(node).map(|own| own.slots).unwrap_or_default())
     }
 
     /// Fails if another node now owns one of the slots. A poll is not atomic: it may have seen a migration's target
     /// before the move and its source after it. A claim would then delete the migrated keys.
-    async fn ensure_unclaimed(&self, node: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
+    async fn ensure_unclaimed(
+        &self,
+        node: &NodeId,
+        slots: &SlotSet,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
         let overlaps = |other: &SlotSet| slots.iter().any(|slot| other.contains(slot));
         let known = self.connection(node, observations, STEP_MAX).await?.nodes().await?;
         let receivers = known.values().filter(|line| !line.myself && overlaps(&line.slots));
@@ -98,7 +103,12 @@ impl Client {
     /// Redis up to 7.0 remembers indefinitely that a master once did not claim a slot. A replica that takes over would
     /// then give the slot to any claimant, most likely the former master, and delete its keys. The replicas therefore
     /// unassign these slots first and learn them again from the claim.
-    pub(crate) async fn claim(&self, node: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
+    pub(crate) async fn claim(
+        &self,
+        node: &NodeId,
+        slots: &SlotSet,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
         self.ensure_unclaimed(node, slots, observations).await?;
         let views = || views(observations).filter(|view| !view.valkey);
         for replica in views().filter(|view| view.master() == Some(node)) {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Sights, Winner};
+use quorate_model::redis::{NodeId, Observations, Winner};
 use redis::{Cmd, cmd};
 use tokio::time::{Instant, timeout_at};
 
@@ -30,7 +30,7 @@ impl Client {
         &self,
         receiver: &NodeId,
         arriving: &BTreeMap<u16, NodeId>,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         for from in arriving.values().collect::<BTreeSet<_>>() {
             let slots = arriving.iter().filter(|(_, other)| *other == from);
@@ -52,7 +52,7 @@ impl Client {
         &self,
         sender: &mut NodeConnection,
         open: &BTreeMap<u16, NodeId>,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<Vec<Cmd>, StepError> {
         let (mut commands, deadline) = (Vec::new(), Instant::now() + COMPARISON_MAX);
         for to in open.values().collect::<BTreeSet<_>>() {

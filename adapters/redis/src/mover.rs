@@ -19,7 +19,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Sights, Winner};
+use quorate_model::redis::{NodeId, Observations, Winner};
 use redis::{Cmd, RedisError, cmd};
 use tokio::time::sleep;
 
@@ -74,7 +74,7 @@ impl Client {
     ///
     /// # Errors
     /// A master is no longer reachable.
-    pub async fn disconnect_movers(&self, observations: &Sights) -> Result<(), StepError> {
+    pub async fn disconnect_movers(&self, observations: &Observations) -> Result<(), StepError> {
         let masters: Vec<_> = views(observations).filter(|view| view.master().is_none()).collect();
         for master in masters {
             self.connection(&master.id, observations, STEP_MAX)
@@ -94,7 +94,7 @@ impl Client {
         &'a self,
         from: &'a NodeId,
         to: &'a NodeId,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<Mover<'a>, StepError> {
         // A removed server may still be reachable, but knows no other node.
         let masters =
@@ -357,7 +357,8 @@ async fn catch_up(master: &mut NodeConnection, replica: &mut NodeConnection) -> 
     let written = replication(&Info::of(&master.replication().await?));
     for attempt in 0..POLLS_MAX {
         let stream = replication(&Info::of(&replica.replication().await?));
-        let has_all = !stream.syncing && stream.history == written.history && stream.offset >= written.offset;
+        let has_all =
+            !stream.syncing && stream.replication_id == written.replication_id && stream.offset >= written.offset;
         let is_late = stream.barred || !stream.link_up || attempt >= POLLS_BEFORE_BAR;
         let barred = stream.source.is_some() && !has_all && is_late;
         if barred || stream.barred {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, FromRedisValue, Pipeline, RedisError, RedisResult, Value, cmd};
 
@@ -141,7 +141,7 @@ impl Client {
     pub(crate) async fn connection(
         &self,
         node: &NodeId,
-        observations: &Sights,
+        observations: &Observations,
         reply_timeout: Duration,
     ) -> Result<NodeConnection, StepError> {
         self.connection_to(find(node, observations)?.0, reply_timeout).await
@@ -196,19 +196,19 @@ pub(crate) async fn names(connection: &mut MultiplexedConnection, prefix: &str) 
 }
 
 /// The views of the reachable nodes.
-pub(crate) fn views(observations: &Sights) -> impl Iterator<Item = &View> {
+pub(crate) fn views(observations: &Observations) -> impl Iterator<Item = &View> {
     observations.values().filter_map(|observation| match observation {
-        Sight::Answers(view) => Some(view.as_ref()),
+        Observation::Reachable(view) => Some(view.as_ref()),
         _ => None,
     })
 }
 
 /// The address and view of a reachable node.
-pub(crate) fn find<'a>(node: &NodeId, observations: &'a Sights) -> Result<(&'a str, &'a View), StepError> {
+pub(crate) fn find<'a>(node: &NodeId, observations: &'a Observations) -> Result<(&'a str, &'a View), StepError> {
     let mut answers = observations
         .iter()
         .filter_map(|(address, observation)| match observation {
-            Sight::Answers(view) => Some((address.as_str(), view.as_ref())),
+            Observation::Reachable(view) => Some((address.as_str(), view.as_ref())),
             _ => None,
         });
     let found = answers.find(|(_, view)| view.id == *node);

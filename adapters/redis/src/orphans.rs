@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, Nodes, Role, SLOTS, Sight, Sights, SlotSet};
+use quorate_model::redis::{NodeId, Nodes, Observation, Observations, Role, SLOTS, SlotSet};
 
 use crate::client::REPLY_TIMEOUT;
 use crate::node_connection::{NodeConnection, views};
@@ -15,7 +15,7 @@ const SLOTS_AT_ONCE: usize = 256;
 impl Client {
     /// Adds to each master's `orphans` the slots of [interrupted migrations](broken) in which it has keys. A master
     /// that does not reply gets none.
-    pub(crate) async fn find_orphans(&self, observations: &mut Sights) {
+    pub(crate) async fn find_orphans(&self, observations: &mut Observations) {
         let slots = interrupted_slots(observations);
         if slots.is_empty() {
             return;
@@ -30,7 +30,7 @@ impl Client {
         });
         for (id, found) in join_all(queries).await.into_iter().flatten() {
             for observation in observations.values_mut() {
-                if let Sight::Answers(view) = observation
+                if let Observation::Reachable(view) = observation
                     && view.id == id
                 {
                     found.ranges().for_each(|range| view.orphans.insert(range));
@@ -44,7 +44,12 @@ impl Client {
     ///
     /// # Errors
     /// The master refuses a command or is unreachable.
-    pub async fn mark_orphans(&self, master: &NodeId, slots: &SlotSet, observations: &Sights) -> Result<(), StepError> {
+    pub async fn mark_orphans(
+        &self,
+        master: &NodeId,
+        slots: &SlotSet,
+        observations: &Observations,
+    ) -> Result<(), StepError> {
         self.connection(master, observations, REPLY_TIMEOUT)
             .await?
             .mark_orphans(slots)
@@ -59,7 +64,7 @@ impl Client {
         &self,
         (from, slots): (&NodeId, &SlotSet),
         known: &Nodes,
-        observations: &Sights,
+        observations: &Observations,
     ) -> BTreeMap<u16, NodeId> {
         let is_master = |id: &NodeId| known.get(id).is_some_and(|line| line.role == Role::Master);
         let is_gone = |id: &NodeId| id != from && is_master(id) && views(observations).all(|view| view.id != *id);
@@ -90,7 +95,7 @@ impl Client {
 
 /// The slots of interrupted migrations: those migrating to an unreachable node, and those importing without a migrating
 /// source.
-fn interrupted_slots(observations: &Sights) -> SlotSet {
+fn interrupted_slots(observations: &Observations) -> SlotSet {
     if views(observations).any(|view| view.moving) {
         return SlotSet::default();
     }

@@ -135,9 +135,7 @@ impl Peer {
         ];
         let appends = required.iter().all(|(field, value)| info.text(field) == Some(value));
         let Replication {
-            history: replication_id,
-            offset,
-            ..
+            replication_id, offset, ..
         } = replication(&info);
         let buffered = info.number("aof_buffer_length").filter(|_| appends);
         Ok(buffered.map(|buffered_bytes| WritePosition {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{NodeId, NodeLine, Observation, Observations, SLOTS, SlotSet, View};
 use redis::aio::MultiplexedConnection;
 use redis::{FromRedisValue, RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
@@ -34,16 +34,19 @@ const UNRESPONSIVE_POLLS_MAX: usize = 5;
 
 impl Client {
     /// Polls every node that can be discovered from these addresses. Takes about a second if nodes are unresponsive.
-    pub async fn poll(&self, seeds: &[String]) -> Sights {
+    pub async fn poll(&self, seeds: &[String]) -> Observations {
         self.walk(seeds, Arc::default()).await
     }
 
     /// Polls for callers that decide on a single result. Retries while a node is unresponsive, since it may only be
     /// syncing a file.
-    pub async fn poll_with_retries(&self, seeds: &[String]) -> Sights {
+    pub async fn poll_with_retries(&self, seeds: &[String]) -> Observations {
         for _ in 1..UNRESPONSIVE_POLLS_MAX {
             let observations = self.poll(seeds).await;
-            if !observations.values().any(|observation| *observation == Sight::Silent) {
+            if !observations
+                .values()
+                .any(|observation| *observation == Observation::Unresponsive)
+            {
                 return observations;
             }
         }
@@ -52,18 +55,18 @@ impl Client {
 
     /// Like [`Client::poll`], but in a large cluster `CLUSTER NODES` is requested only from the [`witnesses`] of this
     /// round.
-    pub async fn sample(&self, seeds: &[String], round: usize) -> Sights {
+    pub async fn sample(&self, seeds: &[String], round: usize) -> Observations {
         let queried = witnesses(seeds, round).unwrap_or_default();
         let seen = join_all(queried.iter().map(|address| self.poll_address(address))).await;
         let views = seen.into_iter().filter_map(|observation| match observation {
-            Sight::Answers(view) => Some(*view),
+            Observation::Reachable(view) => Some(*view),
             _ => None,
         });
         self.walk(seeds, views.collect()).await
     }
 
-    async fn walk(&self, seeds: &[String], witnesses: Arc<[View]>) -> Sights {
-        let mut observations = Sights::new();
+    async fn walk(&self, seeds: &[String], witnesses: Arc<[View]>) -> Observations {
+        let mut observations = Observations::new();
         let mut named: BTreeSet<String> = seeds.iter().cloned().collect();
         let mut waiting: Vec<String> = named.iter().cloned().collect();
         let mut polls = JoinSet::new();
@@ -75,7 +78,7 @@ impl Client {
                 polls.spawn(async move {
                     let is_here = |view: &&View| view.own().is_some_and(|own| own.address.as_ref() == Some(&address));
                     let observation = match witnesses.iter().find(is_here) {
-                        Some(view) => Sight::Answers(Box::new(view.clone())),
+                        Some(view) => Observation::Reachable(Box::new(view.clone())),
                         None => client.poll_with_witnesses(&address, &witnesses).await,
                     };
                     (address, observation)
@@ -84,7 +87,7 @@ impl Client {
             let Some(polled) = polls.join_next().await else { break };
             // A poll that panicked yields no observation.
             let Ok((address, observation)) = polled else { continue };
-            if let Sight::Answers(view) = &observation {
+            if let Observation::Reachable(view) = &observation {
                 let others = view.nodes.values().filter_map(|line| line.address.clone());
                 for other in others {
                     if named.len() < ADDRESSES_MAX && named.insert(other.clone()) {
@@ -100,11 +103,11 @@ impl Client {
     }
 
     /// Polls one address.
-    pub async fn poll_address(&self, address: &str) -> Sight {
+    pub async fn poll_address(&self, address: &str) -> Observation {
         self.poll_with_witnesses(address, &[]).await
     }
 
-    async fn poll_with_witnesses(&self, address: &str, witnesses: &[View]) -> Sight {
+    async fn poll_with_witnesses(&self, address: &str, witnesses: &[View]) -> Observation {
         // Only a reply counts on a reused connection. After a failure, a new connection distinguishes a dead machine
         // from a dead or frozen server.
         let kept = self.kept().and_then(|mut kept| kept.remove(address));
@@ -118,11 +121,11 @@ impl Client {
             Ok(stream) => stream,
             Err(error) => {
                 return match error.kind() {
-                    ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset => Sight::Refuses,
-                    ErrorKind::TimedOut => Sight::Unreachable {
+                    ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset => Observation::ConnectionRefused,
+                    ErrorKind::TimedOut => Observation::Unreachable {
                         why: "the attempt to connect timed out".to_owned(),
                     },
-                    _ => Sight::Unreachable { why: error.to_string() },
+                    _ => Observation::Unreachable { why: error.to_string() },
                 };
             }
         };
@@ -136,14 +139,19 @@ impl Client {
         }
     }
 
-    async fn query(&self, mut watched: WatchedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
+    async fn query(
+        &self,
+        mut watched: WatchedConnection,
+        address: &str,
+        witnesses: &[View],
+    ) -> RedisResult<Observation> {
         let (tracked, begun) = (Tracked::new(watched.clone()), Instant::now());
         let observed = tracked
             .track(Box::pin(Self::observe(&mut watched.connection, address, witnesses)))
             .await;
         // A server that is loading or runs a script would give the same reply on a new connection.
         let observation = observed.or_else(|error| match classify_error(&error) {
-            busy @ Sight::Busy { .. } => Ok(busy),
+            busy @ Observation::Busy { .. } => Ok(busy),
             _ => Err(error),
         })?;
         watched.took = begun.elapsed();
@@ -153,7 +161,11 @@ impl Client {
         Ok(observation)
     }
 
-    async fn observe(connection: &mut MultiplexedConnection, address: &str, witnesses: &[View]) -> RedisResult<Sight> {
+    async fn observe(
+        connection: &mut MultiplexedConnection,
+        address: &str,
+        witnesses: &[View],
+    ) -> RedisResult<Observation> {
         // This takes one round trip and, unlike a pipeline, keeps each command's own error.
         let (id, cluster, info, keys, (seconds, micros), users) = tokio::try_join!(
             biased;
@@ -175,7 +187,7 @@ impl Client {
             Some(view) => view,
             None => match replies.full_view(&query::<String>(connection, "CLUSTER", &["NODES"]).await?, address) {
                 Ok(view) => view,
-                Err(error) => return Ok(Sight::Denies { why: error.to_string() }),
+                Err(error) => return Ok(Observation::Denied { why: error.to_string() }),
             },
         };
         let open = view
@@ -187,7 +199,7 @@ impl Client {
         if keys > 0 && !view.brief && assigned != Some(SLOTS.into()) {
             view.orphans = orphans(connection, &view.nodes).await?;
         }
-        Ok(Sight::Answers(Box::new(view)))
+        Ok(Observation::Reachable(Box::new(view)))
     }
 }
 
@@ -216,22 +228,22 @@ async fn query<T: FromRedisValue>(connection: &MultiplexedConnection, command: &
     Box::pin(cmd(command).arg(words).query_async(&mut connection.clone())).await
 }
 
-fn classify_error(error: &RedisError) -> Sight {
+fn classify_error(error: &RedisError) -> Observation {
     let why = error.to_string();
     match error.code() {
-        Some("BUSY" | "LOADING" | "MASTERDOWN") => Sight::Busy { why },
-        None if error.is_timeout() => Sight::Silent,
-        None if error.is_connection_refusal() || error.is_connection_dropped() => Sight::Refuses,
-        _ => Sight::Denies { why },
+        Some("BUSY" | "LOADING" | "MASTERDOWN") => Observation::Busy { why },
+        None if error.is_timeout() => Observation::Unresponsive,
+        None if error.is_connection_refusal() || error.is_connection_dropped() => Observation::ConnectionRefused,
+        _ => Observation::Denied { why },
     }
 }
 
 /// Keeps one address for each process, since operators also use aliases (`localhost`, a pod's name). The address that
 /// most other nodes use is kept; otherwise the node would appear to have moved from where its replicas expect it.
-fn without_aliases(mut observations: Sights) -> Sights {
+fn without_aliases(mut observations: Observations) -> Observations {
     let views = || {
         observations.values().filter_map(|observation| match observation {
-            Sight::Answers(view) => Some(view),
+            Observation::Reachable(view) => Some(view),
             _ => None,
         })
     };
@@ -242,8 +254,8 @@ fn without_aliases(mut observations: Sights) -> Sights {
     };
     let mut processes: BTreeMap<&str, Vec<(&NodeId, &str)>> = BTreeMap::new();
     for (address, observation) in &observations {
-        if let Sight::Answers(view) = observation {
-            processes.entry(&view.run).or_default().push((&view.id, address));
+        if let Observation::Reachable(view) = observation {
+            processes.entry(&view.run_id).or_default().push((&view.id, address));
         }
     }
     let mut aliases = Vec::new();
@@ -263,7 +275,7 @@ mod tests {
     use super::*;
 
     /// Two nodes as `CLUSTER NODES` shows them, the one that speaks without its own address.
-    fn replies(speaker: &str, address: &str) -> (String, Sight) {
+    fn replies(speaker: &str, address: &str) -> (String, Observation) {
         let line = |id: &str, ip: &str| {
             let (ip, own) = if id == speaker { ("", "myself,") } else { (ip, "") };
             format!("{} {ip}:6379@16379 {own}master - 0 0 1 connected\n", id.repeat(40))
@@ -277,7 +289,7 @@ mod tests {
             at_unix_ms: 0,
         };
         let view = replies.full_view(&listed, address).unwrap();
-        (address.to_owned(), Sight::Answers(Box::new(view)))
+        (address.to_owned(), Observation::Reachable(Box::new(view)))
     }
 
     #[test]
@@ -299,6 +311,6 @@ mod tests {
         let client = Client::default();
         let polled = client.poll(std::slice::from_ref(&address));
         let seen = timeout(Duration::from_secs(30), polled).await.unwrap();
-        assert_eq!(seen[&address], Sight::Silent);
+        assert_eq!(seen[&address], Observation::Unresponsive);
     }
 }

@@ -83,7 +83,7 @@ impl PollReplies {
         let version = valkey.or_else(|| info.text("redis_version")).unwrap_or_default();
         View {
             id: self.id.clone(),
-            run: info.text("run_id").unwrap_or_default().to_owned(),
+            run_id: info.text("run_id").unwrap_or_default().to_owned(),
             nodes,
             brief: false,
             ok: cluster.text("cluster_state") == Some("ok"),
@@ -94,9 +94,9 @@ impl PollReplies {
             version: version.to_owned(),
             valkey: valkey.is_some(),
             moving: false,
-            refuses: refuses_writes(&info),
+            write_refusal: refuses_writes(&info),
             disk_fails: disk_fails(&info),
-            unattended: false,
+            without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,

@@ -6,7 +6,7 @@
 //! not claim slots that a reachable master reports as having moved away.
 
 use futures_util::future::join_all;
-use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Sights, inherit};
+use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Observations, inherit};
 use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
@@ -50,7 +50,7 @@ impl Client {
         replica: &mut NodeConnection,
         node: &'a NodeId,
         from: &NodeId,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<Promotion<'a>, StepError> {
         let (_, planned) = find(node, observations)?;
         let lock = self.lock_shard(node, from, observations).await?;
@@ -93,7 +93,7 @@ impl Client {
         &self,
         replica: &mut NodeConnection,
         promotion: Promotion<'_>,
-        observations: &Sights,
+        observations: &Observations,
     ) {
         // Keys that fail here are sent when the migration is finished.
         for resend in &promotion.resends {
@@ -117,7 +117,7 @@ impl Client {
         &self,
         node: &NodeId,
         from: &NodeId,
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<Vec<NodeConnection>, StepError> {
         let replicas: Vec<&NodeId> = views(observations)
             .filter(|view| view.master() == Some(from))
@@ -156,7 +156,7 @@ impl Client {
         replica: &mut NodeConnection,
         node: &NodeId,
         masters: &[Nodes],
-        observations: &Sights,
+        observations: &Observations,
     ) -> Result<(), StepError> {
         let highest = |nodes: &Nodes| nodes.values().map(|line| line.config_epoch).max();
         let Some(informed) = masters.iter().max_by_key(|nodes| highest(nodes)) else {
@@ -178,7 +178,7 @@ impl Client {
     }
 
     /// Stops the slot migrations on a master, then reads its `CLUSTER NODES`.
-    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Sights) -> Result<Nodes, StepError> {
+    async fn stop_movers_and_list(&self, master: &NodeId, observations: &Observations) -> Result<Nodes, StepError> {
         let own = find(master, observations)?.1.own();
         let is_moving = own.is_some_and(|own| !own.importing.is_empty() || !own.migrating.is_empty());
         let reply_timeout = if is_moving { PARTNER_MAX } else { REPLY_TIMEOUT };

@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::ready;
 use futures_util::stream;
 use quorate_model::seaweedfs::{
-    Access, Damage, Place, Placement, Step, Topology, Volume, VolumeId, VolumeServer, Written,
+    Access, Damage, Place, Placement, Step, Topology, Volume, VolumeId, VolumeServer, WriteCounters,
 };
 use tokio::sync::Semaphore;
 
@@ -186,7 +186,7 @@ fn server(node: &DataNodeInfo, place: Place) -> VolumeServer {
             placement: Placement::from_number(volume.replica_placement),
             size: volume.size,
             read_only: volume.read_only,
-            written: Written {
+            written: WriteCounters {
                 objects: volume.files,
                 deleted: volume.deleted,
                 revision: volume.revision,

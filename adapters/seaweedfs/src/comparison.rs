@@ -124,7 +124,7 @@ fn add(entries: &[Option<Entry>], copies: &mut Copies) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::seaweedfs::{Missing, Objects, missing, spare, undeleted};
+    use quorate_model::seaweedfs::{Missing, Objects, missed_deletions, missing, spare};
     use quorate_testkit::Rng;
 
     use super::*;
@@ -144,11 +144,11 @@ mod tests {
             };
             if rng.chance(150) {
                 entry.state = State::Deleted;
-                whole.remains.extend(whole.live.remove_entry(&object));
+                whole.deleted_locations.extend(whole.live.remove_entry(&object));
                 whole.deleted.insert(object);
             } else {
                 whole.deleted.remove(&object);
-                whole.remains.remove(&object);
+                whole.deleted_locations.remove(&object);
                 whole.live.insert(object, entry.stored());
             }
             log.push(entry);
@@ -159,8 +159,8 @@ mod tests {
     #[test]
     fn pages_of_any_size_lead_to_the_same_work_as_whole_indexes() {
         let holders = ["b", "c", "a"].map(str::to_owned);
-        let rules: [fn(&Copies) -> Vec<Missing<'_>>; 3] = [missing, undeleted, |copies| {
-            spare(copies, 2, &["a".to_owned()], &[]).unwrap().first
+        let rules: [fn(&Copies) -> Vec<Missing<'_>>; 3] = [missing, missed_deletions, |copies| {
+            spare(copies, 2, &["a".to_owned()], &[]).unwrap().transfers
         }];
         for (seed, rule) in (0..900).zip(rules.iter().cycle()) {
             let mut rng = Rng::new(seed);

@@ -405,7 +405,7 @@ async fn write(filer: &Server, (folder, name): (&str, &str), content: Vec<u8>, n
 
 #[cfg(test)]
 mod tests {
-    use quorate_model::seaweedfs::{Apart, Policy};
+    use quorate_model::seaweedfs::{FailureDomain, Policy};
 
     use super::*;
 
@@ -421,8 +421,14 @@ mod tests {
             rate_mib,
         };
         let expected = BTreeMap::from([
-            ("photos".to_owned(), policy(3, 2, Apart::Racks, Some(120), Some(16))),
-            ("_data_logs".to_owned(), policy(2, 1, Apart::Servers, None, None)),
+            (
+                "photos".to_owned(),
+                policy(3, 2, FailureDomain::Racks, Some(120), Some(16)),
+            ),
+            (
+                "_data_logs".to_owned(),
+                policy(2, 1, FailureDomain::Servers, None, None),
+            ),
         ]);
         let kept = parse_policies(&stored(POLICIES)).unwrap();
         assert_eq!(kept.buckets, expected);

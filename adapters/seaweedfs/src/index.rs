@@ -1,6 +1,6 @@
 //! The format of a volume's index file. It is a log, in which the last entry of an object counts.
 
-use quorate_model::seaweedfs::{ObjectId, Objects, Stored};
+use quorate_model::seaweedfs::{ObjectId, ObjectLocation, Objects};
 
 const KEY_BYTES: usize = 8;
 const SIZE_BYTES: usize = 4;
@@ -63,8 +63,8 @@ impl Entry {
         }
     }
 
-    pub(crate) const fn stored(self) -> Stored {
-        Stored {
+    pub(crate) const fn stored(self) -> ObjectLocation {
+        ObjectLocation {
             offset: self.offset,
             size: self.size,
         }
@@ -76,7 +76,7 @@ impl Entry {
         }
         match self.state {
             State::Live => copy.live.insert(self.object, self.stored()),
-            State::Remains => copy.remains.insert(self.object, self.stored()),
+            State::Remains => copy.deleted_locations.insert(self.object, self.stored()),
             State::Deleted | State::Invalid => None,
         };
     }
@@ -167,15 +167,18 @@ mod tests {
         for piece_bytes in 1..100 {
             let (found, end) = parse(&log.concat(), 4, piece_bytes);
             assert_eq!(end, Some(5 * 8 + 32));
-            assert_eq!(Vec::from_iter(found.live), [(2, Stored { offset: 32, size: 21 })]);
+            assert_eq!(
+                Vec::from_iter(found.live),
+                [(2, ObjectLocation { offset: 32, size: 21 })]
+            );
             assert_eq!(Vec::from_iter(found.deleted), [1, 3]);
-            assert_eq!(found.remains[&1], Stored { offset: 8, size: 10 });
+            assert_eq!(found.deleted_locations[&1], ObjectLocation { offset: 8, size: 10 });
         }
         assert_eq!(parse(&[1; 15], 4, 15), (Objects::default(), None));
         let large = [&7_u64.to_be_bytes()[..], &[0, 0, 0, 1, 2], &5_i32.to_be_bytes()].concat();
         assert_eq!(
             parse(&large, 5, 16).0.live[&7],
-            Stored {
+            ObjectLocation {
                 offset: ((2 << 32) + 1) * 8,
                 size: 5
             }

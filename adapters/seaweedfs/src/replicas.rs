@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Access, Copies, Missing, Stored, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectLocation, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
 use crate::address::LIMIT;
@@ -204,7 +204,7 @@ impl Replicas<'_> {
     }
 
     /// The raw record at a location in a copy's data file, including its header.
-    pub(crate) async fn record(&self, at: &str, stored: Stored) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn record(&self, at: &str, stored: ObjectLocation) -> Result<Vec<u8>, Error> {
         let read = ReadObject {
             volume: self.volume,
             offset: i64::try_from(stored.offset).unwrap_or(i64::MAX),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use quorate_model::seaweedfs::{Busy, Step, Topology};
+use quorate_model::seaweedfs::{RepairSlots, Step, Topology};
 use tokio::time::sleep;
 
 use crate::{Client, Error, Lock};
@@ -46,7 +46,7 @@ impl Client {
             let result = self.carry_out(&mut step, rate, seen).await;
             (step, result)
         };
-        let (mut busy, mut running, mut round) = (Busy::default(), FuturesUnordered::new(), Round::default());
+        let (mut busy, mut running, mut round) = (RepairSlots::default(), FuturesUnordered::new(), Round::default());
         let (mut late, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));
         while round.broken.is_none() {
             running.extend(busy.begin_all(&mut steps).into_iter().map(carry_out));

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Placement, Step, missing, spare, undeleted};
+use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Placement, Step, missed_deletions, missing, spare};
 use tokio::time::sleep;
 
 use crate::Error;
@@ -58,17 +58,17 @@ impl Replicas<'_> {
                 }
             }
             Step::Reconcile { holders, .. } => return self.reconcile(holders).await,
-            Step::PutAside {
+            Step::Quarantine {
                 holders,
-                any_of,
-                valued,
+                candidate_servers,
+                protected,
                 ..
             } => {
-                *any_of = self
+                *candidate_servers = self
                     .put_aside(Surplus {
                         holders,
-                        any_of,
-                        valued,
+                        any_of: candidate_servers,
+                        valued: protected,
                     })
                     .await?;
             }
@@ -280,7 +280,7 @@ impl Replicas<'_> {
     ) -> Result<Option<Copies>, Error> {
         let wanted = self.wanted();
         let is_needed = |copies: &Copies| {
-            spare(copies, wanted, surplus.any_of, surplus.valued).is_some_and(|it| !it.first.is_empty())
+            spare(copies, wanted, surplus.any_of, surplus.valued).is_some_and(|it| !it.transfers.is_empty())
         };
         let Some(page) = comparison.next_page(self, &is_needed).await? else {
             return Ok(None);
@@ -291,7 +291,7 @@ impl Replicas<'_> {
     }
 
     fn first<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
-        spare(copies, self.wanted(), surplus.any_of, surplus.valued).map_or_else(Vec::new, |spare| spare.first)
+        spare(copies, self.wanted(), surplus.any_of, surplus.valued).map_or_else(Vec::new, |spare| spare.transfers)
     }
 
     pub(crate) fn wanted(&self) -> usize {
@@ -302,7 +302,7 @@ impl Replicas<'_> {
 
     /// Gives each copy the objects and the deletions that it has missed.
     async fn reconcile(&self, holders: &[String]) -> Result<bool, Error> {
-        let differs = |copies: &Copies| !missing(copies).is_empty() || !undeleted(copies).is_empty();
+        let differs = |copies: &Copies| !missing(copies).is_empty() || !missed_deletions(copies).is_empty();
         let (mut comparison, mut outcome) = (Comparison::new(holders), Ok(false));
         while let Some(page) = comparison.next_page(self, &differs).await? {
             outcome = match Box::pin(self.reconcile_page(page)).await {
@@ -317,7 +317,7 @@ impl Replicas<'_> {
 
     async fn reconcile_page(&self, page: Copies) -> Result<bool, Error> {
         let copies = self.settled(page).await?;
-        let (lacking, undeleted) = (missing(&copies), undeleted(&copies));
+        let (lacking, undeleted) = (missing(&copies), missed_deletions(&copies));
         match self.complete(&copies, &lacking).await {
             // The read-only mark is left from an interrupted repair, since any other client that sets a temporary mark
             // holds the lock meanwhile. Remounting clears it.

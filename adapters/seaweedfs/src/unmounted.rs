@@ -37,7 +37,7 @@ impl Client {
         let is_needed = |copies: &Copies| {
             // Objects that the unmounted copy lacks are ignored: they may be writes in progress to the mounted ones.
             copies.get(at).is_some_and(|copy| !copy.live.is_empty())
-                && spare(copies, wanted, &own, &[]).is_none_or(|it| !it.first.is_empty())
+                && spare(copies, wanted, &own, &[]).is_none_or(|it| !it.transfers.is_empty())
         };
         let needed = Comparison::new(&holders).next_page(&replicas, &is_needed).await?;
         Ok(needed.is_some_and(|page| {

@@ -268,7 +268,7 @@ async fn follow(router: RouterId, stream: TlsStream<TcpStream>, arrivals: Arc<Ar
                     arrivals.note(known);
                 }
                 // As routers do: otherwise the next regular report confirms it.
-                if !table.nobody_waits {
+                if !table.lazy_confirmation {
                     awaited.notify_one();
                 }
                 *newest() = Some(table);

@@ -102,7 +102,7 @@ impl MachineHost {
             // predecessor's. Agents then reject a late order of the old leader even if nothing else was committed in
             // between (I3 and I16 in docs/protocol.md).
             EntryPayload::Blank => {
-                Arc::make_mut(&mut self.state).lead(id.index);
+                Arc::make_mut(&mut self.state).record_new_leader(id.index);
                 Outcome::Internal
             }
             EntryPayload::Membership(membership) => {

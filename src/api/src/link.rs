@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_model::cluster::Engine;
 use quorate_model::mariadb::{AgentReport, LeaseGrant, Order, RouteTable, RouterReport, VoterView};
-use quorate_model::{ClusterId, Epoch, NodeId, Opinion, RouterId, SupervisorId, backup, redis, seaweedfs};
+use quorate_model::{ClusterId, Epoch, NodeId, RepairVote, RouterId, SupervisorId, backup, redis, seaweedfs};
 use serde::{Deserialize, Serialize};
 
 use crate::BuildInfo;
@@ -123,9 +123,9 @@ pub enum ToSupervisor {
     /// From another supervisor.
     Voter(VoterView),
     /// From another supervisor, about a Redis Cluster.
-    Redis(Opinion<redis::Step>),
+    Redis(RepairVote<redis::Step>),
     /// From another supervisor, about SeaweedFS.
-    Seaweedfs(Opinion<seaweedfs::Fence>),
+    Seaweedfs(RepairVote<seaweedfs::Fence>),
     /// From another supervisor, about itself. The view names no nodes.
     Tier(VoterView),
     /// From another supervisor, about its configuration.

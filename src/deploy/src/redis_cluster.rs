@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use quorate_model::redis::{Examination, Policy, SLOTS, Sight, Sights, Step, View};
+use quorate_model::redis::{HealthReport, Observation, Observations, Policy, SLOTS, Step, View};
 use quorate_output::{Exit, Problem};
 use quorate_redis::Client;
 use quorate_supervisor::redis::operation::{ErrorKind, Host, OperationError, Session, not_converging, repair};
@@ -39,18 +39,18 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
     let client = &client.polling();
     for _ in 0..STARTS_MAX {
         let sights = client.poll(nodes).await;
-        let known = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() > 1);
+        let known = |sight: &Observation| matches!(sight, Observation::Reachable(view) if view.nodes.len() > 1);
         if nodes.iter().filter_map(|node| sights.get(node)).all(known) && !is_unfinished(&sights) {
             return Ok(());
         }
-        if sights.values().all(|sight| matches!(sight, Sight::Answers(_))) {
+        if sights.values().all(|sight| matches!(sight, Observation::Reachable(_))) {
             // Polling all nodes lists members under their announced addresses and drops the names given here, so each
             // node is polled separately.
-            let mut named = Sights::new();
+            let mut named = Observations::new();
             for node in nodes {
                 named.insert(node.clone(), client.poll_address(node).await);
             }
-            if !named.values().all(|sight| matches!(sight, Sight::Answers(_))) {
+            if !named.values().all(|sight| matches!(sight, Observation::Reachable(_))) {
                 tokio::time::sleep(START_PAUSE).await;
                 continue;
             }
@@ -74,18 +74,18 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
 }
 
 /// Whether cluster creation is incomplete: no server holds a key, and one has neither slots nor a master.
-fn is_unfinished(sights: &Sights) -> bool {
+fn is_unfinished(sights: &Observations) -> bool {
     let is_idle = |view: &View| view.master().is_none() && view.own().is_some_and(|own| own.slots.is_empty());
     sights
         .values()
-        .all(|sight| matches!(sight, Sight::Answers(view) if view.keys == 0))
+        .all(|sight| matches!(sight, Observation::Reachable(view) if view.keys == 0))
         && sights
             .values()
-            .any(|sight| matches!(sight, Sight::Answers(view) if is_idle(view)))
+            .any(|sight| matches!(sight, Observation::Reachable(view) if is_idle(view)))
 }
 
 /// The steps that create the cluster. Fails unless the servers are empty.
-pub fn planned(nodes: &[String], sights: &Sights, masters: usize) -> anyhow::Result<Vec<Step>> {
+pub fn planned(nodes: &[String], sights: &Observations, masters: usize) -> anyhow::Result<Vec<Step>> {
     let steps = quorate_planner::redis::create(nodes, sights, masters);
     steps.map_err(|why| {
         let remedy = "name empty servers that run with `cluster-enabled yes`; a cluster that exists is repaired by `quorate redis fix`";
@@ -98,9 +98,9 @@ pub async fn join(
     client: &Client,
     nodes: &[String],
     steps: &[Step],
-    sights: &Sights,
+    sights: &Observations,
     host: &dyn Host,
-) -> anyhow::Result<Examination> {
+) -> anyhow::Result<HealthReport> {
     for step in steps {
         host.note(step.to_string());
         client.execute(step, sights).await.with_context(|| step.to_string())?;
@@ -108,7 +108,7 @@ pub async fn join(
     // Until gossip has reached every node, some appear to belong to another cluster.
     for _ in 0..STARTS_MAX {
         let sights = client.poll(nodes).await;
-        let knows_all = |sight: &Sight| matches!(sight, Sight::Answers(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
+        let knows_all = |sight: &Observation| matches!(sight, Observation::Reachable(view) if view.nodes.len() >= nodes.len() && knows_all_slots(view));
         if sights.values().all(knows_all) {
             break;
         }

@@ -15,7 +15,7 @@ use crate::{Change, ClusterId, Command, Epoch, OperationId, Refusal, Reply, Unix
 /// The first [format](crate::FORMAT) with [`Change::RedisMapped`].
 const FORMAT_OF_MAPS: u32 = 2;
 
-/// The replicated state. Changed only by [`Tier::apply`] and [`Tier::lead`].
+/// The replicated state. Changed only by [`Tier::apply`] and [`Tier::record_new_leader`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tier {
     /// Log index of the last command, whatever its cluster.
@@ -76,7 +76,7 @@ impl ClusterState {
         }
     }
 
-    fn lead(&mut self, index: u64) {
+    fn record_new_leader(&mut self, index: u64) {
         match self {
             Self::Mariadb(state) => Arc::make_mut(state).index = index,
         }
@@ -244,7 +244,7 @@ impl Tier {
 
     /// Converts the single-cluster state that early releases stored.
     #[must_use]
-    pub fn of_one(state: State) -> Self {
+    pub fn from_single_cluster(state: State) -> Self {
         let (id, index) = (state.spec.as_ref().map(|spec| spec.cluster.clone()), state.index);
         let state = Arc::new(state);
         let clusters = id.into_iter().map(|id| (id, ClusterState::Mariadb(state.clone())));
@@ -268,9 +268,11 @@ impl Tier {
 
     /// Records a new leader's first committed entry. Its orders then carry a higher index than its predecessor's, so
     /// agents reject a delayed order even if nothing else was committed in between (I3 and I16 in docs/protocol.md).
-    pub fn lead(&mut self, index: u64) {
+    pub fn record_new_leader(&mut self, index: u64) {
         self.index = index;
-        self.clusters.values_mut().for_each(|cluster| cluster.lead(index));
+        self.clusters
+            .values_mut()
+            .for_each(|cluster| cluster.record_new_leader(index));
     }
 
     /// The state of a MariaDB cluster.

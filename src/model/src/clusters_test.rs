@@ -48,7 +48,7 @@ fn a_command_changes_its_own_cluster_only() {
             why: Refusal::UnknownCluster { .. }
         }
     ));
-    tier.lead(5);
+    tier.record_new_leader(5);
     assert_eq!(tier.mariadb(&"main".into()).unwrap().index, 5);
 }
 
@@ -105,7 +105,7 @@ fn what_one_cluster_has_agreed_on_is_taken_over() {
     let declared = tier.mariadb(&"main".into()).unwrap().clone();
     let mut nameless = command("", "k", note());
     assert_eq!(tier.apply(2, &nameless), Reply::Applied { index: 2 });
-    let mut taken_over = Tier::of_one((*declared).clone());
+    let mut taken_over = Tier::from_single_cluster((*declared).clone());
     assert_eq!(taken_over.apply(3, &nameless), Reply::Applied { index: 3 });
     nameless.change = Change::PolicyChanged {
         spec: declared.spec.clone().unwrap(),

@@ -26,15 +26,15 @@ mod clusters;
 mod command;
 pub mod legacy;
 pub mod mariadb;
-mod opinion;
 pub mod redis;
+mod repair_vote;
 pub mod seaweedfs;
 mod tier;
 
 pub use clusters::{ClusterState, Removed, SharedMap, Tier};
 pub use command::{Cause, Change, Command, Refusal, Reply};
 pub use mariadb::rebuild::Bytes;
-pub use opinion::Opinion;
+pub use repair_vote::RepairVote;
 pub use tier::disk::DiskSpace;
 pub use tier::epoch::Epoch;
 pub use tier::finding::{Finding, Severity};

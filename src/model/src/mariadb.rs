@@ -1,13 +1,13 @@
 //! MariaDB types: the cluster spec, replicated state, agent reports, orders and routes.
 
 pub(crate) mod admission;
-pub(crate) mod ailment;
-pub(crate) mod alike;
 mod apply;
+pub(crate) mod config_drift;
 pub(crate) mod evidence;
 pub(crate) mod gtid;
 pub(crate) mod observations;
 pub(crate) mod order;
+pub(crate) mod persistent_fault;
 pub(crate) mod plan;
 pub(crate) mod reason;
 pub(crate) mod rebuild;
@@ -19,16 +19,19 @@ pub(crate) mod timeline;
 pub(crate) mod version;
 
 pub use admission::Admission;
-pub use ailment::{Ailing, Ailment};
-pub use alike::{ALIKE, Alike, differing};
+pub use config_drift::{UNIFORM_SETTINGS, UniformSetting, drift_findings};
 pub use evidence::{Evidence, EvidenceCode};
 pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
-pub use observations::{Failure, Hindrance, Link, Observations, Seen, VoterView};
+pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Timestamped, VoterView};
 pub use order::{LeaseGrant, Order, Task};
+pub use persistent_fault::{FaultKind, PersistentFault};
 pub use plan::{Blocked, Forecast, HeldBack, NodeRole, NodeState, NodeVerdict, Plan, Reason};
 pub use reason::{Coded, ExitKind, ExitReason, StuckCode, StuckReason};
-pub use rebuild::{Rebuild, RebuildProgress, RebuildStep, made_by, room_for_binlogs, room_for_copy, room_to_keep};
-pub use report::{AgentReport, DoorState, IoThread, LeaseKind, ProbeFacts, Progress, ServerFacts, ServerState};
+pub use rebuild::{
+    Rebuild, RebuildProgress, RebuildStep, rebuilt_incarnation, recommended_free_space, space_for_binlogs,
+    space_for_copy,
+};
+pub use report::{AgentReport, IoThread, LeaseKind, ProbeFacts, Progress, ProxyState, ServerFacts, ServerState};
 pub use route::{Endpoint, RouteTable, RouterReport};
 pub use spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};
 pub use state::{

@@ -1,30 +1,30 @@
 //! Redis Cluster: observations of its nodes, findings, and repair steps.
 //!
 //! Redis has no authoritative topology: each node has its own view of all others. Repairs are therefore based on the
-//! result of polling each address ([`Sight`]), which keeps every view with the node that reported it. The committed
+//! result of polling each address ([`Observation`]), which keeps every view with the node that reported it. The committed
 //! [`Map`] records the outcome.
 
 mod agent;
 mod command;
 mod eligibility;
-mod examination;
+mod health_report;
 mod inheritance;
 mod key;
 mod map;
 mod node;
-mod opinion;
+mod observation;
 mod policy;
 mod record;
-mod shift;
-mod sight;
+mod repair_vote;
+mod slot_migration;
 mod slots;
 mod step;
 mod task;
 
 pub use agent::{AgentOrder, AgentReport, Takeover, TakeoverCause};
-pub use command::{Asks, Begin, Command, Find, Joins, KeySpec, Words};
+pub use command::{BeginSearch, Command, FindKeys, KeySpec, RequestPolicy, ResponsePolicy, Words};
 pub use eligibility::{Eligibility, Exclusion};
-pub use examination::{Examination, Shard};
+pub use health_report::{HealthReport, Shard};
 pub use inheritance::{Inheritance, Nodes, inherit};
 pub use key::key_slot;
 pub use map::{
@@ -32,11 +32,11 @@ pub use map::{
     masters, name_of,
 };
 pub use node::{Failing, NodeId, NodeLine, Role};
-pub use opinion::{Due, Opinion};
+pub use observation::{Observation, Observations, Replication, View};
 pub use policy::Policy;
 pub use record::{Change, Grace, Redis, Spec, State};
-pub use shift::Shift;
-pub use sight::{Replication, Sight, Sights, View};
+pub use repair_vote::{PendingRepairs, RepairVote};
+pub use slot_migration::SlotMigration;
 pub use slots::{ParseSlotsError, SLOTS, SlotSet};
-pub use step::{Repair, Step, Trouble, Winner};
+pub use step::{RedisFinding, Repair, Step, Winner};
 pub use task::{Admission, Task};

@@ -4,7 +4,6 @@
 
 mod agent;
 mod broken;
-mod busy;
 mod filer;
 mod master;
 mod member;
@@ -15,23 +14,26 @@ mod policies;
 mod policy;
 mod record;
 mod repair;
+mod repair_slots;
 mod topology;
 mod volume_map;
 
 pub use agent::{AgentOrder, AgentReport, DataDisk, ServerRole};
 pub use broken::BrokenObjects;
-pub use busy::Busy;
 pub use filer::{FilerConfig, FilerUpdate, PathRule, RuleChanges};
 pub use master::MasterRole;
 pub use member::{Member, MemberKind};
-pub use objects::{Access, Copies, Missing, ObjectId, Objects, Spare, Stored, missing, spare, undeleted};
+pub use objects::{
+    Access, Copies, Missing, ObjectId, ObjectLocation, Objects, SurplusCopy, missed_deletions, missing, spare,
+};
 pub use path::{PLACEHOLDER, collection_of, label, path_of};
 pub use placement::{Place, Placement};
 pub use policies::{DefaultPolicy, Policies, PolicyEdit, PolicyFile};
-pub use policy::{Apart, COPIES_MAX, Policy};
+pub use policy::{COPIES_MAX, FailureDomain, Policy};
 pub use record::{
     Change, Goal, InventoryDelta, KnownAgent, KnownServer, Removal, Roster, Seaweedfs, Spec, State, Task,
 };
-pub use repair::{Allocation, Examination, Fence, Growth, Step, Trouble};
-pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeId, VolumeServer, Written};
+pub use repair::{Allocation, Fence, Growth, HealthReport, Step, StorageFinding};
+pub use repair_slots::RepairSlots;
+pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeId, VolumeServer, WriteCounters};
 pub use volume_map::VolumeMap;

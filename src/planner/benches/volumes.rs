@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use quorate_model::cluster::Engine as _;
 use quorate_model::seaweedfs::{
-    Apart, Change, Disk, FilerConfig, InventoryDelta, Placement, Policy, PolicyFile, Seaweedfs, State, Topology, Volume,
+    Change, Disk, FailureDomain, FilerConfig, InventoryDelta, Placement, Policy, PolicyFile, Seaweedfs, State,
+    Topology, Volume,
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::seaweedfs::{
@@ -45,7 +46,7 @@ impl Cluster {
         let policy = Policy {
             copies: 3,
             minimum: 2,
-            apart: Apart::Servers,
+            apart: FailureDomain::Servers,
             grace_s: None,
             rate_mib: None,
         };

@@ -11,7 +11,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, Trouble, Volume, VolumeId, VolumeServer};
+use quorate_model::seaweedfs::{
+    HealthReport, Policies, Step, StorageFinding, Topology, Volume, VolumeId, VolumeServer,
+};
 use quorate_model::{Finding, Severity};
 
 mod anti_entropy;
@@ -74,7 +76,7 @@ fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> O
 /// Checks all volumes, and whether each bucket meets its policy. `anti_entropy` must have been updated with the same
 /// topology.
 #[must_use]
-pub fn examine(topology: &Topology, policies: &Policies, compared: &AntiEntropyState) -> Examination {
+pub fn examine(topology: &Topology, policies: &Policies, compared: &AntiEntropyState) -> HealthReport {
     examine_with(topology, policies, compared, &Restrictions::default())
 }
 
@@ -85,17 +87,17 @@ pub fn examine_with(
     policies: &Policies,
     compared: &AntiEntropyState,
     restrictions: &Restrictions,
-) -> Examination {
+) -> HealthReport {
     if topology.servers.is_empty() {
-        return Examination {
-            troubles: vec![servers::none_registered()],
-            ..Examination::default()
+        return HealthReport {
+            findings: vec![servers::none_registered()],
+            ..HealthReport::default()
         };
     }
     let volumes = topology.volumes();
-    let mut found = Examination {
+    let mut found = HealthReport {
         volumes: volumes.len(),
-        ..Examination::default()
+        ..HealthReport::default()
     };
     let (mut lacking, mut surplus, mut torn, mut leaving) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     let mut irregular: BTreeMap<Irregular, Vec<VolumeId>> = BTreeMap::new();
@@ -125,28 +127,32 @@ pub fn examine_with(
         (size <= Some(coverage::EMPTY_VOLUME_BYTES), *copies, size)
     });
     let mut free = restrictions.slots(topology);
-    found.troubles.extend(damage::corrupt(topology));
-    found.troubles.extend(missing_copies(topology, &lacking, &mut free));
+    found.findings.extend(damage::corrupt(topology));
+    found.findings.extend(missing_copies(topology, &lacking, &mut free));
     found
-        .troubles
+        .findings
         .extend(damage::torn(topology, &torn, compared, &mut free));
     found
-        .troubles
+        .findings
         .extend(surplus_copies(topology, &surplus, compared, restrictions));
-    found.troubles.extend(
+    found.findings.extend(
         irregular
             .iter()
             .map(|(kind, volumes)| kind.finding(topology, volumes, &mut free)),
     );
-    found.troubles.extend(policy::examine(topology, policies, &mut free));
-    found.troubles.extend(drain::examine(topology, &leaving, &mut free));
-    found.troubles.extend(coverage::examine(topology, policies));
-    found.troubles.extend(shards::examine(topology));
-    found.troubles.sort_by_key(|finding| Reverse(finding.severity));
+    found.findings.extend(policy::examine(topology, policies, &mut free));
+    found.findings.extend(drain::examine(topology, &leaving, &mut free));
+    found.findings.extend(coverage::examine(topology, policies));
+    found.findings.extend(shards::examine(topology));
+    found.findings.sort_by_key(|finding| Reverse(finding.severity));
     found
 }
 
-fn missing_copies<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], free: &mut Slots<'a>) -> Option<Trouble> {
+fn missing_copies<'a>(
+    topology: &'a Topology,
+    lacking: &[(usize, VolumeId)],
+    free: &mut Slots<'a>,
+) -> Option<StorageFinding> {
     let (fewest, _) = lacking.iter().min()?;
     let (mut steps, mut stuck) = (Vec::new(), Vec::new());
     for (_, id) in lacking {
@@ -166,7 +172,7 @@ fn missing_copies<'a>(topology: &'a Topology, lacking: &[(usize, VolumeId)], fre
             stuck.len()
         )
     });
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             "volumes.copies",
             if *fewest == 1 {
@@ -228,12 +234,12 @@ fn surplus_copies(
     surplus: &[VolumeId],
     compared: &AntiEntropyState,
     restrictions: &Restrictions,
-) -> Option<Trouble> {
+) -> Option<StorageFinding> {
     let steps = surplus
         .iter()
         .filter_map(|id| quarantine_step(topology, *id, compared, restrictions));
     let steps: Vec<Step> = steps.collect();
-    (!surplus.is_empty()).then(|| Trouble {
+    (!surplus.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
             "volumes.surplus",
             Severity::Warning,
@@ -280,11 +286,11 @@ fn quarantine_step(
     {
         candidates.retain(|(_, server)| restrictions.draining.contains(*server));
     }
-    (!candidates.is_empty()).then(|| Step::PutAside {
+    (!candidates.is_empty()).then(|| Step::Quarantine {
         volume: id,
         holders: topology.holders(id),
-        any_of: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
-        valued: compared.protected_servers(id).into_iter().cloned().collect(),
+        candidate_servers: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
+        protected: compared.protected_servers(id).into_iter().cloned().collect(),
     })
 }
 

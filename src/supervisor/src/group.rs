@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::rest::{MemberRole, MemberView, RaftView};
-use quorate_model::mariadb::{Hindrance, Plan};
+use quorate_model::mariadb::{FailoverBlocker, Plan};
 use quorate_model::{Moment, SupervisorId};
 use quorate_planner::mariadb::{plan_if_log_behind, unknown_without_quorum};
 use quorate_raft::Node;
@@ -42,7 +42,7 @@ pub(crate) struct Group {
     /// The names of voters that have a link, but report that they have no vote.
     voteless: Vec<String>,
     /// What prevents a failover although the leader has a Raft majority.
-    pub(crate) blocker: Option<Hindrance>,
+    pub(crate) blocker: Option<FailoverBlocker>,
     /// Another supervisor that has a quorum, while this one has none.
     pub(crate) peer_with_quorum: Option<SupervisorId>,
     /// The agents' reports prove that this supervisor's log lacks decisions. Set by [`Group::assess`].
@@ -120,10 +120,12 @@ impl Group {
             ..linked
         };
         self.blocker = match machine.failover_blocker(now) {
-            Some(Hindrance::Uncommitted) => Some(Hindrance::Uncommitted),
+            Some(FailoverBlocker::Uncommitted) => Some(FailoverBlocker::Uncommitted),
             // Count voters by the Raft membership, which is more accurate than the configuration.
-            _ if machine.is_acknowledged(now) => (linked.reachable * 2 <= linked.all).then_some(Hindrance::Unlinked),
-            _ => report.and_then(|report| report.value.hindrance),
+            _ if machine.is_acknowledged(now) => {
+                (linked.reachable * 2 <= linked.all).then_some(FailoverBlocker::Unlinked)
+            }
+            _ => report.and_then(|report| report.value.failover_blocker),
         };
         // Raft reports a node as leader before a majority has stored an entry of its term, and until it learns of a
         // higher term.
@@ -255,11 +257,11 @@ impl Group {
                 "supervisor {} is not a member of a group yet: it waits for a leader to admit it, or for the others to form a new one",
                 self.view.answered_by
             )
-        } else if self.blocker == Some(Hindrance::Uncommitted) {
+        } else if self.blocker == Some(FailoverBlocker::Uncommitted) {
             format!(
                 "the leader's heartbeats are answered, but its last log entry has not been committed for seconds; {RAFT_PORT_ADVICE}"
             )
-        } else if self.blocker == Some(Hindrance::Unlinked) {
+        } else if self.blocker == Some(FailoverBlocker::Unlinked) {
             // A follower does not know which links the leader lacks.
             let leads = self.view.leader.as_ref() == Some(&self.view.answered_by);
             format!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_api::inference::Report;
 use quorate_api::rest::{Health, InferencePod, InferenceStatus};
-use quorate_model::mariadb::Seen;
+use quorate_model::mariadb::Timestamped;
 use quorate_model::{Moment, RouterId};
 
 use self::findings::Problem;
@@ -25,9 +25,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(crate) struct Inference {
-    reports: BTreeMap<RouterId, Seen<Vec<InferencePod>>>,
+    reports: BTreeMap<RouterId, Timestamped<Vec<InferencePod>>>,
     /// The worst problem at the last check.
-    checked: Option<Seen<Option<Problem>>>,
+    checked: Option<Timestamped<Option<Problem>>>,
     /// The worst problem in the last event.
     announced: Option<Problem>,
 }
@@ -38,7 +38,7 @@ impl Inference {
         if self.reports.len() < ROUTERS_MAX || self.reports.contains_key(&report.router) {
             self.reports.insert(
                 report.router,
-                Seen {
+                Timestamped {
                     at: now,
                     value: report.pods,
                 },
@@ -67,7 +67,7 @@ impl Inference {
             return None;
         }
         let worst = self.assess(now)?.1.into_iter().next();
-        let before = self.checked.replace(Seen {
+        let before = self.checked.replace(Timestamped {
             at: now,
             value: worst.clone(),
         })?;

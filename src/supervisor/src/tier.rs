@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_api::link::Declarations;
 use quorate_model::cluster::{EngineKind, RECORD_FORMAT, RecordChange};
-use quorate_model::mariadb::{PLANNER, RouterReport, Seen, VoterView};
+use quorate_model::mariadb::{PLANNER, RouterReport, Timestamped, VoterView};
 use quorate_model::{Change, ClusterId, Finding, Moment, RouterId, Severity, SupervisorId, Tier, backup};
 
 use crate::inference::{self, Inference};
@@ -46,10 +46,10 @@ pub(crate) struct TierMachine {
     authority: Authority,
     proposals: Proposals<Option<RequestId>>,
     health: Health,
-    peers: BTreeMap<SupervisorId, Seen<VoterView>>,
+    peers: BTreeMap<SupervisorId, Timestamped<VoterView>>,
     /// The Redis and SeaweedFS clusters in each supervisor's file, including this one's.
     declared: BTreeMap<SupervisorId, BTreeSet<(EngineKind, String)>>,
-    routers: BTreeMap<RouterId, Seen<RouterReport>>,
+    routers: BTreeMap<RouterId, Timestamped<RouterReport>>,
     pub(crate) inference: Inference,
     negotiation: FormatNegotiation,
     rollback_window: Duration,
@@ -67,7 +67,7 @@ impl Voter for TierMachine {
         &self.health
     }
 
-    fn peers(&self) -> &BTreeMap<SupervisorId, Seen<VoterView>> {
+    fn peers(&self) -> &BTreeMap<SupervisorId, Timestamped<VoterView>> {
         &self.peers
     }
 
@@ -98,7 +98,7 @@ impl TierMachine {
     }
 
     /// The routers that belong to no MariaDB cluster.
-    pub(crate) const fn routers(&self) -> &BTreeMap<RouterId, Seen<RouterReport>> {
+    pub(crate) const fn routers(&self) -> &BTreeMap<RouterId, Timestamped<RouterReport>> {
         &self.routers
     }
 
@@ -121,9 +121,13 @@ impl TierMachine {
             }
             Event::VoterView(mut view) => {
                 view.disk = view.disk.or_else(|| self.peers.get(&view.voter)?.value.disk);
-                self.peers.insert(view.voter.clone(), Seen { at: now, value: view });
+                self.peers
+                    .insert(view.voter.clone(), Timestamped { at: now, value: view });
             }
-            Event::RouterReport(value) => drop(self.routers.insert(value.router.clone(), Seen { at: now, value })),
+            Event::RouterReport(value) => drop(
+                self.routers
+                    .insert(value.router.clone(), Timestamped { at: now, value }),
+            ),
             Event::RouterLeft(router) => drop(self.routers.remove(&router)),
             Event::Disk(space) => (self.health.disk, self.health.disk_hangs) = (Some(space), false),
             Event::DiskHangs => self.health.disk_hangs = true,

@@ -32,10 +32,10 @@ impl Rig {
     fn run(&mut self, supported: &[u32], seconds: u64) -> u32 {
         for _ in 0..seconds {
             self.now = self.now.after(Duration::from_secs(1));
-            for (voter, &understands) in ["s2", "s3"].into_iter().zip(supported) {
+            for (voter, &max_format) in ["s2", "s3"].into_iter().zip(supported) {
                 let view = VoterView {
                     voter: voter.into(),
-                    understands,
+                    max_format,
                     ..self.machine.own_view(self.now)
                 };
                 self.machine.handle(self.now, Event::VoterView(view));
@@ -68,7 +68,7 @@ fn with_mariadb() -> Tier {
         nodes: BTreeMap::new(),
         policy: Policy::default(),
     };
-    Tier::of_one(State {
+    Tier::from_single_cluster(State {
         spec: Some(spec),
         ..State::default()
     })

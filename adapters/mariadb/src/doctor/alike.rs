@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::mariadb::ALIKE;
+use quorate_model::mariadb::UNIFORM_SETTINGS;
 
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
 
 pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<BTreeMap<String, String>, SqlError> {
-    let columns: Vec<String> = ALIKE
+    let columns: Vec<String> = UNIFORM_SETTINGS
         .iter()
         .map(|alike| match alike.expression {
             Some(expression) => expression.to_owned(),
@@ -19,7 +19,7 @@ pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<BT
     let row = session
         .row("read the settings that nodes have in common", &sql, deadline.left())
         .await?;
-    Ok(ALIKE
+    Ok(UNIFORM_SETTINGS
         .iter()
         .enumerate()
         .filter_map(|(at, alike)| Some((alike.variable.to_owned(), cell::<String>(&row, at)?)))

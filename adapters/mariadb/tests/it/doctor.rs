@@ -2,7 +2,7 @@
 
 use mysql_async::prelude::Queryable;
 use quorate_mariadb::doctor::{Role, examine, restore, settings};
-use quorate_model::mariadb::ALIKE;
+use quorate_model::mariadb::UNIFORM_SETTINGS;
 
 use crate::support::{LIMIT, Node, secrets};
 
@@ -26,14 +26,14 @@ async fn a_changed_variable_is_found_with_the_guarantee_it_costs() {
 async fn every_setting_that_nodes_have_in_common_is_read() {
     let mut node = Node::started("m1", 1).await;
     let before = settings(node.session(), LIMIT).await.unwrap();
-    assert_eq!(before.len(), ALIKE.len(), "{before:?}");
+    assert_eq!(before.len(), UNIFORM_SETTINGS.len(), "{before:?}");
     let set = "SET GLOBAL log_bin_trust_function_creators = 1, sql_mode = ''";
     node.open_for_test().await;
     let mut admin = node.admin().await;
     admin.query_drop(set).await.unwrap();
     admin.query_drop("INSTALL SONAME 'auth_ed25519'").await.unwrap();
     let after = settings(node.session(), LIMIT).await.unwrap();
-    let changed = ALIKE
+    let changed = UNIFORM_SETTINGS
         .iter()
         .filter(|alike| before[alike.variable] != after[alike.variable]);
     let changed: Vec<_> = changed.map(|alike| alike.variable).collect();

@@ -293,7 +293,7 @@ async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
         let found = found.unwrap_or_else(|_| panic!("error {code} is not found"));
         assert!(found.problem.contains(&format!("error {code}")), "{found:?}");
         assert!(found.problem.contains(text), "{found:?}");
-        assert!(replica.facts().await.report(None).unappliable.is_some());
+        assert!(replica.facts().await.report(None).apply_failure.is_some());
         let end = cluster.nodes[0].facts().await.binlog_pos;
         let skip = format!("STOP SLAVE; SET GLOBAL gtid_slave_pos='{end}'; START SLAVE");
         // Only the agent may set a position behind the gate.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{NodeId, Sights};
+use quorate_model::redis::{NodeId, Observations};
 use redis::{RedisResult, Value, cmd};
 
 use super::MIGRATE_MAX;
@@ -42,7 +42,12 @@ impl Client {
     ///
     /// # Errors
     /// The node is unreachable or refuses a command.
-    pub async fn footprint(&self, node: &NodeId, slots: &[u16], observations: &Sights) -> Result<Footprint, StepError> {
+    pub async fn footprint(
+        &self,
+        node: &NodeId,
+        slots: &[u16],
+        observations: &Observations,
+    ) -> Result<Footprint, StepError> {
         let mut connection = self.connection(node, observations, MIGRATE_MAX).await?;
         let databases = connection.databases().await?;
         connection.footprint(slots, &databases).await
@@ -52,7 +57,7 @@ impl Client {
     ///
     /// # Errors
     /// The node is unreachable or refuses the command.
-    pub async fn memory(&self, node: &NodeId, observations: &Sights) -> Result<Option<Memory>, StepError> {
+    pub async fn memory(&self, node: &NodeId, observations: &Observations) -> Result<Option<Memory>, StepError> {
         self.connection(node, observations, MIGRATE_MAX).await?.memory().await
     }
 }

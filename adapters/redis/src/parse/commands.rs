@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Asks, Begin, Command, Find, Joins, KeySpec};
+use quorate_model::redis::{BeginSearch, Command, FindKeys, KeySpec, RequestPolicy, ResponsePolicy};
 use redis::Value;
 
 use crate::ParseError;
@@ -36,23 +36,23 @@ fn command(value: &Value) -> Option<(Vec<u8>, Command)> {
         reads: has("readonly"),
         writes: has("write"),
         blocks: has("blocking"),
-        asks: match tip("request_policy:") {
-            None => Asks::Owner,
-            Some("all_shards") => Asks::Shards,
-            Some("all_nodes") => Asks::Nodes,
-            Some("multi_shard") => Asks::Owners,
-            Some(_) => Asks::Special,
+        request_policy: match tip("request_policy:") {
+            None => RequestPolicy::Owner,
+            Some("all_shards") => RequestPolicy::Shards,
+            Some("all_nodes") => RequestPolicy::Nodes,
+            Some("multi_shard") => RequestPolicy::MultiShard,
+            Some(_) => RequestPolicy::Special,
         },
-        joins: match tip("response_policy:") {
-            None => Joins::List,
-            Some("one_succeeded") => Joins::One,
-            Some("all_succeeded") => Joins::All,
-            Some("agg_logical_and") => Joins::And,
-            Some("agg_logical_or") => Joins::Or,
-            Some("agg_min") => Joins::Least,
-            Some("agg_max") => Joins::Most,
-            Some("agg_sum") => Joins::Sum,
-            Some(_) => Joins::Special,
+        response_policy: match tip("response_policy:") {
+            None => ResponsePolicy::List,
+            Some("one_succeeded") => ResponsePolicy::One,
+            Some("all_succeeded") => ResponsePolicy::All,
+            Some("agg_logical_and") => ResponsePolicy::And,
+            Some("agg_logical_or") => ResponsePolicy::Or,
+            Some("agg_min") => ResponsePolicy::Min,
+            Some("agg_max") => ResponsePolicy::Max,
+            Some("agg_sum") => ResponsePolicy::Sum,
+            Some(_) => ResponsePolicy::Special,
         },
         keys: items(keys).unwrap_or_default().iter().filter_map(key_spec).collect(),
         subcommands: subcommands
@@ -73,8 +73,8 @@ fn key_spec(value: &Value) -> Option<KeySpec> {
     let begin = fields(spec.get("begin_search")?);
     let (kind, begin) = (text(begin.get("type")?)?, fields(begin.get("spec")?));
     let begin = match kind.as_str() {
-        "index" => Begin::At(usize::try_from(number(begin.get("index")?)?).ok()?),
-        "keyword" => Begin::After {
+        "index" => BeginSearch::At(usize::try_from(number(begin.get("index")?)?).ok()?),
+        "keyword" => BeginSearch::After {
             word: text(begin.get("keyword")?)?.into_bytes(),
             from: number(begin.get("startfrom")?)?,
         },
@@ -84,12 +84,12 @@ fn key_spec(value: &Value) -> Option<KeySpec> {
     let (kind, find) = (text(find.get("type")?)?, fields(find.get("spec")?));
     let count = |name: &str| usize::try_from(number(find.get(name)?)?).ok();
     let find = match kind.as_str() {
-        "range" => Find::Range {
+        "range" => FindKeys::Range {
             last: number(find.get("lastkey")?)?,
             step: count("keystep")?,
             parts: count("limit")?,
         },
-        "keynum" => Find::Counted {
+        "keynum" => FindKeys::Counted {
             count: count("keynumidx")?,
             first: count("firstkey")?,
             step: count("keystep")?,

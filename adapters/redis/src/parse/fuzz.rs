@@ -68,7 +68,7 @@ prop_compose! {
         host in option::of(Just("db.example".to_owned())),
         (myself, handshake, connected) in any::<(bool, bool, bool)>(),
         failing in select(&[Failing::No, Failing::Suspected, Failing::Agreed][..]),
-        (bus_port, pinged_unix_ms, heard_unix_ms, config_epoch) in any::<(u16, u64, u64, u64)>(),
+        (bus_port, pinged_unix_ms, pong_unix_ms, config_epoch) in any::<(u16, u64, u64, u64)>(),
         ranges in vec((0..SLOTS, 0_u16..3000), 0..4),
         migrating in btree_map(0..SLOTS, id(), 0..2),
         importing in btree_map(0..SLOTS, id(), 0..2),
@@ -78,7 +78,7 @@ prop_compose! {
         let address = if myself { Some(OWN.to_owned()) } else { address.map(|(host, port)| format!("{host}:{port}")) };
         let role = of.map_or(Role::Master, |of| Role::Replica { of });
         NodeLine {
-            id, address, host, bus_port, myself, role, failing, handshake, pinged_unix_ms, heard_unix_ms, config_epoch,
+            id, address, host, bus_port, myself, role, failing, handshake, pinged_unix_ms, pong_unix_ms, config_epoch,
             connected, slots, migrating, importing,
         }
     }
@@ -124,7 +124,7 @@ fn printed(node: &NodeLine) -> String {
         node.host.as_deref().unwrap_or_default(),
         flags.join(","),
         node.pinged_unix_ms,
-        node.heard_unix_ms,
+        node.pong_unix_ms,
         node.config_epoch,
         if node.connected { "" } else { "dis" },
         ranges.chain(migrating).chain(importing).collect::<String>(),

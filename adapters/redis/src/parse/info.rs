@@ -50,7 +50,7 @@ pub(crate) fn replication(info: &Info<'_>) -> Replication {
         down_ms: down_s.map(|seconds| seconds.saturating_mul(1000)),
         syncing: info.number("master_sync_in_progress") == Some(1),
         offset,
-        history: info.text("master_replid").unwrap_or_default().to_owned(),
+        replication_id: info.text("master_replid").unwrap_or_default().to_owned(),
         behind_ms: None,
         behind_bytes: None,
         unacknowledged_s: online(info)
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(found.source.as_deref(), Some("127.0.0.1:27001"));
         assert_eq!((found.link_up, found.syncing), (false, false));
         assert_eq!(
-            (found.offset, found.down_ms, found.history.as_str()),
+            (found.offset, found.down_ms, found.replication_id.as_str()),
             (84, Some(7000), "4d2f")
         );
         let never = replication(&Info::of("role:slave\r\nmaster_link_down_since_seconds:-1\r\n"));

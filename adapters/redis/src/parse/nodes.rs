@@ -156,7 +156,7 @@ fn line(text: &str, encrypted: bool) -> Option<NodeLine> {
             (false, false) => Failing::No,
         },
         handshake: has("handshake"),
-        heard_unix_ms: pong_unix_ms,
+        pong_unix_ms,
         pinged_unix_ms,
         config_epoch,
         connected,

@@ -63,7 +63,7 @@ mod tests {
                 epoch: Epoch(3),
                 index: 9,
                 unprotected: false,
-                kept: None,
+                keep_binlog_until: None,
                 task: Task::Revoke,
             },
             promised: Epoch(4),

@@ -4,7 +4,7 @@
 //! Otherwise a restarted primary could expose transactions that were never acknowledged (fact M6). See
 //! docs/protocol.md.
 
-use quorate_model::mariadb::DoorState;
+use quorate_model::mariadb::ProxyState;
 
 use super::{Breach, Trace};
 
@@ -15,7 +15,7 @@ use super::{Breach, Trace};
 /// The first node that serves without an acknowledged epoch row or a lease.
 pub fn check(trace: &Trace) -> Result<(), Breach> {
     for (name, node) in &trace.nodes {
-        let DoorState::Open { epoch } = node.proxy else {
+        let ProxyState::Open { epoch } = node.proxy else {
             continue;
         };
         let barrier = trace
@@ -47,7 +47,7 @@ mod tests {
 
     fn trace(leased: bool, row_acknowledged: bool) -> Trace {
         let node = Node {
-            proxy: DoorState::Open { epoch: Epoch(2) },
+            proxy: ProxyState::Open { epoch: Epoch(2) },
             leased,
             ..Node::default()
         };

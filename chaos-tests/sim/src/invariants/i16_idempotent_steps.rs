@@ -44,7 +44,7 @@ mod tests {
                     epoch: Epoch(2),
                     index: 7,
                     unprotected: false,
-                    kept: None,
+                    keep_binlog_until: None,
                     task: Task::Revoke,
                 },
                 promised: Epoch(promised),

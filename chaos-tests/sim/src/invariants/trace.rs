@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::mariadb::{DoorState, GtidSet, Observations, Order, Phase, Plan, State};
+use quorate_model::mariadb::{GtidSet, Observations, Order, Phase, Plan, ProxyState, State};
 use quorate_model::{Change, Epoch, Moment, NodeId, RouterId};
 
 /// A client's write, unique in the run.
@@ -64,7 +64,7 @@ pub struct Node {
     /// Nodes whose acknowledgement would reach its server now.
     pub ackers: BTreeSet<NodeId>,
     /// The state of its agent's proxy port.
-    pub proxy: DoorState,
+    pub proxy: ProxyState,
     /// Whether it has a valid lease.
     pub leased: bool,
 }
@@ -78,7 +78,7 @@ impl Default for Node {
             writable: false,
             semi_sync: true,
             ackers: BTreeSet::new(),
-            proxy: DoorState::Closed,
+            proxy: ProxyState::Closed,
             leased: false,
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_agent::machine::{self as agent, BinlogRecovery, Durable, ProxyPolicy, Target};
-use quorate_model::mariadb::{AgentReport, DoorState, RouteTable, RouterReport};
+use quorate_model::mariadb::{AgentReport, ProxyState, RouteTable, RouterReport};
 use quorate_model::{Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 use quorate_router::machine as router;
 use quorate_supervisor::mariadb::machine as supervisor;
@@ -101,8 +101,8 @@ impl Node {
     /// The epoch in which the proxy accepts replicas, if it does.
     pub(crate) const fn proxy_epoch(&self) -> Option<u64> {
         match self.agent.proxy.state {
-            DoorState::Replicas { epoch } | DoorState::Open { epoch } => Some(epoch.0),
-            DoorState::Closed | DoorState::ReadOnly { .. } => None,
+            ProxyState::Replicas { epoch } | ProxyState::Open { epoch } => Some(epoch.0),
+            ProxyState::Closed | ProxyState::ReadOnly { .. } => None,
         }
     }
 }

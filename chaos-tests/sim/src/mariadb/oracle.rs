@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use quorate_agent::machine::Step;
-use quorate_model::mariadb::{DoorState, Phase, State};
+use quorate_model::mariadb::{Phase, ProxyState, State};
 use quorate_model::{Epoch, NodeId};
 
 use super::ledger::AcknowledgedWrite;
@@ -242,7 +242,7 @@ impl World {
         let node = &self.nodes[at];
         let primary = matches!(
             node.agent.proxy.state,
-            DoorState::Open { .. } | DoorState::Replicas { .. }
+            ProxyState::Open { .. } | ProxyState::Replicas { .. }
         );
         let unarmed = node
             .server
@@ -262,7 +262,7 @@ impl World {
     /// I11: a server starts with the proxy port closed.
     pub(crate) fn check_boot(&mut self, at: usize) {
         self.record_boot(at);
-        if self.nodes[at].agent.proxy.state != DoorState::Closed {
+        if self.nodes[at].agent.proxy.state != ProxyState::Closed {
             self.breach("I11", format!("m{} starts with an open door", at + 1));
         }
     }

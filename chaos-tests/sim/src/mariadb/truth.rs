@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::mariadb::{DoorState, State};
+use quorate_model::mariadb::{ProxyState, State};
 use quorate_model::{Change, Command, Epoch, Moment};
 
 use super::ledger::AcknowledgedWrite;
@@ -113,7 +113,7 @@ impl World {
             read_only: server.read_only,
             replicating: server.applier || server.io != quorate_model::mariadb::IoThread::No,
             armed: server.armed,
-            proxy_closed: node.agent.proxy.state == DoorState::Closed,
+            proxy_closed: node.agent.proxy.state == ProxyState::Closed,
         });
     }
 
@@ -173,7 +173,7 @@ impl World {
         let leased = epoch.is_some_and(|epoch| self.proxy_serves(at, epoch));
         // A proxy whose agent is frozen or whose lease has expired serves no client, whatever its configured state.
         let proxy = match node.agent.proxy.state {
-            DoorState::Open { epoch } if !leased || !self.agent_is_running(at) => DoorState::Replicas { epoch },
+            ProxyState::Open { epoch } if !leased || !self.agent_is_running(at) => ProxyState::Replicas { epoch },
             state => state,
         };
         let connected = node.tunnels.iter().filter(|(replica, stream)| {

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use quorate_agent::redis::decision::{AfterExit, ElectionBar, Exit, Files, Rules, Start, WhileFrozen, owns_slots};
 use quorate_model::Moment;
-use quorate_model::redis::{AgentOrder, AgentReport, Replication, Sight, Sights, Step, Takeover, TakeoverCause};
+use quorate_model::redis::{
+    AgentOrder, AgentReport, Observation, Observations, Replication, Step, Takeover, TakeoverCause,
+};
 use quorate_planner::redis::{AofExtent, Offsets, has_stalled_replica, replicas_of, successor_of};
 
 use super::model::{Model, ProcessState, address, id, node};
@@ -157,7 +159,7 @@ impl Agent {
             self.checkpoint = Some((server.history, server.offset));
         }
         if memory.ticks % 8 == 1 {
-            let observation = Sight::Answers(Box::new(model.view(self.node)));
+            let observation = Observation::Reachable(Box::new(model.view(self.node)));
             memory.offsets.compare(
                 &mut [(address(self.node), observation)].into(),
                 Moment::from_micros(tier.now),
@@ -184,7 +186,13 @@ impl Agent {
                 node: id(self.node),
                 barred,
             };
-            servers.execute(tier, Actor::Agent(self.node), host(self.node), &step, &Sights::new());
+            servers.execute(
+                tier,
+                Actor::Agent(self.node),
+                host(self.node),
+                &step,
+                &Observations::new(),
+            );
         }
     }
 
@@ -213,11 +221,11 @@ impl Agent {
     }
 
     /// Polls the other nodes. The result does not show this agent's own bars.
-    fn poll(&mut self, tier: &Tier, servers: &Servers) -> Sights {
+    fn poll(&mut self, tier: &Tier, servers: &Servers) -> Observations {
         let mut observations = servers.poll(tier, host(self.node));
         observations.remove(&address(self.node));
         for replica in &self.memory.barred {
-            if let Some(Sight::Answers(view)) = observations.get_mut(&address(*replica)) {
+            if let Some(Observation::Reachable(view)) = observations.get_mut(&address(*replica)) {
                 (view.replication.barred, view.replication.awaited_bytes) = (false, 0);
             }
         }
@@ -229,7 +237,7 @@ impl Agent {
     }
 
     /// Bars the replicas while the AOF has writes that they lack.
-    fn bar_for_restart(&mut self, tier: &mut Tier, model: &mut Model, files: &Files, observations: &Sights) {
+    fn bar_for_restart(&mut self, tier: &mut Tier, model: &mut Model, files: &Files, observations: &Observations) {
         let own = id(self.node);
         let until = self
             .rules(tier)
@@ -326,7 +334,7 @@ impl Agent {
         servers: &mut Servers,
         step: &Step,
         cause: TakeoverCause,
-        observations: &Sights,
+        observations: &Observations,
     ) {
         if servers.execute(tier, Actor::Agent(self.node), host(self.node), step, observations)
             && let Some(node) = step.promoted().cloned()

@@ -1,6 +1,6 @@
 //! The supervisors' IO: polls the model, and executes the controller's actions one step at a time.
 
-use quorate_model::redis::{Sights, Step, Task, Trouble};
+use quorate_model::redis::{Observations, RedisFinding, Step, Task};
 use quorate_planner::redis::{Offsets, switchover_target};
 use quorate_supervisor::redis::operation::{ErrorKind, OperationError};
 use quorate_supervisor::redis::{Action, DriverReport, Failure, Outcome, RedisController, Repaired};
@@ -144,10 +144,7 @@ impl Driver {
                         });
                         is_done.then_some(()).ok_or_else(|| error(ErrorKind::Refused))
                     }
-                    Task::Reshard {
-                        shifts: migrations,
-                        anchor,
-                    } => {
+                    Task::Reshard { migrations, anchor } => {
                         let slot = migrations.first()?.slots.iter().next()?;
                         self.migrate(&mut servers.model, execution, piece(slot), piece((*anchor)?))
                             .then_some(Ok(()))?
@@ -183,8 +180,8 @@ impl Running {
         &self,
         tier: &mut Tier,
         servers: &mut Servers,
-        finding: &Trouble,
-        observations: &Sights,
+        finding: &RedisFinding,
+        observations: &Observations,
     ) -> Option<Repaired> {
         let execution = self.started.execution;
         let is_cancelled = tier.progress(execution) == Progress::Cancelled;

@@ -1,6 +1,6 @@
 //! Faults of Redis servers, and operators' requests.
 
-use quorate_model::redis::{Policy, Shift, Task};
+use quorate_model::redis::{Policy, SlotMigration, Task};
 use quorate_supervisor::redis::Request;
 use quorate_supervisor::redis::operation::Preview;
 use quorate_supervisor::runner::Operation;
@@ -101,14 +101,14 @@ impl World<Redis> {
     /// Requests the migration of a single-slot piece to the master `to`.
     pub fn reshard(&mut self, piece: usize, to: usize) -> u64 {
         let owners = self.cluster.model().servers[to].owners;
-        let migration = Shift {
+        let migration = SlotMigration {
             from: id(owners[piece].unwrap_or(to)),
             to: id(to),
             slots: [first_slot(piece)].into_iter().collect(),
         };
         let anchor = owners.iter().rposition(|owner| *owner == Some(to)).map(first_slot);
         self.start_job(Task::Reshard {
-            shifts: vec![migration],
+            migrations: vec![migration],
             anchor,
         })
     }

@@ -1,6 +1,6 @@
 //! The Redis model on the simulated network. The oracle checks every step and election here.
 
-use quorate_model::redis::{Sight, Sights, Step};
+use quorate_model::redis::{Observation, Observations, Step};
 
 use super::model::{GOSSIP_MS, Model, id};
 use super::oracle::{Actor, Oracle};
@@ -19,10 +19,10 @@ pub(super) struct Servers {
 }
 
 /// The duration of a poll, which includes a timeout if any node did not respond.
-pub(super) fn latency(observations: &Sights) -> Micros {
+pub(super) fn latency(observations: &Observations) -> Micros {
     let times_out = observations
         .values()
-        .any(|observation| matches!(observation, Sight::Silent | Sight::Unreachable { .. }));
+        .any(|observation| matches!(observation, Observation::Unresponsive | Observation::Unreachable { .. }));
     if times_out { 600 * MS } else { 2 * MS }
 }
 
@@ -94,7 +94,7 @@ impl Servers {
         }
     }
 
-    pub(super) fn poll(&self, tier: &Tier, from: usize) -> Sights {
+    pub(super) fn poll(&self, tier: &Tier, from: usize) -> Observations {
         self.model.poll(|node| tier.network.connected(from, host(node)))
     }
 
@@ -105,7 +105,7 @@ impl Servers {
         actor: Actor,
         from: usize,
         step: &Step,
-        planned: &Sights,
+        planned: &Observations,
     ) -> bool {
         let result = self
             .model

@@ -1,6 +1,6 @@
 //! Faults of SeaweedFS servers, and operators' requests.
 
-use quorate_model::seaweedfs::{Apart, Goal, Policy, PolicyEdit, Task};
+use quorate_model::seaweedfs::{FailureDomain, Goal, Policy, PolicyEdit, Task};
 use quorate_supervisor::runner::Operation;
 use quorate_supervisor::seaweedfs::Request;
 
@@ -63,7 +63,7 @@ impl World<Seaweedfs> {
         let policy = Some(Policy {
             copies,
             minimum: 2,
-            apart: Apart::Servers,
+            apart: FailureDomain::Servers,
             grace_s: None,
             rate_mib: None,
         });

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Access, Copies, Damage, Missing, ObjectId, Objects, Placement, Step, Stored, Topology, Volume, VolumeId,
-    VolumeServer, Written, missing, spare,
+    Access, Copies, Damage, Missing, ObjectId, ObjectLocation, Objects, Placement, Step, Topology, Volume, VolumeId,
+    VolumeServer, WriteCounters, missing, spare,
 };
 
 /// The files of one volume on one server.
@@ -72,7 +72,7 @@ impl Replica {
             read_only: self.is_torn(),
             damage: (with_damage && self.is_torn()).then_some(Damage::Torn),
             is_special: false,
-            written: Written {
+            written: WriteCounters {
                 objects: (live.len() + deleted.len()) as u64,
                 deleted: deleted.len() as u64,
                 revision: *revision,
@@ -189,7 +189,9 @@ impl Model {
         let size = (self.last_object.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40) as i32 + 1;
         for server in servers {
             if let Some(copy) = self.servers[*server].mounted_mut(id) {
-                copy.objects.live.insert(self.last_object, Stored { offset: 8, size });
+                copy.objects
+                    .live
+                    .insert(self.last_object, ObjectLocation { offset: 8, size });
             }
         }
         self.confirmed
@@ -250,13 +252,13 @@ impl Model {
                     .try_for_each(|to| self.copy(id, holders.first()?, to, interrupted))
             }
             Step::Reconcile { holders, .. } => self.complete(id, &missing(&self.objects(id, holders)?), interrupted),
-            Step::PutAside {
+            Step::Quarantine {
                 holders,
-                any_of,
-                valued,
+                candidate_servers,
+                protected,
                 ..
             } => {
-                *any_of = vec![self.unmount(id, holders, any_of, valued, interrupted)?];
+                *candidate_servers = vec![self.unmount(id, holders, candidate_servers, protected, interrupted)?];
                 Some(())
             }
             Step::Replace { at, from, holders, .. } => {
@@ -296,7 +298,7 @@ impl Model {
         let copies = self.objects(id, holders)?;
         let wanted = self.servers[server(holders.first()?)].mounted(id)?.placement.copies();
         let spare = spare(&copies, wanted, any_of, valued)?;
-        self.complete(id, &spare.first, interrupted)?;
+        self.complete(id, &spare.transfers, interrupted)?;
         self.servers[server(spare.at)].mounted_mut(id)?.is_mounted = interrupted;
         Some(spare.at.to_owned())
     }

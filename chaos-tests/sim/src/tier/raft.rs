@@ -77,7 +77,7 @@ impl<C: Controller> Supervisors<C> {
             self.commit(&command);
         }
         let state = Arc::make_mut(&mut self.raft.state);
-        state.lead(state.index + 1);
+        state.record_new_leader(state.index + 1);
         self.raft.term += 1;
         self.raft.leader = Some(winner);
         self.log(|| format!("{} is elected", id(winner)));

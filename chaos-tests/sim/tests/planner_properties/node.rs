@@ -230,7 +230,7 @@ impl Node {
             .order
             .as_ref()
             .filter(|_| self.final_binlog.is_some())?
-            .kept
+            .keep_binlog_until
             .as_ref()?;
         usize::try_from(kept.seq(0)?).ok()
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, ClusterSpec, DoorState, NodeSpec, NodeState, Observations, Order, Plan, Policy, State,
+    AgentReport, ClusterSpec, NodeSpec, NodeState, Observations, Order, Plan, Policy, ProxyState, State,
 };
 use quorate_model::{Change, ClusterId, Command, Epoch, Moment, NodeId, OperationId, SupervisorId, UnixMillis};
 use quorate_planner::plan;
@@ -127,8 +127,8 @@ impl World {
                 semi_sync: true,
                 ackers: ackers[name].clone(),
                 proxy: match node.primary() {
-                    Some(primary) if node.proxy_open() => DoorState::Open { epoch: primary.epoch },
-                    _ => DoorState::Closed,
+                    Some(primary) if node.proxy_open() => ProxyState::Open { epoch: primary.epoch },
+                    _ => ProxyState::Closed,
                 },
                 leased: true,
             };

@@ -7,7 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::{Strategy, any, prop_oneof, proptest};
 use proptest::test_runner::TestCaseError;
 use proptest::{prop_assert, prop_assert_eq};
-use quorate_model::redis::{Due, Policy, SLOTS, Sights, Step};
+use quorate_model::redis::{Observations, PendingRepairs, Policy, SLOTS, Step};
 use quorate_model::{Moment, Severity};
 use quorate_planner::redis::{Grace, Offsets, due, examine_declared};
 use quorate_sim::redis::model::{self, GOSSIP_MS, Model, PIECES, ProcessState};
@@ -100,7 +100,7 @@ fn moved() -> impl Strategy<Value = Event> {
 struct Cluster {
     model: Model,
     now_ms: u64,
-    due: Due,
+    due: PendingRepairs,
     offsets: Offsets,
 }
 
@@ -152,7 +152,7 @@ impl Cluster {
         }
     }
 
-    fn poll(&mut self) -> (Sights, Moment) {
+    fn poll(&mut self) -> (Observations, Moment) {
         let (mut observations, now) = (self.model.poll(|_| true), Moment::from_micros(self.now_ms * 1000));
         self.offsets.compare(&mut observations, now);
         (observations, now)
@@ -162,7 +162,7 @@ impl Cluster {
         self.pass(POLL_MS);
         let (observations, now) = self.poll();
         let found = examine_declared(&observations, NODES, Policy::Store);
-        self.due.note(&found, now);
+        self.due.update(&found, now);
         let steps = due(&found, &self.due, Grace::default(), now).flat_map(|it| it.steps());
         // Without bars, any replica can win an election.
         for step in steps.filter(|step| !matches!(step, Step::Bar { .. })) {
@@ -189,11 +189,11 @@ impl Cluster {
         for poll in 1.. {
             self.repair()?;
             let found = examine_declared(&self.model.poll(|_| true), NODES, Policy::Store);
-            if found.troubles.iter().all(|it| it.severity < Severity::Warning) {
+            if found.findings.iter().all(|it| it.severity < Severity::Warning) {
                 prop_assert_eq!((found.served, found.shards.len()), (usize::from(SLOTS), 3));
                 break;
             }
-            prop_assert!(poll < POLLS_MAX, "{:#?}", found.troubles);
+            prop_assert!(poll < POLLS_MAX, "{:#?}", found.findings);
             if poll > POLLS_MAX / 2 {
                 self.pass(LATE_POLL_MS);
             }
@@ -210,7 +210,7 @@ fn play(events: &[Event]) -> Result<(), TestCaseError> {
     let mut cluster = Cluster {
         model: Model::new(1),
         now_ms: 0,
-        due: Due::default(),
+        due: PendingRepairs::default(),
         offsets: Offsets::default(),
     };
     events.iter().try_for_each(|event| cluster.apply(event))?;

@@ -1,7 +1,7 @@
 //! Scripted SeaweedFS scenarios. By default there are four servers, and volume 4 is on servers 0 and 1.
 
 use quorate_model::cluster::JobState;
-use quorate_model::seaweedfs::{Apart, Goal, Policy, PolicyFile};
+use quorate_model::seaweedfs::{FailureDomain, Goal, Policy, PolicyFile};
 use quorate_sim::seaweedfs::model::address;
 use quorate_sim::seaweedfs::{Fault, Sabotage, Seaweedfs, Setup};
 use quorate_sim::tier::{Cluster, Options, SECOND, VOTERS, World};
@@ -79,7 +79,7 @@ fn the_policy_file_is_imported_after_the_rollback_window() {
     let policy = Policy {
         copies: 3,
         minimum: 2,
-        apart: Apart::Servers,
+        apart: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     };

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeId, Policy, SLOTS, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, Observation, Observations, Policy, SLOTS, Step};
 use quorate_planner::redis::{Offsets, examine_declared};
 use quorate_redis::{PollReplies, witnesses};
 
@@ -59,7 +59,7 @@ fn read(
     answers: &[PollReplies],
     listed: &str,
     (round, dead): (usize, Option<usize>),
-) -> Result<Sights> {
+) -> Result<Observations> {
     let alive = || {
         addresses
             .iter()
@@ -76,14 +76,17 @@ fn read(
     let views: Vec<_> = views
         .map(|(nth, (address, answers))| whole(nth, address, answers))
         .collect::<Result<_, _>>()?;
-    let mut sights: Sights = dead.map(|dead| (address(dead), Sight::Refuses)).into_iter().collect();
+    let mut sights: Observations = dead
+        .map(|dead| (address(dead), Observation::ConnectionRefused))
+        .into_iter()
+        .collect();
     for (nth, (address, answers)) in alive() {
         let known = views.iter().find(|view| view.id == answers.id).cloned();
         let view = match known.or_else(|| answers.brief(&views, address)) {
             Some(view) => view,
             None => whole(nth, address, answers)?,
         };
-        sights.insert(address.clone(), Sight::Answers(Box::new(view)));
+        sights.insert(address.clone(), Observation::Reachable(Box::new(view)));
     }
     Ok(sights)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_copy::{LONG, Session};
-use quorate_model::mariadb::{room_for_binlogs, room_to_keep};
+use quorate_model::mariadb::{recommended_free_space, space_for_binlogs};
 use quorate_model::{Bytes, DiskSpace};
 
 use super::Preflight;
@@ -44,14 +44,14 @@ impl Preflight {
 
     fn check_disk(&mut self, node: &str, data: u64, disk: DiskSpace) {
         // Every copied row also goes into the binlog.
-        let needed = data + data.min(room_for_binlogs(disk.size));
+        let needed = data + data.min(space_for_binlogs(disk.size));
         let (free, remedy) = (Bytes(disk.free), "enlarge its disk to three times the data");
         if disk.free < needed {
             self.obstacles.push(format!(
                 "node {node} has {free} free, and the copy with its binlogs needs {}; {remedy}",
                 Bytes(needed)
             ));
-        } else if disk.free - needed < room_to_keep(data) {
+        } else if disk.free - needed < recommended_free_space(data) {
             self.warnings.push(format!(
                 "node {node} has {free} free, so a rebuild may not fit after the copy of {}; {remedy}",
                 Bytes(data)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use quorate_api::tls::Tls;
-use quorate_model::mariadb::{AgentReport, DoorState, IoThread, LeaseKind, RebuildProgress, RebuildStep, ServerState};
+use quorate_model::mariadb::{AgentReport, IoThread, LeaseKind, ProxyState, RebuildProgress, RebuildStep, ServerState};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -51,7 +51,7 @@ fn readiness(report: Option<&AgentReport>) -> (StatusCode, String) {
             ..
         }) => {
             let replicates = facts.applier && facts.io == IoThread::Yes;
-            if replicates || matches!(door, DoorState::Open { .. }) {
+            if replicates || matches!(door, ProxyState::Open { .. }) {
                 (StatusCode::OK, "ready\n".to_owned())
             } else {
                 let text = "the server neither replicates nor serves clients\n";
@@ -85,7 +85,7 @@ fn metrics(report: &AgentReport, scrape: &Scrape) {
         "Highest epoch for which this node is fenced.",
         report.fenced.0,
     );
-    let open = matches!(report.door, DoorState::Open { .. });
+    let open = matches!(report.door, ProxyState::Open { .. });
     scrape.gauge("quorate_agent_open", "Whether clients may write here.", u64::from(open));
     let failsafe = report.lease == LeaseKind::Failsafe;
     scrape.gauge(

@@ -16,7 +16,7 @@ use quorate_mariadb::process::Launch;
 use quorate_mariadb::secrets::Secrets;
 use quorate_mariadb::seed::{SourceDirectory, convert};
 use quorate_model::Epoch;
-use quorate_model::mariadb::{Gtid, GtidSet, room_for_copy};
+use quorate_model::mariadb::{Gtid, GtidSet, space_for_copy};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde::Serialize;
@@ -252,7 +252,7 @@ fn node_obstacles(home: &Path, memory: &DurableStore, bytes: u64) -> Result<Vec<
     let disk = rustix::fs::statvfs(home).map_err(io::Error::from).map_err(at(home))?;
     let (free, needed) = (
         disk.f_bavail.saturating_mul(disk.f_frsize) >> 20,
-        room_for_copy(bytes) >> 20,
+        space_for_copy(bytes) >> 20,
     );
     if free < needed {
         obstacles.push(format!(

@@ -7,7 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_api::link::{FailsafeAsk, FailsafeGrant, ToSupervisor, encode};
 use quorate_api::uplink::Frame;
 use quorate_mariadb::doctor::Role;
-use quorate_model::mariadb::{AgentReport, DoorState, Progress, ServerState};
+use quorate_model::mariadb::{AgentReport, Progress, ProxyState, ServerState};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
@@ -169,7 +169,7 @@ impl Shell {
         // A serving primary keeps its role even if `read_only` was set manually, since the machine soon reverts that.
         let serves = matches!(report.progress, Progress::Serving { .. });
         let role = match (&report.door, &report.progress) {
-            (DoorState::Open { .. } | DoorState::Replicas { .. }, _) => match &report.server {
+            (ProxyState::Open { .. } | ProxyState::Replicas { .. }, _) => match &report.server {
                 ServerState::Running { facts, .. } if (serves || !facts.read_only) && self.machine.is_unprotected() => {
                     Role::Unprotected
                 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use quorate_dns::Freshness;
-use quorate_model::redis::Sights;
+use quorate_model::redis::Observations;
 use quorate_planner::redis::relocated;
 use quorate_redis::{Client, DataDir};
 use tokio::time::timeout;
@@ -29,7 +29,7 @@ pub(super) async fn refresh(client: &Client, data_dir: &DataDir, names: &[String
         let observation = client.poll_address(&address).await;
         (address, observation)
     });
-    let observations: Sights = polls.buffer_unordered(AT_ONCE).collect().await;
+    let observations: Observations = polls.buffer_unordered(AT_ONCE).collect().await;
     let moved = relocated(&known, &observations);
     if moved.is_empty() {
         return;

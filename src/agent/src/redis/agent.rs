@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::redis::{AgentReport, Sights, Step, TakeoverCause};
+use quorate_model::redis::{AgentReport, Observations, Step, TakeoverCause};
 use quorate_planner::redis::Offsets;
 use quorate_redis::{Client, DataDir};
 
@@ -59,17 +59,17 @@ impl Agent {
     }
 
     /// Records the masters' offsets, and sets the lag of the replicas of unreachable masters.
-    pub(super) fn compare(&self, observations: &mut Sights) {
+    pub(super) fn compare(&self, observations: &mut Observations) {
         self.offsets.borrow_mut().compare(observations, Clock.now());
     }
 
     /// Polls the server and all nodes that it knows.
-    pub(super) async fn poll_cluster(&self) -> Sights {
+    pub(super) async fn poll_cluster(&self) -> Observations {
         self.client.poll(std::slice::from_ref(&self.data_dir.address)).await
     }
 
     /// Carries out a takeover or a handover and records it for the supervisors. Returns the outcome for the log.
-    pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, observations: &Sights) -> String {
+    pub(super) async fn promote(&self, step: &Step, cause: TakeoverCause, observations: &Observations) -> String {
         let outcome = match Box::pin(self.client.execute(step, observations)).await {
             Ok(()) => {
                 self.takeovers.record(step, cause, observations);

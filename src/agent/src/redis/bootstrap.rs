@@ -6,7 +6,7 @@
 //! start gate is open for every master lost at its address.
 
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeId, Sight, Sights, TakeoverCause};
+use quorate_model::redis::{NodeId, Observation, Observations, TakeoverCause};
 use quorate_planner::redis::vanished_masters;
 use quorate_redis::{Client, NodeQueryError, Peer};
 use tokio::time::sleep;
@@ -91,9 +91,9 @@ async fn check_membership(
     Ok(Membership::Member)
 }
 
-fn master_of(observations: &Sights, address: &str) -> Option<NodeId> {
+fn master_of(observations: &Observations, address: &str) -> Option<NodeId> {
     match observations.get(address)? {
-        Sight::Answers(view) => view.master().cloned(),
+        Observation::Reachable(view) => view.master().cloned(),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
 use quorate_model::UnixMillis;
-use quorate_model::redis::{Sight, Step, TakeoverCause};
+use quorate_model::redis::{Observation, Step, TakeoverCause};
 use quorate_planner::redis::{has_room, is_nearly_full};
 use quorate_redis::{Client, DataDir, NodeQueryError, Peer};
 use tokio::task::spawn_blocking;
@@ -80,8 +80,7 @@ async fn hand_over(agent: &Agent, percent: u64) {
         return;
     };
     let Step::HandOver { node, .. } = &step else { return };
-    let can_write =
-        |observation: &Sight| matches!(observation, Sight::Answers(view) if view.id == *node && view.refuses.is_none());
+    let can_write = |observation: &Observation| matches!(observation, Observation::Reachable(view) if view.id == *node && view.write_refusal.is_none());
     let Some((address, _)) = observations.iter().find(|(_, observation)| can_write(observation)) else {
         return;
     };

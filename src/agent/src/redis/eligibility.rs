@@ -6,7 +6,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use quorate_api::chain;
-use quorate_model::redis::{Sight, Sights, Step};
+use quorate_model::redis::{Observation, Observations, Step};
 use quorate_redis::Peer;
 use tokio::time::{sleep, timeout};
 
@@ -28,7 +28,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
         if bar.is_idle(&agent.node.order()) {
             continue;
         }
-        let Sight::Answers(view) = client.poll_address(&data_dir.address).await else {
+        let Observation::Reachable(view) = client.poll_address(&data_dir.address).await else {
             continue;
         };
         let source = view.replication.source.clone();
@@ -37,7 +37,7 @@ pub(super) async fn enforce(agent: &Agent) -> Infallible {
                 node: view.id.clone(),
                 barred,
             };
-            let observations = Sights::from([(data_dir.address.clone(), Sight::Answers(view))]);
+            let observations = Observations::from([(data_dir.address.clone(), Observation::Reachable(view))]);
             let outcome = Box::pin(client.execute(&step, &observations)).await;
             match &outcome {
                 Ok(()) => tracing::info!("{step}"),

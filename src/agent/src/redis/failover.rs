@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_model::redis::{Sight, Sights, TakeoverCause};
+use quorate_model::redis::{Observation, Observations, TakeoverCause};
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -21,8 +21,8 @@ pub(super) async fn track_offset(agent: &Agent) -> Infallible {
     loop {
         sleep(if has_answered { SAMPLE_EVERY } else { POLL_EVERY }).await;
         let observation = agent.client.poll_address(&agent.data_dir.address).await;
-        if matches!(observation, Sight::Answers(_)) {
-            agent.compare(&mut Sights::from([(agent.data_dir.address.clone(), observation)]));
+        if matches!(observation, Observation::Reachable(_)) {
+            agent.compare(&mut Observations::from([(agent.data_dir.address.clone(), observation)]));
             if !std::mem::replace(&mut has_answered, true) {
                 agent.data_dir.clear_ahead();
             }

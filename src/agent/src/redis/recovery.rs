@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::files::disk_space;
-use quorate_model::redis::{NodeId, Sight, Sights, Step, TakeoverCause};
+use quorate_model::redis::{NodeId, Observation, Observations, Step, TakeoverCause};
 use quorate_planner::redis::{AofExtent, Gate, examine, gate, has_stalled_replica, replicas_of};
 use quorate_redis::{Checkpoint, Checkpoints, Client, DataDir, Divergence};
 use tokio::time::{sleep, timeout};
@@ -112,14 +112,14 @@ impl<'a> Recovery<'a> {
 
     /// Polls the other nodes until the replicas have read all that the dead master sent. Replicas with a gap are barred at once, so that
     /// neither supervisors nor Redis promote them. The result does not show these bars.
-    pub(super) async fn drain(self, own: &NodeId, others: &[String]) -> Sights {
+    pub(super) async fn drain(self, own: &NodeId, others: &[String]) -> Observations {
         let (begun, files) = (Clock.now(), self.files());
         let extent = self.agent.decide(|rules| rules.restartable(&files));
         let (mut polls, mut barred) = (0, BTreeSet::new());
         loop {
             let mut observations = self.client.poll(others).await;
             for observation in observations.values_mut() {
-                if let Sight::Answers(view) = observation
+                if let Observation::Reachable(view) = observation
                     && barred.contains(&view.id)
                 {
                     (view.replication.barred, view.replication.awaited_bytes) = (false, 0);
@@ -158,7 +158,7 @@ impl<'a> Recovery<'a> {
         self.agent.node.order().is_in_maintenance(replica, Clock.unix())
     }
 
-    async fn bar(self, replica: &NodeId, until: Option<u64>, observations: &Sights) {
+    async fn bar(self, replica: &NodeId, until: Option<u64>, observations: &Observations) {
         if until.is_none() && self.is_in_maintenance(replica) {
             return;
         }
@@ -168,7 +168,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Records the restart of the master `from`, and returns whether that worked. `observations` are those of [`Recovery::drain`].
-    pub(super) async fn begin(self, from: &NodeId, restart: &Restart, observations: &Sights) -> bool {
+    pub(super) async fn begin(self, from: &NodeId, restart: &Restart, observations: &Observations) -> bool {
         let Restart { fallback: node, gap } = restart;
         if let Err(error) = self.data_dir.save_fallback(node) {
             tracing::warn!("{from} is not restarted, because its directory is not writable: {error}");
@@ -187,7 +187,10 @@ impl<'a> Recovery<'a> {
     pub(super) async fn deadline(self, is_restart: bool, pid: Option<u32>) {
         let loaded = async {
             let client = self.client.polling();
-            while !matches!(client.poll_address(&self.data_dir.address).await, Sight::Answers(_)) {
+            while !matches!(
+                client.poll_address(&self.data_dir.address).await,
+                Observation::Reachable(_)
+            ) {
                 sleep(POLL_EVERY).await;
             }
         };
@@ -244,7 +247,7 @@ impl<'a> Recovery<'a> {
             if barred.is_empty()
                 && !observations
                     .values()
-                    .any(|it| matches!(it, Sight::Silent | Sight::Busy { .. }))
+                    .any(|it| matches!(it, Observation::Unresponsive | Observation::Busy { .. }))
             {
                 return;
             }
@@ -283,7 +286,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Before a replaced master starts: preserves its AOF unless `successor` is known to have all of it.
-    pub(super) fn quarantine(self, successor: Option<&NodeId>, observations: &Sights) -> Result<(), ServeError> {
+    pub(super) fn quarantine(self, successor: Option<&NodeId>, observations: &Observations) -> Result<(), ServeError> {
         let (data_dir, limit) = (self.data_dir, self.agent.options.quarantine_bytes);
         if limit == 0 || data_dir.aof_end().is_none() || !data_dir.has_data() {
             return Ok(());

@@ -3,7 +3,7 @@
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, NodeLine, Sight, Sights, TakeoverCause};
+use quorate_model::redis::{NodeId, NodeLine, Observation, Observations, TakeoverCause};
 use tokio::time::{Instant, sleep};
 
 use super::agent::{Agent, POLL_EVERY};
@@ -40,11 +40,11 @@ pub(super) fn may_succeed(agent: &Agent, own: &NodeId, other: &NodeLine) -> bool
 
 /// Whether the server still has slots and a replica, and neither process is known to be gone. This reads `nodes.conf`,
 /// which works even while the server is unresponsive.
-fn may_hand_over(agent: &Agent, observations: &Sights) -> bool {
+fn may_hand_over(agent: &Agent, observations: &Observations) -> bool {
     let may_live = |address: &String| {
         !matches!(
             observations.get(address),
-            Some(Sight::Refuses | Sight::Unreachable { .. })
+            Some(Observation::ConnectionRefused | Observation::Unreachable { .. })
         )
     };
     let known = agent.data_dir.nodes().unwrap_or_default();

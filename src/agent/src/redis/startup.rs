@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::redis::{NodeLine, Sights, TakeoverCause};
+use quorate_model::redis::{NodeLine, Observations, TakeoverCause};
 use quorate_planner::redis::{clear_fail_flag, is_replaced, successor_of};
 use quorate_redis::{Client, DataDir};
 use tokio::time::sleep;
@@ -92,7 +92,7 @@ pub(super) async fn wait(agent: &Agent) -> Result<bool, ServeError> {
 }
 
 /// Prepares a master that has been replaced to start as a replica.
-fn rejoin(agent: &Agent, own: &NodeLine, observations: &Sights) -> Result<(), ServeError> {
+fn rejoin(agent: &Agent, own: &NodeLine, observations: &Observations) -> Result<(), ServeError> {
     let successor = successor_of(own, observations);
     if successor.is_some() || is_replaced(own, observations) {
         Recovery::new(agent).quarantine(successor.as_ref(), observations)?;

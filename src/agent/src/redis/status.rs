@@ -9,7 +9,7 @@ use quorate_api::link::{FromSupervisor, Peer, ToSupervisor};
 use quorate_api::tls::Role;
 use quorate_model::UnixMillis;
 use quorate_model::agent::{Hold, ProcessState};
-use quorate_model::redis::{AgentOrder, AgentReport, Sight};
+use quorate_model::redis::{AgentOrder, AgentReport, Observation};
 use quorate_planner::redis::room_for_rewrite;
 use quorate_redis::SyncStatus;
 use tokio::time::sleep;
@@ -76,7 +76,7 @@ async fn awaits_sync(agent: &Agent, status: &SyncStatus) -> bool {
     let Some(address) = master.await else { return false };
     !matches!(
         agent.client.poll_address(&address).await,
-        Sight::Refuses | Sight::Denies { .. } | Sight::Unreachable { .. }
+        Observation::ConnectionRefused | Observation::Denied { .. } | Observation::Unreachable { .. }
     )
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::redis::{Sight, Step};
+use quorate_model::redis::{Observation, Step};
 use quorate_planner::redis::{is_at_address, replicas_of};
 use quorate_redis::SyncStatus;
 use tokio::time::{Instant, sleep};
@@ -77,7 +77,7 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
             .map(|it| (agent.data_dir.address.clone(), it)),
     );
     let gap = observations.values().find_map(|observation| match observation {
-        Sight::Answers(master) if master.id == own.id => {
+        Observation::Reachable(master) if master.id == own.id => {
             let linked = replicas_of(&own.id, &observations).filter(|it| it.replication.link_up);
             linked
                 .map(|it| master.replication.offset.saturating_sub(it.replication.offset))
@@ -108,12 +108,12 @@ async fn pending(agent: &Agent, may_be_starting: bool) -> Option<Pending> {
     let mut until = None;
     for (id, address) in replicas.filter_map(|line| Some((&line.id, line.address.as_ref()?))) {
         match observations.get(address) {
-            Some(Sight::Answers(_) | Sight::Busy { .. } | Sight::Silent) => {
+            Some(Observation::Reachable(_) | Observation::Busy { .. } | Observation::Unresponsive) => {
                 statuses.extend(status(address).await.map(|it| (address.clone(), it)));
             }
-            Some(Sight::Refuses) if may_be_starting => {}
+            Some(Observation::ConnectionRefused) if may_be_starting => {}
             // A busy server can appear unreachable once its listen queue is full.
-            Some(Sight::Unreachable { .. }) if is_feeding => {}
+            Some(Observation::Unreachable { .. }) if is_feeding => {}
             _ => continue,
         }
         until = Some(format!("{id} has finished its full synchronization"));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_api::clock::Clock;
 use quorate_model::UnixMillis;
-use quorate_model::redis::{AgentReport, Sights, Step, Takeover, TakeoverCause};
+use quorate_model::redis::{AgentReport, Observations, Step, Takeover, TakeoverCause};
 use quorate_planner::redis::replicas_of;
 
 use crate::host::node::Node;
@@ -39,7 +39,7 @@ impl Takeovers {
     }
 
     /// Records a promotion. `observations` is the poll from before it.
-    pub(super) fn record(&self, step: &Step, cause: TakeoverCause, observations: &Sights) {
+    pub(super) fn record(&self, step: &Step, cause: TakeoverCause, observations: &Observations) {
         let (Step::TakeOver { node, from } | Step::HandOver { node, from }) = step else {
             return;
         };

@@ -1,6 +1,6 @@
 use mysql_async::prelude::Queryable as _;
 use quorate_model::Epoch;
-use quorate_model::mariadb::{DoorState, Progress, ServerState, Task};
+use quorate_model::mariadb::{Progress, ProxyState, ServerState, Task};
 
 use crate::support::{Cluster, LIMIT, timed};
 
@@ -11,7 +11,7 @@ async fn an_empty_directory_becomes_a_server_behind_the_gate() {
     let report = cluster.supervisor.last("m1").unwrap();
     assert!(report.pristine && report.vouch, "{report:?}");
     assert_eq!(report.progress, Progress::Idle);
-    assert_eq!(report.door, DoorState::Closed);
+    assert_eq!(report.door, ProxyState::Closed);
     assert_eq!(report.boot_nonce, 1);
     let ServerState::Running { facts, .. } = report.server else {
         panic!("not running")

@@ -1,6 +1,6 @@
 use mysql_async::prelude::Queryable as _;
 use quorate_model::Epoch;
-use quorate_model::mariadb::{AgentReport, DoorState, Progress, ServerState, Task};
+use quorate_model::mariadb::{AgentReport, Progress, ProxyState, ServerState, Task};
 use tokio::time::Instant;
 
 use crate::support::{Cluster, facts, kill, timed};
@@ -80,7 +80,7 @@ async fn a_living_primary_is_fenced_by_death_and_its_clients_are_cut() {
         cluster.supervisor.until("m1", "fenced", fenced),
     )
     .await;
-    assert_eq!(report.door, DoorState::Closed);
+    assert_eq!(report.door, ProxyState::Closed);
     assert!(client.query_drop("SELECT 1").await.is_err());
     let facts = timed("m1: fenced → Revoked behind the gate", cluster.revoked("m1", 2)).await;
     assert!(facts.read_only && !facts.semi_sync_armed);

@@ -17,7 +17,7 @@ async fn a_write_that_replicas_acknowledge_and_ignore_ends_the_term() {
             .iter()
             .any(|finding| finding.code == "primary.local_write");
         (report.boot_nonce > boot && alarm)
-            .then(|| facts(report)?.strayed)
+            .then(|| facts(report)?.local_change)
             .flatten()
     };
     let what = "m1: local write → killed, booted behind the gate, the statement named";

@@ -100,7 +100,7 @@ async fn until(cluster: &Cluster, node: &str, holds: impl Fn(&quorate_model::mar
             let report = cluster.supervisor.last(node);
             let trouble = report
                 .as_ref()
-                .and_then(|report| report.rebuild.as_ref()?.trouble.clone());
+                .and_then(|report| report.rebuild.as_ref()?.error.clone());
             assert_eq!(trouble, None, "the copy began again");
             if report.is_some_and(|report| holds(&report)) {
                 return;

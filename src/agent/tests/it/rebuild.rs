@@ -281,7 +281,7 @@ async fn a_donor_that_dies_midway_is_replaced_and_a_failover_meanwhile_changes_n
     order(&cluster, "m3", 1, "op", "m2").await;
     midway(&cluster, "m3", "m2").await;
     kill(cluster.pid("m2"));
-    let troubled = |report: &AgentReport| report.rebuild.as_ref()?.trouble.clone();
+    let troubled = |report: &AgentReport| report.rebuild.as_ref()?.error.clone();
     let trouble = seen(&cluster, "m3", "the donor's death is told", troubled).await;
     println!("trouble: {trouble}");
     assert!(

@@ -39,10 +39,10 @@ fn datadir(cluster: &Cluster) -> PathBuf {
 async fn comes_back(cluster: &Cluster, received: GtidSet) -> Option<String> {
     let supervisor = &cluster.supervisor;
     supervisor
-        .order_as("m1", 2, Task::Revoke, |order| order.kept = Some(received))
+        .order_as("m1", 2, Task::Revoke, |order| order.keep_binlog_until = Some(received))
         .await;
     cluster.revoked("m1", 2).await;
-    facts(&supervisor.last("m1").unwrap()).unwrap().strayed
+    facts(&supervisor.last("m1").unwrap()).unwrap().local_change
 }
 
 /// By itself the server would truncate row 2, and could not lead before its replicas had applied all that came before it.

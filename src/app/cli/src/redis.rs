@@ -10,7 +10,7 @@ mod target;
 use clap::{Args, Subcommand};
 use quorate_api::BuildInfo;
 use quorate_deploy::redis_cluster::{form, problem};
-use quorate_model::redis::{Examination, Policy};
+use quorate_model::redis::{HealthReport, Policy};
 use quorate_output::{Console, Exit};
 use quorate_supervisor::redis::operation::Session;
 
@@ -91,7 +91,7 @@ pub(super) async fn run(
     }
 }
 
-async fn check(console: Console, target: &Target) -> anyhow::Result<Examination> {
+async fn check(console: Console, target: &Target) -> anyhow::Result<HealthReport> {
     let client = target.client()?;
     let (_, found) = Session::new(&client, &target.nodes, &())
         .check(Policy::Store)

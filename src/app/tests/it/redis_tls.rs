@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quorate_model::redis::Sight;
+use quorate_model::redis::Observation;
 use quorate_redis::{Client, Tls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};
@@ -111,10 +111,10 @@ async fn forward(
 
 /// Polls until the server answers.
 async fn server_time(client: &Client, address: &str) -> u64 {
-    let mut sight = Sight::Silent;
+    let mut sight = Observation::Unresponsive;
     for _ in 0..200 {
         sight = Box::pin(client.poll_address(address)).await;
-        if let Sight::Answers(view) = &sight {
+        if let Observation::Reachable(view) = &sight {
             return view.at_unix_ms;
         }
         sleep(Duration::from_millis(50)).await;
@@ -148,7 +148,10 @@ async fn polls_survive_stalls_on_one_connection_and_ignore_late_replies() {
     for _ in 0..2 {
         server.is_slow.send_replace(true);
         for _ in 0..2 {
-            assert_eq!(Box::pin(client.poll_address(&server.address)).await, Sight::Silent);
+            assert_eq!(
+                Box::pin(client.poll_address(&server.address)).await,
+                Observation::Unresponsive
+            );
         }
         let now = server_time(&client, &server.direct).await;
         server.is_slow.send_replace(false);
@@ -157,11 +160,14 @@ async fn polls_survive_stalls_on_one_connection_and_ignore_late_replies() {
     server.assert_one_handshake(begun);
 
     server.is_slow.send_replace(true);
-    assert_eq!(Box::pin(client.poll_address(&server.address)).await, Sight::Silent);
+    assert_eq!(
+        Box::pin(client.poll_address(&server.address)).await,
+        Observation::Unresponsive
+    );
     server.process.kill().await.unwrap();
     server.is_slow.send_replace(false);
     let sight = Box::pin(client.poll_address(&server.address)).await;
-    assert!(!matches!(sight, Sight::Answers(_)), "{sight}");
+    assert!(!matches!(sight, Observation::Reachable(_)), "{sight}");
 }
 
 #[tokio::test]

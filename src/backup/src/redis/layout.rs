@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::redis::{NodeId, NodeLine, SLOTS, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{NodeId, NodeLine, Observation, Observations, SLOTS, SlotSet, View};
 use quorate_redis::Client;
 
 use crate::{Context as _, Error, Result};
@@ -13,7 +13,7 @@ const REPLY_MAX: Duration = Duration::from_secs(10);
 /// A cluster in which every slot has exactly one reachable owner and none is migrating.
 pub(super) struct Layout {
     pub(super) masters: BTreeMap<NodeId, Master>,
-    sights: Sights,
+    sights: Observations,
 }
 
 /// What must be equal before and after a snapshot.
@@ -38,7 +38,7 @@ impl Layout {
             let down = layout
                 .sights
                 .iter()
-                .find(|(_, sight)| !matches!(sight, Sight::Answers(_)));
+                .find(|(_, sight)| !matches!(sight, Observation::Reachable(_)));
             let cause = down
                 .map(|(address, sight)| format!(" ({address}: {sight})"))
                 .unwrap_or_default();
@@ -55,7 +55,7 @@ impl Layout {
                 view.id.clone(),
                 Master {
                     slots: own.slots.clone(),
-                    run: view.run.clone(),
+                    run: view.run_id.clone(),
                     config_epoch: own.config_epoch,
                     migrations,
                 },
@@ -70,7 +70,7 @@ impl Layout {
         self.sights
             .iter()
             .filter_map(|(address, sight)| match sight {
-                Sight::Answers(view) => Some((address.as_str(), view.as_ref())),
+                Observation::Reachable(view) => Some((address.as_str(), view.as_ref())),
                 _ => None,
             })
             .collect()

@@ -104,7 +104,9 @@ async fn copy_shards(
 
         let mut node = Box::pin(client.peer(source)).await.context(source)?;
         // A master without replicas gets a new replication ID at its first SYNC.
-        if source != address && node.replication().await.context(source)?.history != view.replication.history {
+        if source != address
+            && node.replication().await.context(source)?.replication_id != view.replication.replication_id
+        {
             return Err(Error::failed(format!(
                 "{source} changed its master during the snapshot"
             )));
@@ -143,7 +145,7 @@ async fn current_replica<'a>(client: &Client, layout: &'a Layout, master: &View)
         };
         for _ in 0..CATCH_UP_POLLS {
             let Ok(state) = replica.replication().await else { break };
-            if !state.is_in_sync() || state.history != master.replication.history {
+            if !state.is_in_sync() || state.replication_id != master.replication.replication_id {
                 break;
             }
             if state.offset >= master.replication.offset {

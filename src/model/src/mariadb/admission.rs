@@ -46,7 +46,7 @@ impl Admission {
 
     /// Whether `other` admits every router that `self` admits.
     #[must_use]
-    pub fn is_within(&self, other: &Self) -> bool {
+    pub fn is_subset_of(&self, other: &Self) -> bool {
         match (self, other) {
             (_, Self::Any) => true,
             (Self::Any, Self::Named(_)) => false,
@@ -56,7 +56,7 @@ impl Admission {
 
     /// The routers that both admit.
     #[must_use]
-    pub fn and(&self, other: &Self) -> Self {
+    pub fn intersection(&self, other: &Self) -> Self {
         match (self, other) {
             (Self::Any, both) | (both, Self::Any) => both.clone(),
             (Self::Named(these), Self::Named(those)) => Self::Named(these & those),
@@ -112,9 +112,9 @@ mod tests {
         ];
         for one in &all {
             for other in &all {
-                let both = one.and(other);
-                assert!(both.is_within(one) && both.is_within(other), "{one}; {other}");
-                assert_eq!(one.is_within(other), both == *one, "{one}; {other}");
+                let both = one.intersection(other);
+                assert!(both.is_subset_of(one) && both.is_subset_of(other), "{one}; {other}");
+                assert_eq!(one.is_subset_of(other), both == *one, "{one}; {other}");
             }
         }
     }

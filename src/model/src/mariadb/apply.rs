@@ -13,7 +13,7 @@ use crate::mariadb::{Admission, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MA
 use crate::{Cause, Change, Command, Epoch, Incarnation, NodeId, Refusal, Reply};
 
 /// An operator's acceptance of data loss applies only to a failover that begins within this many milliseconds.
-const CONSENT_MS: u64 = 60_000;
+const LOSS_CONSENT_TTL_MS: u64 = 60_000;
 /// The most evidence entries kept per epoch. Later ones are dropped.
 const EVIDENCE_MAX: usize = 64;
 
@@ -72,7 +72,7 @@ impl State {
                 record.required = required.clone();
                 record.positions = positions.clone();
                 record.elected_at = Some(command.at);
-                note(record, evidence);
+                append_evidence(record, evidence);
                 let at = if required.is_empty() {
                     "without any data".to_owned()
                 } else {
@@ -89,7 +89,7 @@ impl State {
                 self.open(*barrier)?;
                 let record = self.record();
                 record.opened_at = Some(command.at);
-                note(record, evidence);
+                append_evidence(record, evidence);
                 Ok(("open", format!("epoch {epoch} open, first transaction {barrier}")))
             }
             Change::AckSetChanged { epoch, ack_set, .. } => self.change_ack_set(*epoch, ack_set),
@@ -126,11 +126,11 @@ impl State {
                 let Admission::Named(names) = &mut self.routers else {
                     return Err(Refusal::NoChange);
                 };
-                let comes = matches!(command.change, Change::RouterAdmitted { .. });
-                if comes == names.contains(router) {
+                let is_admission = matches!(command.change, Change::RouterAdmitted { .. });
+                if is_admission == names.contains(router) {
                     return Err(Refusal::NoChange);
                 }
-                if comes {
+                if is_admission {
                     names.insert(router.clone());
                 } else {
                     names.remove(router);
@@ -212,7 +212,7 @@ impl State {
         if self.phase == Phase::Open {
             // The primary may have recovered since. Accepted loss applies only to the outage for which it was accepted.
             for rebuild in self.rebuilds.values_mut() {
-                rebuild.accept_loss &= command.at.0.saturating_sub(rebuild.at.0) <= CONSENT_MS;
+                rebuild.accept_loss &= command.at.0.saturating_sub(rebuild.at.0) <= LOSS_CONSENT_TTL_MS;
             }
         }
         self.epoch = epoch;
@@ -243,7 +243,7 @@ impl State {
             opened_at: None,
             evidence: Vec::new(),
         };
-        note(&mut record, evidence);
+        append_evidence(&mut record, evidence);
         self.history.push_back(record);
         while self.history.len() > HISTORY_MAX {
             self.history.pop_front();
@@ -298,8 +298,8 @@ impl State {
         }
         // A primary that continues in place has commits of the old epoch before its epoch row. Any other term starts
         // with that row.
-        let leads_on = self.deposed.is_some() && self.deposed == self.primary;
-        if !leads_on {
+        let continues_in_place = self.deposed.is_some() && self.deposed == self.primary;
+        if !continues_in_place {
             self.timeline.begin_at(barrier.seq);
         }
         self.phase = Phase::Open;
@@ -338,13 +338,13 @@ impl State {
             .union(&touched(ack_set, &self.ack_set))
             .cloned()
             .collect();
-        if differ.len() > 1 && !(ack_set.is_empty() && self.degrades()) {
+        if differ.len() > 1 && !(ack_set.is_empty() && self.allows_unprotected()) {
             return Err(Refusal::WrongPhase {
                 why: "it was computed from another ack set than the agreed one".to_owned(),
             });
         }
         self.ack_set = ack_set.clone();
-        self.unprotected = ack_set.is_empty() && self.degrades();
+        self.unprotected = ack_set.is_empty() && self.allows_unprotected();
         let names: Vec<&str> = ack_set.keys().map(NodeId::as_str).collect();
         Ok(("ack_set_changed", format!("ack set is now {{{}}}", names.join(", "))))
     }
@@ -400,7 +400,7 @@ fn event_detail(change: &Change) -> EventDetail {
     EventDetail { node, warning }
 }
 
-fn note(record: &mut EpochRecord, evidence: &[Evidence]) {
+fn append_evidence(record: &mut EpochRecord, evidence: &[Evidence]) {
     let room = EVIDENCE_MAX.saturating_sub(record.evidence.len());
     record.evidence.extend(evidence.iter().take(room).cloned());
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::mariadb::{
-    AgentReport, Ailment, ExitKind, GtidSet, LOCAL_DOMAIN, Phase, Progress, RouterReport, ServerState,
+    AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, PersistentFault, Phase, Progress, RouterReport, ServerState,
 };
 use crate::{ClusterId, DiskSpace, Epoch, Moment, NodeId, RouterId, SupervisorId};
 
 /// A value with its arrival time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen<T> {
+pub struct Timestamped<T> {
     /// Arrival, on this supervisor's clock.
     pub at: Moment,
     /// The received value.
@@ -43,7 +43,8 @@ pub struct VoterView {
     pub disconnected: Vec<NodeId>,
     /// Declared nodes that never reported to that supervisor, with the time since it started or their link came up.
     #[serde(default)]
-    pub unheard: BTreeMap<NodeId, Duration>,
+    #[serde(rename = "unheard")]
+    pub never_reported: BTreeMap<NodeId, Duration>,
     /// The number of routers that report to it; none from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routers: Option<usize>,
@@ -58,13 +59,16 @@ pub struct VoterView {
     pub outdated: Option<String>,
     /// The newest [format](crate::FORMAT) that its build supports.
     #[serde(default)]
-    pub understands: u32,
+    #[serde(rename = "understands")]
+    pub max_format: u32,
     /// Digest of the cluster's declaration in its configuration file; none if the file does not have the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub declares: Option<String>,
+    #[serde(rename = "declares")]
+    pub spec_digest: Option<String>,
     /// Why it cannot fail over, although it is the leader and has a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hindrance: Option<Hindrance>,
+    #[serde(rename = "hindrance")]
+    pub failover_blocker: Option<FailoverBlocker>,
     /// On the leader: the voters to which log replication has stalled for seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stragglers: Vec<SupervisorId>,
@@ -79,7 +83,7 @@ pub struct VoterView {
 /// Why a leader with a quorum cannot fail over. Followers cannot detect this themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Hindrance {
+pub enum FailoverBlocker {
     /// Followers answer heartbeats, but a proposal has not committed for seconds.
     Uncommitted,
     /// Too few supervisors have a link to the leader, so none can confirm a node failure.
@@ -92,13 +96,13 @@ pub struct Observations {
     /// The observing supervisor.
     pub observer: SupervisorId,
     /// Last report of each agent.
-    pub agents: BTreeMap<NodeId, Seen<AgentReport>>,
+    pub agents: BTreeMap<NodeId, Timestamped<AgentReport>>,
     /// Link of each agent.
     pub links: BTreeMap<NodeId, Link>,
     /// Last view of each other voter.
-    pub voters: BTreeMap<SupervisorId, Seen<VoterView>>,
+    pub voters: BTreeMap<SupervisorId, Timestamped<VoterView>>,
     /// Last report of each router.
-    pub routers: BTreeMap<RouterId, Seen<RouterReport>>,
+    pub routers: BTreeMap<RouterId, Timestamped<RouterReport>>,
     /// Adaptive silence threshold of each agent.
     pub thresholds: BTreeMap<NodeId, Duration>,
     /// When this supervisor became the leader.
@@ -114,65 +118,74 @@ pub struct Observations {
     pub phase_seen: Moment,
     /// The failovers without proof of death that this leader began in the last ten minutes.
     pub recent_suspicions: u32,
-    /// Since when each node has reported no open replication stream. Updated by [`Observations::hear`], like the timers
+    /// Since when each node has reported no open replication stream. Updated by [`Observations::record_report`], like the timers
     /// below.
     #[serde(default)]
-    pub streamless: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "streamless")]
+    pub no_stream_since: BTreeMap<NodeId, Moment>,
     /// Since when each node has reported no open stream although its server runs and tries to replicate.
     #[serde(default)]
-    pub unfed: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "unfed")]
+    pub reconnecting_since: BTreeMap<NodeId, Moment>,
     /// Since when each node has received nothing from the primary: its position has not moved, and its stream is closed
     /// or idle for half a second. Only several consecutive reports count as evidence.
     #[serde(default)]
-    pub quiet: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "quiet")]
+    pub idle_since: BTreeMap<NodeId, Moment>,
     /// Since when each node has applied nothing despite a backlog, because of a long transaction, a lock or a stopped
     /// applier.
     #[serde(default)]
-    pub standing: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "standing")]
+    pub apply_stalled_since: BTreeMap<NodeId, Moment>,
     /// Elected candidates that failed to become ready since an epoch was last open. Updated by
-    /// [`Observations::failed`].
+    /// [`Observations::record_promotion_failure`].
     #[serde(default)]
-    pub failures: BTreeMap<NodeId, Failure>,
+    pub failures: BTreeMap<NodeId, PromotionFailure>,
     /// Nodes that were stopped deliberately since they last served.
     #[serde(default)]
     pub stopped: BTreeSet<NodeId>,
     /// When each node last reported an open but idle stream.
     #[serde(default)]
-    pub wavered: BTreeMap<NodeId, Moment>,
+    #[serde(rename = "wavered")]
+    pub last_idle_at: BTreeMap<NodeId, Moment>,
     /// When each node last reported a server that hangs or cannot write.
     #[serde(default)]
     pub stuck: BTreeMap<NodeId, Moment>,
     /// Each node's persistent fault, if any.
     #[serde(default)]
-    pub ailing: BTreeMap<NodeId, Ailment>,
+    #[serde(rename = "ailing")]
+    pub faults: BTreeMap<NodeId, PersistentFault>,
     /// When this supervisor last saw each node's data directory replaced.
     #[serde(default)]
-    pub renewed: BTreeMap<NodeId, Moment>,
-    /// How many consecutive replacements came within `SOON_REPLACED` of the previous one. A count means that their
+    #[serde(rename = "renewed")]
+    pub replaced_at: BTreeMap<NodeId, Moment>,
+    /// How many consecutive replacements came within `REPEAT_REPLACEMENT_WINDOW` of the previous one. A count means that their
     /// cause persists.
     #[serde(default)]
-    pub repeats: BTreeMap<NodeId, u32>,
-    /// Since when every router report has listed each node as unreachable. Updated by [`Observations::hear_router`].
+    #[serde(rename = "repeats")]
+    pub repeat_replacements: BTreeMap<NodeId, u32>,
+    /// Since when every router report has listed each node as unreachable. Updated by [`Observations::record_router_report`].
     #[serde(default)]
     pub unreachable: BTreeMap<NodeId, Moment>,
 }
 
 /// Why an elected candidate failed to become ready.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
+pub struct PromotionFailure {
     /// The first epoch in which it failed for this reason.
     pub epoch: Epoch,
     /// The reason that its agent reported.
     pub why: String,
     /// The finding codes of the privileges that its agent lacked. The failure is forgotten when this set changes.
-    pub lacking: BTreeSet<String>,
+    #[serde(rename = "lacking")]
+    pub missing_privileges: BTreeSet<String>,
 }
 
 /// A stream is idle after this long without data: two of the primary's heartbeats.
-const STREAM_QUIET_AFTER: Duration = Duration::from_millis(500);
+const STREAM_IDLE_AFTER: Duration = Duration::from_millis(500);
 
 /// Two replacements of a data directory within this time are assumed to have the same cause.
-const SOON_REPLACED: Duration = Duration::from_secs(600);
+const REPEAT_REPLACEMENT_WINDOW: Duration = Duration::from_secs(600);
 
 impl Observations {
     /// Records a change of epoch or phase.
@@ -202,69 +215,69 @@ impl Observations {
             phase_since: now,
             phase_seen: now,
             recent_suspicions: 0,
-            streamless: BTreeMap::new(),
-            unfed: BTreeMap::new(),
-            quiet: BTreeMap::new(),
-            wavered: BTreeMap::new(),
+            no_stream_since: BTreeMap::new(),
+            reconnecting_since: BTreeMap::new(),
+            idle_since: BTreeMap::new(),
+            last_idle_at: BTreeMap::new(),
             stuck: BTreeMap::new(),
-            ailing: BTreeMap::new(),
-            renewed: BTreeMap::new(),
-            repeats: BTreeMap::new(),
+            faults: BTreeMap::new(),
+            replaced_at: BTreeMap::new(),
+            repeat_replacements: BTreeMap::new(),
             unreachable: BTreeMap::new(),
-            standing: BTreeMap::new(),
+            apply_stalled_since: BTreeMap::new(),
             failures: BTreeMap::new(),
             stopped: BTreeSet::new(),
         }
     }
 
     /// Stores an agent's report and updates the derived timers.
-    pub fn hear(&mut self, at: Moment, mut report: AgentReport) {
-        part_local(&mut report);
+    pub fn record_report(&mut self, at: Moment, mut report: AgentReport) {
+        strip_local_domain(&mut report);
         let node = report.node.clone();
         if report.is_stuck() {
             self.stuck.insert(node.clone(), at);
         }
         if report.source_silence.is_some() {
-            self.streamless.remove(&node);
+            self.no_stream_since.remove(&node);
         } else {
-            self.streamless.entry(node.clone()).or_insert(at);
+            self.no_stream_since.entry(node.clone()).or_insert(at);
         }
         if report.source_silence.is_none() && matches!(report.progress, Progress::Following { .. }) {
-            self.unfed.entry(node.clone()).or_insert(at);
+            self.reconnecting_since.entry(node.clone()).or_insert(at);
         } else {
-            self.unfed.remove(&node);
+            self.reconnecting_since.remove(&node);
         }
         let moved = self
             .report(&node)
             .and_then(received)
             .zip(received(&report))
             .is_some_and(|(before, after)| before != after);
-        let fed = report
+        let is_receiving = report
             .source_silence
-            .is_some_and(|silence| silence <= STREAM_QUIET_AFTER);
-        if moved || fed {
-            self.quiet.remove(&node);
+            .is_some_and(|silence| silence <= STREAM_IDLE_AFTER);
+        if moved || is_receiving {
+            self.idle_since.remove(&node);
         } else {
-            self.quiet.entry(node.clone()).or_insert(at);
+            self.idle_since.entry(node.clone()).or_insert(at);
             if report.source_silence.is_some() {
-                self.wavered.insert(node.clone(), at);
+                self.last_idle_at.insert(node.clone(), at);
             }
         }
         if self
             .report(&node)
             .is_some_and(|before| before.incarnation != report.incarnation)
         {
-            let before = self.renewed.insert(node.clone(), at);
-            if before.is_some_and(|before| at < before.after(SOON_REPLACED)) {
-                let repeats = self.repeats.entry(node.clone()).or_default();
-                *repeats = repeats.saturating_add(1);
+            let before = self.replaced_at.insert(node.clone(), at);
+            if before.is_some_and(|before| at < before.after(REPEAT_REPLACEMENT_WINDOW)) {
+                let repeat_replacements = self.repeat_replacements.entry(node.clone()).or_default();
+                *repeat_replacements = repeat_replacements.saturating_add(1);
             } else {
-                self.repeats.remove(&node);
+                self.repeat_replacements.remove(&node);
             }
-            self.ailing.remove(&node);
+            self.faults.remove(&node);
         }
-        if let Some(ailment) = Ailment::after(self.ailing.remove(&node), at, &report) {
-            self.ailing.insert(node.clone(), ailment);
+        if let Some(fault) = PersistentFault::update(self.faults.remove(&node), at, &report) {
+            self.faults.insert(node.clone(), fault);
         }
         let shut_down =
             matches!(&report.server, ServerState::Down { exit: Some(exit) } if exit.code == ExitKind::Shutdown);
@@ -274,38 +287,39 @@ impl Observations {
             self.stopped.remove(&node);
         }
         match unapplied(&report) {
-            None => drop(self.standing.remove(&node)),
+            None => drop(self.apply_stalled_since.remove(&node)),
             Some(applied) if self.report(&node).and_then(unapplied) == Some(applied) => {
-                self.standing.entry(node.clone()).or_insert(at);
+                self.apply_stalled_since.entry(node.clone()).or_insert(at);
             }
-            Some(_) => drop(self.standing.insert(node.clone(), at)),
+            Some(_) => drop(self.apply_stalled_since.insert(node.clone(), at)),
         }
         if self
             .failures
             .get(&node)
-            .is_some_and(|failure| failure.lacking != lacking(&report))
+            .is_some_and(|failure| failure.missing_privileges != missing_privileges(&report))
         {
             self.failures.remove(&node);
         }
-        self.agents.insert(node, Seen { at, value: report });
+        self.agents.insert(node, Timestamped { at, value: report });
     }
 
     /// Stores a router's report and returns its previous one.
-    pub fn hear_router(&mut self, at: Moment, report: RouterReport) -> Option<Seen<RouterReport>> {
+    pub fn record_router_report(&mut self, at: Moment, report: RouterReport) -> Option<Timestamped<RouterReport>> {
         self.unreachable.retain(|node, _| report.unreachable.contains_key(node));
         for node in report.unreachable.keys() {
             self.unreachable.entry(node.clone()).or_insert(at);
         }
-        self.routers.insert(report.router.clone(), Seen { at, value: report })
+        self.routers
+            .insert(report.router.clone(), Timestamped { at, value: report })
     }
 
     /// Records that the elected candidate of `epoch` reports that it cannot become ready.
-    pub fn failed(&mut self, report: &AgentReport, epoch: Epoch, why: &str) {
+    pub fn record_promotion_failure(&mut self, report: &AgentReport, epoch: Epoch, why: &str) {
         let known = self.failures.get(&report.node).filter(|failure| failure.why == why);
-        let failure = Failure {
+        let failure = PromotionFailure {
             epoch: known.map_or(epoch, |known| known.epoch),
             why: why.to_owned(),
-            lacking: lacking(report),
+            missing_privileges: missing_privileges(report),
         };
         self.failures.insert(report.node.clone(), failure);
     }
@@ -325,7 +339,7 @@ impl Observations {
 
 /// Removes the local domain from reported positions. Older agents include it after replicating from a node that uses
 /// it.
-fn part_local(report: &mut AgentReport) {
+fn strip_local_domain(report: &mut AgentReport) {
     if let ServerState::Running { facts, .. } = &mut report.server {
         for position in [
             &mut facts.binlog_pos,
@@ -348,7 +362,7 @@ fn unapplied(report: &AgentReport) -> Option<&GtidSet> {
     }
 }
 
-fn lacking(report: &AgentReport) -> BTreeSet<String> {
+fn missing_privileges(report: &AgentReport) -> BTreeSet<String> {
     let codes = report.findings.iter().map(|finding| &finding.code);
     codes.filter(|code| code.starts_with("privilege.")).cloned().collect()
 }

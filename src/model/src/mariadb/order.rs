@@ -25,7 +25,8 @@ pub struct Order {
     /// For a crashed primary: the position up to which it keeps its binlog at restart. Everything later is truncated.
     /// Without it, MariaDB's own truncation can remove transactions that replicas have received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept: Option<GtidSet>,
+    #[serde(rename = "kept")]
+    pub keep_binlog_until: Option<GtidSet>,
     /// The desired role.
     pub task: Task,
 }

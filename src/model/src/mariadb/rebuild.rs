@@ -34,14 +34,14 @@ pub struct Rebuild {
 impl Rebuild {
     /// The incarnation of the data directory that this rebuild creates.
     #[must_use]
-    pub fn makes(&self, node: &NodeId) -> Incarnation {
-        made_by(&self.operation, node)
+    pub fn new_incarnation(&self, node: &NodeId) -> Incarnation {
+        rebuilt_incarnation(&self.operation, node)
     }
 }
 
 /// The incarnation of the data directory that rebuild `operation` creates.
 #[must_use]
-pub fn made_by(operation: &OperationId, node: &NodeId) -> Incarnation {
+pub fn rebuilt_incarnation(operation: &OperationId, node: &NodeId) -> Incarnation {
     Incarnation::new(format!("{node}-{operation}"))
 }
 
@@ -61,14 +61,15 @@ pub struct RebuildProgress {
     /// Time since the present attempt began.
     pub elapsed: Duration,
     /// Why the last attempt failed or this one is waiting, for display.
-    pub trouble: Option<String>,
+    #[serde(rename = "trouble")]
+    pub error: Option<String>,
 }
 
 /// The steps of a rebuild, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RebuildStep {
-    /// The agent cannot start or continue yet, and retries. `trouble` has the reason.
+    /// The agent cannot start or continue yet, and retries. `error` has the reason.
     Waiting,
     /// The source's data is being received.
     Copying,
@@ -141,19 +142,19 @@ const SPARE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// The free space needed for a copy of `bytes`, which grows while it is prepared.
 #[must_use]
-pub const fn room_for_copy(bytes: u64) -> u64 {
+pub const fn space_for_copy(bytes: u64) -> u64 {
     bytes.saturating_add(bytes / 16).saturating_add(SPARE_BYTES)
 }
 
 /// The free space that a node should have: for a copy of its data, after that has grown by a tenth.
 #[must_use]
-pub const fn room_to_keep(data_bytes: u64) -> u64 {
-    room_for_copy(data_bytes.saturating_add(data_bytes / 10)).saturating_add(data_bytes / 10)
+pub const fn recommended_free_space(data_bytes: u64) -> u64 {
+    space_for_copy(data_bytes.saturating_add(data_bytes / 10)).saturating_add(data_bytes / 10)
 }
 
 /// The maximum disk space for archived binlogs.
 #[must_use]
-pub const fn room_for_binlogs(disk_bytes: u64) -> u64 {
+pub const fn space_for_binlogs(disk_bytes: u64) -> u64 {
     disk_bytes / 5
 }
 
@@ -176,7 +177,7 @@ mod tests {
             copied: 30_000_000,
             total: 90_000_000,
             elapsed: Duration::from_secs(3),
-            trouble: None,
+            error: None,
         };
         assert_eq!(
             (progress.rate(), progress.remaining()),

@@ -31,7 +31,7 @@ pub struct AgentReport {
     /// lower epoch.
     pub fenced: Epoch,
     /// The connections that the proxy admits.
-    pub door: DoorState,
+    pub door: ProxyState,
     /// The replicas whose acknowledgements the proxy forwards; empty unless primary. A removed replica disappears from
     /// here only in a report whose facts were read after its disconnection, so `binlog_pos` then covers everything that
     /// it acknowledged.
@@ -67,9 +67,10 @@ pub struct AgentReport {
     /// The server's version; none from older agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<ServerVersion>,
-    /// Settings that must be the same on every node ([`crate::mariadb::ALIKE`]), by name; none until they were read.
+    /// Settings that must be the same on every node ([`crate::mariadb::UNIFORM_SETTINGS`]), by name; none until they were read.
     #[serde(default)]
-    pub alike: BTreeMap<String, String>,
+    #[serde(rename = "alike")]
+    pub uniform_settings: BTreeMap<String, String>,
     /// Size of the data directory; 0 until it was measured. What a rebuild from here would copy.
     #[serde(default)]
     pub data_bytes: u64,
@@ -104,7 +105,7 @@ impl AgentReport {
 /// The connections that the agent's proxy admits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "state")]
-pub enum DoorState {
+pub enum ProxyState {
     /// Nothing.
     Closed,
     /// Replicas, under this epoch.
@@ -180,7 +181,8 @@ pub struct ServerFacts {
     pub applier: bool,
     /// It receives but does not acknowledge: `rpl_semi_sync_slave_enabled` was off when its I/O thread started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub confirms_nothing: bool,
+    #[serde(rename = "confirms_nothing")]
+    pub semi_sync_replica_off: bool,
     /// Last replication error, if any.
     pub replication_error: Option<String>,
     /// Age of the newest heartbeat row applied; milliseconds.
@@ -191,10 +193,12 @@ pub struct ServerFacts {
     /// A change made only on this server, so that its data differs although its positions match. Only a rebuild
     /// corrects it. The text starts with a verb.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub strayed: Option<String>,
+    #[serde(rename = "strayed")]
+    pub local_change: Option<String>,
     /// The statement and error on which the applier fails permanently. Only a rebuild corrects it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub unappliable: Option<String>,
+    #[serde(rename = "unappliable")]
+    pub apply_failure: Option<String>,
 }
 
 /// The state of the replication I/O thread. Only `No` is stopped: `Connecting` may still connect.

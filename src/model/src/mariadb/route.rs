@@ -43,7 +43,8 @@ pub struct RouteTable {
     /// There are too many routers to wait for each by name, so a router may confirm the epoch in its next regular
     /// report.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub nobody_waits: bool,
+    #[serde(rename = "nobody_waits")]
+    pub lazy_confirmation: bool,
 }
 
 impl RouteTable {

@@ -59,7 +59,8 @@ pub struct State {
     pub rebuilds: BTreeMap<NodeId, Rebuild>,
     /// Data directories whose rebuild an operator cancelled. The planner does not start it again.
     #[serde(default)]
-    pub spared: BTreeMap<NodeId, Incarnation>,
+    #[serde(rename = "spared")]
+    pub cancelled_rebuilds: BTreeMap<NodeId, Incarnation>,
     /// The routers that agents may admit.
     pub routers: Admission,
     /// No automatic action while set.
@@ -94,7 +95,7 @@ impl State {
     /// Whether commits may continue unprotected once no replica can acknowledge: by policy, or by an operator's request
     /// during a rebuild.
     #[must_use]
-    pub fn degrades(&self) -> bool {
+    pub fn allows_unprotected(&self) -> bool {
         let declared = |spec: &ClusterSpec| spec.policy.empty_ack_set == EmptyAckSet::Degrade;
         self.spec.as_ref().is_some_and(declared) || self.rebuilds.values().any(|rebuild| rebuild.unprotected)
     }

@@ -28,7 +28,7 @@ pub struct Term {
 impl Term {
     /// The start of the block that only this term's primary has used. From here on, any `server_id` is valid, because a
     /// session can set its own.
-    fn own_from(&self) -> u64 {
+    fn exclusive_from(&self) -> u64 {
         self.epoch.first_seq().max(next_block(self.first.saturating_sub(1)))
     }
 }
@@ -74,18 +74,18 @@ impl Timeline {
     pub fn errant(&self, binlog_state: &GtidSet) -> Vec<Gtid> {
         binlog_state
             .iter()
-            .filter(|gtid| gtid.domain == HISTORY_DOMAIN && !self.entitled(*gtid))
+            .filter(|gtid| gtid.domain == HISTORY_DOMAIN && !self.is_covered(*gtid))
             .collect()
     }
 
-    fn entitled(&self, gtid: Gtid) -> bool {
+    fn is_covered(&self, gtid: Gtid) -> bool {
         // The first election gives its seed a term; any other seed is errant from then on.
         if self.0.is_empty() {
             return gtid.is_seed();
         }
         self.0.iter().any(|term| {
             let within = gtid.seq >= term.first && term.last.is_none_or(|last| gtid.seq <= last);
-            within && (term.server_id == gtid.server || gtid.seq >= term.own_from())
+            within && (term.server_id == gtid.server || gtid.seq >= term.exclusive_from())
         })
     }
 }

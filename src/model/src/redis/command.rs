@@ -17,9 +17,9 @@ pub struct Command {
     /// Whether it may block the client.
     pub blocks: bool,
     /// The nodes that receive it when it has no key, or keys in several slots.
-    pub asks: Asks,
+    pub request_policy: RequestPolicy,
     /// How the replies of several nodes are combined.
-    pub joins: Joins,
+    pub response_policy: ResponsePolicy,
     /// The positions of its keys.
     pub keys: Vec<KeySpec>,
     /// Subcommands by lower-case name.
@@ -28,7 +28,7 @@ pub struct Command {
 
 /// The nodes that receive a command (`request_policy`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Asks {
+pub enum RequestPolicy {
     /// The owner of its keys, or any node if it has no keys.
     #[default]
     Owner,
@@ -37,14 +37,14 @@ pub enum Asks {
     /// Every node.
     Nodes,
     /// Each owner of one of its keys, with only the keys that it owns (`multi_shard`).
-    Owners,
+    MultiShard,
     /// Routing requires knowledge of the specific command.
     Special,
 }
 
 /// How the replies of several nodes are combined (`response_policy`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Joins {
+pub enum ResponsePolicy {
     /// The replies are concatenated into one list.
     #[default]
     List,
@@ -57,9 +57,9 @@ pub enum Joins {
     /// 1 if any reply is 1.
     Or,
     /// The smallest number.
-    Least,
+    Min,
     /// The largest number.
-    Most,
+    Max,
     /// Their sum.
     Sum,
     /// Combining requires knowledge of the specific command.
@@ -70,14 +70,14 @@ pub enum Joins {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySpec {
     /// Where the search for keys starts.
-    pub begin: Begin,
+    pub begin: BeginSearch,
     /// How keys are found from that position.
-    pub find: Find,
+    pub find: FindKeys,
 }
 
 /// The `begin_search` part of a key specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Begin {
+pub enum BeginSearch {
     /// At a fixed index.
     At(usize),
     /// After a keyword.
@@ -92,7 +92,7 @@ pub enum Begin {
 
 /// The `find_keys` part of a key specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Find {
+pub enum FindKeys {
     /// A range of keys.
     Range {
         /// The index of the last key, relative to the start position, or to the end of the arguments if negative.
@@ -118,13 +118,13 @@ impl Command {
     pub fn keys_of(&self, words: &impl Words, found: &mut Vec<usize>) {
         found.clear();
         for spec in &self.keys {
-            spec.look(words, found);
+            spec.find_keys(words, found);
         }
     }
 
     /// Whether the arity allows this number of arguments.
     #[must_use]
-    pub fn takes(&self, words: usize) -> bool {
+    pub fn accepts_arity(&self, words: usize) -> bool {
         let count = i64::try_from(words).unwrap_or(i64::MAX);
         if self.arity < 0 {
             count >= self.arity.saturating_neg()
@@ -153,11 +153,11 @@ impl Words for Vec<&[u8]> {
 }
 
 impl KeySpec {
-    fn look(&self, words: &impl Words, found: &mut Vec<usize>) {
+    fn find_keys(&self, words: &impl Words, found: &mut Vec<usize>) {
         let Some(begin) = self.begin.find(words) else { return };
         let count = words.count();
         let (first, last, step) = match self.find {
-            Find::Range { last, step, parts } => {
+            FindKeys::Range { last, step, parts } => {
                 let back = usize::try_from(last.unsigned_abs()).unwrap_or(usize::MAX);
                 let end = if last >= 0 {
                     begin.checked_add(back)
@@ -170,7 +170,7 @@ impl KeySpec {
                 };
                 (begin, end, step)
             }
-            Find::Counted { count: at, first, step } => {
+            FindKeys::Counted { count: at, first, step } => {
                 let number = begin.checked_add(at).and_then(|at| words.word(at));
                 let number = number.and_then(|word| std::str::from_utf8(word).ok()?.parse::<usize>().ok());
                 let Some(keys) = number.filter(|keys| (1..=count).contains(keys)) else {
@@ -187,18 +187,18 @@ impl KeySpec {
     }
 }
 
-impl Begin {
+impl BeginSearch {
     fn find(&self, words: &impl Words) -> Option<usize> {
         let count = words.count();
         match self {
             Self::At(at) => (*at < count).then_some(*at),
             Self::After { word, from } => {
-                let is_it = |at: &usize| words.word(*at).is_some_and(|found| found.eq_ignore_ascii_case(word));
+                let is_keyword = |at: &usize| words.word(*at).is_some_and(|found| found.eq_ignore_ascii_case(word));
                 let start = usize::try_from(from.unsigned_abs()).ok()?;
                 let at = if *from >= 0 {
-                    (start..count).find(is_it)
+                    (start..count).find(is_keyword)
                 } else {
-                    (1..=count.checked_sub(start)?).rev().find(is_it)
+                    (1..=count.checked_sub(start)?).rev().find(is_keyword)
                 };
                 at?.checked_add(1).filter(|first| *first < count)
             }
@@ -223,8 +223,8 @@ mod tests {
 
     fn range(begin: usize, last: i64, step: usize) -> KeySpec {
         KeySpec {
-            begin: Begin::At(begin),
-            find: Find::Range { last, step, parts: 0 },
+            begin: BeginSearch::At(begin),
+            find: FindKeys::Range { last, step, parts: 0 },
         }
     }
 
@@ -240,11 +240,11 @@ mod tests {
     #[test]
     fn streams_share_what_is_left_with_their_ids() {
         let streams = KeySpec {
-            begin: Begin::After {
+            begin: BeginSearch::After {
                 word: b"STREAMS".to_vec(),
                 from: 1,
             },
-            find: Find::Range {
+            find: FindKeys::Range {
                 last: -1,
                 step: 1,
                 parts: 2,
@@ -258,8 +258,8 @@ mod tests {
     #[test]
     fn counted_keys_never_reach_beyond_the_request() {
         let counted = [KeySpec {
-            begin: Begin::At(2),
-            find: Find::Counted {
+            begin: BeginSearch::At(2),
+            find: FindKeys::Counted {
                 count: 0,
                 first: 1,
                 step: 1,
@@ -279,13 +279,13 @@ mod tests {
 
     #[test]
     fn words_are_counted_with_the_name() {
-        let takes = |arity, words| {
+        let accepts_arity = |arity, words| {
             Command {
                 arity,
                 ..Command::default()
             }
-            .takes(words)
+            .accepts_arity(words)
         };
-        assert!(takes(2, 2) && !takes(2, 3) && takes(-2, 5) && !takes(-2, 1));
+        assert!(accepts_arity(2, 2) && !accepts_arity(2, 3) && accepts_arity(-2, 5) && !accepts_arity(-2, 1));
     }
 }

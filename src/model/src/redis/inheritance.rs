@@ -33,10 +33,10 @@ pub struct Inheritance {
 #[must_use]
 pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritance {
     let own = || masters.iter().flat_map(BTreeMap::values).filter(|line| line.myself);
-    let speakers: BTreeSet<&NodeId> = own().map(|line| &line.id).collect();
+    let reporters: BTreeSet<&NodeId> = own().map(|line| &line.id).collect();
     let mut owners: Vec<Option<(u64, &NodeId)>> = vec![None; usize::from(SLOTS)];
     for line in masters.iter().chain([replica]).flat_map(BTreeMap::values) {
-        if !line.myself && speakers.contains(&line.id) {
+        if !line.myself && reporters.contains(&line.id) {
             continue;
         }
         for slot in line.slots.iter() {
@@ -46,11 +46,11 @@ pub fn inherit(replica: &Nodes, masters: &[Nodes], master: &NodeId) -> Inheritan
         }
     }
     let mut found = Inheritance::default();
-    let thought = replica.get(master).map(|line| &line.slots);
+    let assumed = replica.get(master).map(|line| &line.slots);
     for (slot, owner) in (0..SLOTS).zip(&owners) {
         match owner {
             Some((_, owner)) if *owner == master => found.slots.insert(slot..=slot),
-            Some((_, owner)) if thought.is_some_and(|slots| slots.contains(slot)) => {
+            Some((_, owner)) if assumed.is_some_and(|slots| slots.contains(slot)) => {
                 found.elsewhere.entry((*owner).clone()).or_default().insert(slot..=slot);
             }
             _ => {}
@@ -80,19 +80,19 @@ mod tests {
         NodeId::new(name)
     }
 
-    /// The view of `speaker`: each node with its slots and config epoch.
-    fn says(speaker: &str, lines: &[(&str, &str, u64)]) -> Nodes {
+    /// The view of `reporter`: each node with its slots and config epoch.
+    fn view_of(reporter: &str, lines: &[(&str, &str, u64)]) -> Nodes {
         let line = |(name, slots, config_epoch): &(&str, &str, u64)| NodeLine {
             id: id(name),
             address: None,
             host: None,
             bus_port: 0,
-            myself: *name == speaker,
+            myself: *name == reporter,
             role: Role::Master,
             failing: Failing::No,
             handshake: false,
             pinged_unix_ms: 0,
-            heard_unix_ms: 0,
+            pong_unix_ms: 0,
             config_epoch: *config_epoch,
             connected: true,
             slots: slots.parse().unwrap(),
@@ -105,8 +105,8 @@ mod tests {
     #[test]
     fn a_replica_inherits_what_its_master_had_last() {
         // `r` replicates `a` and has not yet learnt of three moves: slot 1 to `b`, 5 to `a`, and 2 to `c`, which hangs.
-        let replica = says("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
-        let mut b = says("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
+        let replica = view_of("r", &[("r", "", 1), ("a", "0-3", 1), ("b", "4-5", 2), ("c", "6", 3)]);
+        let mut b = view_of("b", &[("a", "0 3 5", 4), ("b", "1 4", 6), ("c", "2 6", 5)]);
         b.get_mut(&id("b")).unwrap().importing.insert(3, id("a"));
         // Of these two only the first is still on its way.
         b.get_mut(&id("b")).unwrap().migrating = [(4, id("a")), (5, id("a"))].into();
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn without_any_other_word_its_own_counts() {
-        let replica = says("r", &[("a", "0-99", 1)]);
+        let replica = view_of("r", &[("a", "0-99", 1)]);
         let found = inherit(&replica, &[], &id("a"));
         assert_eq!(
             (found.slots.len(), found.elsewhere.len(), found.open.len()),

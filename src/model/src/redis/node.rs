@@ -80,7 +80,8 @@ pub struct NodeLine {
     /// Whether its handshake is unfinished, so that its real ID is not known yet.
     pub handshake: bool,
     /// The time of its last pong, in Unix milliseconds on the reporting node's clock; 0 for the reporting node itself.
-    pub heard_unix_ms: u64,
+    #[serde(rename = "heard_unix_ms")]
+    pub pong_unix_ms: u64,
     /// The time of a ping to it that is still unanswered, on the same clock; 0 if there is none.
     #[serde(default)]
     pub pinged_unix_ms: u64,

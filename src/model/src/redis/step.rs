@@ -10,7 +10,7 @@ use crate::{Finding, Severity};
 
 /// A finding with its repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct RedisFinding {
     /// Its code, severity and description.
     #[serde(flatten)]
     pub finding: Finding,
@@ -19,9 +19,9 @@ pub struct Trouble {
 }
 
 /// The most steps of one repair that are voted on and executed together. The next poll finds the rest.
-const PART: usize = 256;
+const STEPS_PER_BATCH: usize = 256;
 
-impl Deref for Trouble {
+impl Deref for RedisFinding {
     type Target = Finding;
 
     fn deref(&self) -> &Finding {
@@ -29,12 +29,12 @@ impl Deref for Trouble {
     }
 }
 
-impl Trouble {
+impl RedisFinding {
     /// A finding with its repair.
     #[must_use]
     pub fn new(code: &str, severity: Severity, problem: String, repair: Repair) -> Self {
         let remedy = match &repair {
-            Repair::Person { remedy } => remedy.clone(),
+            Repair::Operator { remedy } => remedy.clone(),
             Repair::Steps(_) | Repair::Wait { .. } => String::new(),
         };
         Self {
@@ -56,7 +56,7 @@ impl Trouble {
                 lines.join("; ")
             }
             Repair::Wait { why } => format!("wait for {why}"),
-            Repair::Person { remedy } => remedy.clone(),
+            Repair::Operator { remedy } => remedy.clone(),
         }
     }
 
@@ -65,7 +65,7 @@ impl Trouble {
     pub fn steps(&self) -> &[Step] {
         match &self.repair {
             Repair::Steps(steps) => steps,
-            Repair::Wait { .. } | Repair::Person { .. } => &[],
+            Repair::Wait { .. } | Repair::Operator { .. } => &[],
         }
     }
 
@@ -73,7 +73,7 @@ impl Trouble {
     #[must_use]
     pub fn next_steps(&self) -> &[Step] {
         let steps = self.steps();
-        steps.get(..PART).unwrap_or(steps)
+        steps.get(..STEPS_PER_BATCH).unwrap_or(steps)
     }
 }
 
@@ -89,7 +89,8 @@ pub enum Repair {
         why: String,
     },
     /// An operator must decide.
-    Person {
+    #[serde(rename = "person")]
+    Operator {
         /// Advice for the operator.
         remedy: String,
     },
@@ -183,7 +184,8 @@ pub enum Step {
         master: NodeId,
     },
     /// Clears a slot's migrating or importing state with `CLUSTER SETSLOT STABLE`.
-    Settle {
+    #[serde(rename = "settle")]
+    SetStable {
         /// The node that receives the command.
         node: NodeId,
         /// The open slot.
@@ -212,7 +214,8 @@ pub enum Step {
         winner: Winner,
     },
     /// Moves stranded keys back to the slot's owner. When both nodes have a key, the owner's copy is kept.
-    Return {
+    #[serde(rename = "return")]
+    ReturnKeys {
         /// The slot of the keys.
         slot: u16,
         /// The node that has the keys.
@@ -226,7 +229,8 @@ pub enum Step {
         node: NodeId,
     },
     /// Copies the cluster's Redis functions to a new master.
-    Functions {
+    #[serde(rename = "functions")]
+    CopyFunctions {
         /// The new master.
         node: NodeId,
         /// The node to copy from.
@@ -289,7 +293,7 @@ impl Step {
             Self::Meet { on, node, address } => format!("{} meets {node} at {address}", name(on)),
             Self::Forget { on, node } => format!("{} forgets {}", name(on), name(node)),
             Self::Replicate { node, master } => format!("{} follows {}", name(node), name(master)),
-            Self::Settle { node, slot } => format!("{} ends the migration of slot {slot}", name(node)),
+            Self::SetStable { node, slot } => format!("{} ends the migration of slot {slot}", name(node)),
             Self::Reopen { slot, from, to } => {
                 format!(
                     "{} learns that keys of slot {slot} have left for {}",
@@ -302,11 +306,11 @@ impl Step {
                 name(from),
                 name(to)
             ),
-            Self::Return { slot, from, to } => {
+            Self::ReturnKeys { slot, from, to } => {
                 format!("keys of slot {slot} go back from {} to {}", name(from), name(to))
             }
             Self::Reset { node } => format!("{} is emptied and forgets the cluster", name(node)),
-            Self::Functions { node, from } => format!("{} gets the functions of {}", name(node), name(from)),
+            Self::CopyFunctions { node, from } => format!("{} gets the functions of {}", name(node), name(from)),
             Self::Claim { node, slots } => format!("{} claims slots {slots}", name(node)),
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeId, Policy, Shift};
+use super::{NodeId, Policy, SlotMigration};
 
 /// The goal of an operation. It names a state to reach, so that running it again is safe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,8 @@ pub enum Task {
     /// Certain slots go to one master.
     Reshard {
         /// The migrations, chosen once.
-        shifts: Vec<Shift>,
+        #[serde(rename = "shifts")]
+        migrations: Vec<SlotMigration>,
         /// A slot that the target had before. It identifies the target's successor after a failover.
         anchor: Option<u16>,
     },
@@ -49,7 +50,8 @@ pub enum Task {
     /// Open slot migrations are reverted.
     Rollback {
         /// The migrations, in their original direction.
-        shifts: Vec<Shift>,
+        #[serde(rename = "shifts")]
+        migrations: Vec<SlotMigration>,
         /// Whether migrated keys may read as missing meanwhile.
         offline: bool,
     },
@@ -90,13 +92,15 @@ impl fmt::Display for Task {
             Self::Switchover { from, to } => write!(f, "switchover from {from} to {to}"),
             Self::Fix { policy: Policy::Store } => f.write_str("fix"),
             Self::Fix { policy: Policy::Cache } => f.write_str("fix, giving up the data of lost shards"),
-            Self::Reshard { shifts, .. } => {
+            Self::Reshard { migrations, .. } => {
                 write!(
                     f,
                     "reshard {} slots",
-                    shifts.iter().map(|shift| shift.slots.len()).sum::<usize>()
+                    migrations.iter().map(|migration| migration.slots.len()).sum::<usize>()
                 )?;
-                shifts.first().map_or(Ok(()), |shift| write!(f, " to {}", shift.to))
+                migrations
+                    .first()
+                    .map_or(Ok(()), |migration| write!(f, " to {}", migration.to))
             }
             Self::Rebalance { .. } => f.write_str("rebalance"),
             Self::Add(new) => {

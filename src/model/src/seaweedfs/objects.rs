@@ -15,7 +15,7 @@ pub type ObjectId = u64;
 /// The location of an object in a copy's data file. Its size may differ between copies: some include the upload time,
 /// or are compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stored {
+pub struct ObjectLocation {
     /// Bytes from the start of the file.
     pub offset: u64,
     /// In bytes.
@@ -26,11 +26,11 @@ pub struct Stored {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Objects {
     /// The readable objects.
-    pub live: BTreeMap<ObjectId, Stored>,
+    pub live: BTreeMap<ObjectId, ObjectLocation>,
     /// The objects deleted since the copy was last compacted.
     pub deleted: BTreeSet<ObjectId>,
     /// The locations of the deleted objects' data, if this copy ever had it.
-    pub remains: BTreeMap<ObjectId, Stored>,
+    pub deleted_locations: BTreeMap<ObjectId, ObjectLocation>,
     /// The number of times that the copy was compacted.
     pub revision: u32,
     /// Whether the copy accepts writes.
@@ -66,12 +66,12 @@ pub struct Missing<'a> {
     /// A server whose copy has it.
     pub from: &'a str,
     /// Its location in the copy at `from`.
-    pub stored: Stored,
+    pub stored: ObjectLocation,
 }
 
 impl Objects {
     /// The live objects of `other` that this copy neither has nor has deleted.
-    pub fn lacks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ObjectId, Stored)> + 'a {
+    pub fn lacks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ObjectId, ObjectLocation)> + 'a {
         let theirs = other.live.iter().map(|(object, stored)| (*object, *stored));
         theirs.filter(|(object, _)| !self.live.contains_key(object) && !self.deleted.contains(object))
     }
@@ -102,13 +102,13 @@ pub fn missing(copies: &Copies) -> Vec<Missing<'_>> {
 /// Deletions that writable copies have missed: `at` still serves the object, and `from` has deleted it but still has
 /// its data.
 #[must_use]
-pub fn undeleted(copies: &Copies) -> Vec<Missing<'_>> {
+pub fn missed_deletions(copies: &Copies) -> Vec<Missing<'_>> {
     let writable = copies.iter().filter(|(_, copy)| copy.access == Access::Writable);
     let all = writable.flat_map(|(at, copy)| copy.live.keys().map(move |object| (at, *object)));
     let missed = all.filter_map(|(at, object)| {
         let (from, stored) = copies
             .iter()
-            .find_map(|(from, copy)| Some((from, *copy.remains.get(&object)?)))?;
+            .find_map(|(from, copy)| Some((from, *copy.deleted_locations.get(&object)?)))?;
         Some(Missing {
             object,
             at,
@@ -121,31 +121,36 @@ pub fn undeleted(copies: &Copies) -> Vec<Missing<'_>> {
 
 /// A surplus copy that can be quarantined once the remaining copies have received the objects that they lack.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Spare<'a> {
+pub struct SurplusCopy<'a> {
     /// The server with the surplus copy.
     pub at: &'a str,
     /// The objects to write to the remaining copies beforehand.
-    pub first: Vec<Missing<'a>>,
+    pub transfers: Vec<Missing<'a>>,
 }
 
-/// Chooses which surplus copy among `any_of` to quarantine. It prefers a copy whose removal needs no write to an
+/// Chooses which surplus copy among `candidate_servers` to quarantine. It prefers a copy whose removal needs no write to an
 /// unwritable copy, then goes by [`Access`], then by the fewest objects to transfer.
 ///
 /// The remaining copies receive every object that is not known to be deleted. Compaction erases the record of
 /// deletions, so an object that is only in copies with an older revision, and in fewer than `wanted`, is assumed to
 /// have been deleted while its server was down. There are two exceptions:
 ///
-/// - The copy is `valued`: other copies with the same objects may be offline.
+/// - The copy is `protected`: other copies with the same objects may be offline.
 /// - The object is newer than all that the copy shares with others. It may have been acknowledged, because a server reports
 ///   success for a replicated write even if it no longer has the volume.
 #[must_use]
-pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &[String]) -> Option<Spare<'a>> {
+pub fn spare<'a>(
+    copies: &'a Copies,
+    wanted: usize,
+    candidate_servers: &[String],
+    protected: &[String],
+) -> Option<SurplusCopy<'a>> {
     let deleted = |object: &ObjectId| copies.values().any(|copy| copy.deleted.contains(object));
     let elsewhere = |at: &str, object: &ObjectId| {
         let mut others = copies.iter().filter(|(holder, _)| *holder != at);
         others.any(|(_, copy)| copy.live.contains_key(object))
     };
-    let mut counts: BTreeMap<ObjectId, (usize, &str, Stored)> = BTreeMap::new();
+    let mut counts: BTreeMap<ObjectId, (usize, &str, ObjectLocation)> = BTreeMap::new();
     for (holder, copy) in copies {
         // Ids only increase: objects after the last shared one were written while the other copies were offline, or by
         // mistake.
@@ -155,16 +160,16 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
         for (object, stored) in &copy.live {
             let found = counts.entry(*object).or_insert((0, holder, *stored));
             // An object is kept if its count reaches `wanted`, so one trusted copy is enough.
-            let counts = !is_outdated || valued.contains(holder) || Some(*object) > common;
+            let counts = !is_outdated || protected.contains(holder) || Some(*object) > common;
             found.0 += if counts { wanted } else { 1 };
         }
     }
     counts.retain(|object, (count, _, _)| *count >= wanted && !deleted(object));
     let access = |at: &str| copies.get(at).map(|copy| copy.access).unwrap_or_default();
-    let any_sound = copies.values().any(|copy| copy.access != Access::Torn);
+    let any_intact = copies.values().any(|copy| copy.access != Access::Torn);
     let without = |at: &'a String| {
         // Torn copies are removed one after another, so only the intact copies must receive everything.
-        let goes_too = move |copy: &Objects| any_sound && copy.access == Access::Torn && access(at) == Access::Torn;
+        let goes_too = move |copy: &Objects| any_intact && copy.access == Access::Torn && access(at) == Access::Torn;
         let others = || copies.iter().filter(|(holder, copy)| *holder != at && !goes_too(copy));
         let lacks = counts.iter().flat_map(|(object, (_, from, stored))| {
             let lacking = others().filter(|(_, copy)| !copy.live.contains_key(object));
@@ -175,21 +180,26 @@ pub fn spare<'a>(copies: &'a Copies, wanted: usize, any_of: &[String], valued: &
                 stored: *stored,
             })
         });
-        Spare {
+        SurplusCopy {
             at,
-            first: lacks.collect(),
+            transfers: lacks.collect(),
         }
     };
     // Tie-break: the copy with the fewest objects that no other copy has.
-    let alone = |spare: &Spare<'_>| {
+    let unique_objects = |spare: &SurplusCopy<'_>| {
         let own = copies.get(spare.at).into_iter().flat_map(|copy| copy.live.keys());
         own.filter(|object| !elsewhere(spare.at, object) && !deleted(object))
             .count()
     };
-    let candidates = any_of.iter().filter_map(|at| copies.get_key_value(at));
+    let candidates = candidate_servers.iter().filter_map(|at| copies.get_key_value(at));
     candidates.map(|(at, _)| without(at)).min_by_key(|spare| {
-        let is_blocked = spare.first.iter().any(|it| access(it.at) != Access::Writable);
-        (is_blocked, access(spare.at), spare.first.len(), alone(spare))
+        let is_blocked = spare.transfers.iter().any(|it| access(it.at) != Access::Writable);
+        (
+            is_blocked,
+            access(spare.at),
+            spare.transfers.len(),
+            unique_objects(spare),
+        )
     })
 }
 
@@ -201,7 +211,7 @@ mod tests {
         Objects {
             live: live
                 .iter()
-                .map(|object| (*object, Stored { offset: 8, size: 1 }))
+                .map(|object| (*object, ObjectLocation { offset: 8, size: 1 }))
                 .collect(),
             deleted: deleted.iter().copied().collect(),
             ..Objects::default()
@@ -215,19 +225,19 @@ mod tests {
     #[test]
     fn the_copy_that_was_away_can_go() {
         let holders = ["a", "b", "c"].map(ToOwned::to_owned);
-        let found = |all: [&[ObjectId]; 3], valued: &[String]| {
+        let found = |all: [&[ObjectId]; 3], protected: &[String]| {
             let mut copies = copies(all.map(|live| copy(live, &[])));
             copies
                 .values_mut()
                 .zip([0, 0, 1])
                 .for_each(|(copy, revision)| copy.revision = revision);
-            let found = spare(&copies, 2, &holders, valued).unwrap();
-            let first = found
-                .first
+            let found = spare(&copies, 2, &holders, protected).unwrap();
+            let transfers = found
+                .transfers
                 .iter()
                 .map(|it| (it.object, it.at.to_owned()))
                 .collect::<Vec<_>>();
-            (found.at.to_owned(), first)
+            (found.at.to_owned(), transfers)
         };
         let at = |holder: &str| (holder.to_owned(), vec![]);
         assert_eq!(found([&[1, 2], &[1, 2], &[1, 2]], &[]), at("a"));
@@ -235,13 +245,16 @@ mod tests {
         let all: [&[ObjectId]; 3] = [&[1, 2, 8, 9], &[1, 3, 8, 9], &[1, 9]];
         assert_eq!(found(all, &[]), at("c"));
         // Unless the others that have it are away, or it is newer than everything else.
-        let first = vec![(2, "b".to_owned())];
-        assert_eq!(found(all, &holders[..1]), ("c".to_owned(), first));
-        let first = vec![(7, "a".to_owned()), (7, "b".to_owned())];
-        assert_eq!(found([&[1, 2, 3], &[1, 2, 3], &[1, 7]], &[]), ("c".to_owned(), first));
+        let transfers = vec![(2, "b".to_owned())];
+        assert_eq!(found(all, &holders[..1]), ("c".to_owned(), transfers));
+        let transfers = vec![(7, "a".to_owned()), (7, "b".to_owned())];
+        assert_eq!(
+            found([&[1, 2, 3], &[1, 2, 3], &[1, 7]], &[]),
+            ("c".to_owned(), transfers)
+        );
         // Each has something that another one lacks.
-        let first = vec![(3, "c".to_owned())];
-        assert_eq!(found([&[1, 3], &[1, 2, 3], &[1, 2]], &[]), ("a".to_owned(), first));
+        let transfers = vec![(3, "c".to_owned())];
+        assert_eq!(found([&[1, 3], &[1, 2, 3], &[1, 2]], &[]), ("a".to_owned(), transfers));
     }
 
     /// Two copies have a flipped bit in the index entry of object 2. The only copy with that object is the one to be
@@ -251,7 +264,7 @@ mod tests {
         let all = copies([copy(&[1, 3, 66], &[]), copy(&[1, 3, 66], &[]), copy(&[1, 2, 3], &[])]);
         let found = spare(&all, 2, &["c".to_owned()], &[]).unwrap();
         assert_eq!(
-            found.first.iter().map(|it| (it.object, it.at)).collect::<Vec<_>>(),
+            found.transfers.iter().map(|it| (it.object, it.at)).collect::<Vec<_>>(),
             [(2, "a"), (2, "b")]
         );
     }
@@ -270,7 +283,7 @@ mod tests {
                 copy(&[1, 2, 3], &[]),
             ]);
             let found = spare(&all, 2, &holders, &[]).unwrap();
-            assert!(found.first.iter().all(|it| it.at != "b"), "{found:?}");
+            assert!(found.transfers.iter().all(|it| it.at != "b"), "{found:?}");
             found.at.to_owned()
         };
         for access in [Access::Torn, Access::ReadOnly, Access::Marked] {

@@ -49,13 +49,13 @@ impl Placement {
     #[must_use]
     pub fn allows(self, places: &[&Place]) -> bool {
         let centers = counted(places.iter().map(|place| &place.center));
-        let Some(main) = most(&centers) else { return true };
+        let Some(main) = most_common(&centers) else { return true };
         let own = places.iter().filter(|place| place.center == main);
         let racks = counted(own.map(|place| &place.rack));
         let in_main_rack = racks.values().max().copied().unwrap_or_default();
-        alone(&centers)
+        at_most_one_shared(&centers)
             && centers.len() <= self.centers + 1
-            && alone(&racks)
+            && at_most_one_shared(&racks)
             && racks.len() <= self.racks + 1
             && in_main_rack <= self.servers + 1
     }
@@ -69,12 +69,12 @@ fn counted<'a>(names: impl Iterator<Item = &'a String>) -> BTreeMap<&'a str, usi
     counts
 }
 
-fn most<'a>(counts: &BTreeMap<&'a str, usize>) -> Option<&'a str> {
+fn most_common<'a>(counts: &BTreeMap<&'a str, usize>) -> Option<&'a str> {
     counts.iter().max_by_key(|(_, count)| **count).map(|(name, _)| *name)
 }
 
 /// Whether at most one data centre or rack has more than one copy.
-fn alone(counts: &BTreeMap<&str, usize>) -> bool {
+fn at_most_one_shared(counts: &BTreeMap<&str, usize>) -> bool {
     counts.values().filter(|count| **count > 1).count() <= 1
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Apart, Placement, Policy, label};
+use super::{FailureDomain, Placement, Policy, label};
 
 /// The policy of all data without one of its own.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +18,7 @@ pub struct DefaultPolicy {
     /// The fewest copies of new data; none: two, unless the target is one.
     pub minimum: Option<usize>,
     /// See [`Policy::apart`].
-    pub apart: Apart,
+    pub apart: FailureDomain,
     /// See [`Policy::grace_s`].
     pub grace_s: Option<u32>,
     /// See [`Policy::rate_mib`].

@@ -18,7 +18,7 @@ pub struct Policy {
     pub minimum: usize,
     /// The failure domain that no two copies may share.
     #[serde(default)]
-    pub apart: Apart,
+    pub apart: FailureDomain,
     /// Seconds for which a server may be down before its volumes are re-replicated; none: the cluster's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace_s: Option<u32>,
@@ -30,7 +30,7 @@ pub struct Policy {
 /// The failure domain that no two copies may share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Apart {
+pub enum FailureDomain {
     /// Copies are on different servers, and in different racks where possible.
     #[default]
     Servers,
@@ -59,9 +59,9 @@ impl Policy {
         let mut fit: Vec<_> = all
             .filter(|(x, y, z)| (x + y + z + 1) as usize == copies)
             .filter(|(_, y, z)| match apart {
-                Apart::Servers => true,
-                Apart::Racks => *z == 0,
-                Apart::Centers => *y == 0 && *z == 0,
+                FailureDomain::Servers => true,
+                FailureDomain::Racks => *z == 0,
+                FailureDomain::Centers => *y == 0 && *z == 0,
             })
             .collect();
         // Prefer other racks: another data centre adds latency, and the same rack shares failures.
@@ -71,7 +71,7 @@ impl Policy {
     }
 }
 
-impl fmt::Display for Apart {
+impl fmt::Display for FailureDomain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Servers => "servers",
@@ -97,11 +97,11 @@ mod tests {
             };
             policy.placements(copies).map(|it| it.to_string()).collect::<Vec<_>>()
         };
-        assert_eq!(placements(1, Apart::Centers), ["000"]);
-        assert_eq!(placements(2, Apart::Servers), ["010", "001", "100"]);
-        assert_eq!(placements(3, Apart::Racks), ["020", "110", "200"]);
-        assert_eq!(placements(3, Apart::Centers), ["200"]);
-        assert_eq!(placements(COPIES_MAX, Apart::Racks), ["040", "130", "220"]);
-        assert!(placements(4, Apart::Centers).is_empty());
+        assert_eq!(placements(1, FailureDomain::Centers), ["000"]);
+        assert_eq!(placements(2, FailureDomain::Servers), ["010", "001", "100"]);
+        assert_eq!(placements(3, FailureDomain::Racks), ["020", "110", "200"]);
+        assert_eq!(placements(3, FailureDomain::Centers), ["200"]);
+        assert_eq!(placements(COPIES_MAX, FailureDomain::Racks), ["040", "130", "220"]);
+        assert!(placements(4, FailureDomain::Centers).is_empty());
     }
 }

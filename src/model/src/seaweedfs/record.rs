@@ -83,7 +83,8 @@ pub struct KnownServer {
     /// Its gRPC port.
     pub grpc: u32,
     /// Roughly when it was last listed.
-    pub heard: UnixMillis,
+    #[serde(rename = "heard")]
+    pub last_seen: UnixMillis,
 }
 
 /// The persistent part of an agent's report.
@@ -98,7 +99,8 @@ pub struct KnownAgent {
     /// The highest `-minFreeSpace` of its server's directories, in bytes.
     pub min_free_bytes: Option<u64>,
     /// Roughly when it last reported.
-    pub heard: UnixMillis,
+    #[serde(rename = "heard")]
+    pub last_seen: UnixMillis,
 }
 
 /// The copy that a destructive step takes out of use.
@@ -117,7 +119,7 @@ impl Removal {
     #[must_use]
     pub fn of(step: &Step) -> Option<Self> {
         let (servers, overwrites) = match step {
-            Step::PutAside { any_of, .. } => (any_of.iter().cloned().collect(), false),
+            Step::Quarantine { candidate_servers, .. } => (candidate_servers.iter().cloned().collect(), false),
             Step::Replace { at, .. } => ([at.clone()].into(), true),
             Step::Copy { .. } | Step::Raise { .. } | Step::Reconcile { .. } | Step::Restore { .. } => return None,
         };

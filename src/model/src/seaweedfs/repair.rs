@@ -40,15 +40,15 @@ pub enum Step {
         holders: Vec<String>,
     },
     /// Quarantines one surplus copy that the others make redundant. Its files are kept.
-    PutAside {
+    Quarantine {
         /// The volume.
         volume: VolumeId,
         /// `host:port` of all servers that have a copy.
         holders: Vec<String>,
         /// The servers whose copy may be removed, best first.
-        any_of: Vec<String>,
+        candidate_servers: Vec<String>,
         /// Servers whose objects are kept even if no other copy has them, because their other copies may be offline.
-        valued: Vec<String>,
+        protected: Vec<String>,
     },
     /// Recreates a torn copy on its own server, because no other server can take a copy. The other copies first receive
     /// the objects that only the torn one has.
@@ -103,14 +103,14 @@ pub struct Allocation {
 
 /// A finding together with the steps that repair it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trouble {
+pub struct StorageFinding {
     /// The finding. Its remedy covers the part that no step repairs.
     pub finding: Finding,
     /// The repair steps, in order.
     pub steps: Vec<Step>,
 }
 
-impl std::ops::Deref for Trouble {
+impl std::ops::Deref for StorageFinding {
     type Target = Finding;
 
     fn deref(&self) -> &Finding {
@@ -118,7 +118,7 @@ impl std::ops::Deref for Trouble {
     }
 }
 
-impl From<Finding> for Trouble {
+impl From<Finding> for StorageFinding {
     fn from(finding: Finding) -> Self {
         Self {
             finding,
@@ -129,13 +129,13 @@ impl From<Finding> for Trouble {
 
 /// The result of checking a cluster's volumes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Examination {
+pub struct HealthReport {
     /// The number of volumes.
     pub volumes: usize,
     /// The number of volumes with exactly their required copies.
     pub complete: usize,
     /// The findings, most severe first.
-    pub troubles: Vec<Trouble>,
+    pub findings: Vec<StorageFinding>,
 }
 
 impl Step {
@@ -146,7 +146,7 @@ impl Step {
             Self::Copy { volume, .. }
             | Self::Raise { volume, .. }
             | Self::Reconcile { volume, .. }
-            | Self::PutAside { volume, .. }
+            | Self::Quarantine { volume, .. }
             | Self::Replace { volume, .. }
             | Self::Restore { volume, .. } => *volume,
         }
@@ -158,7 +158,7 @@ impl Step {
         match self {
             Self::Copy { size, .. } | Self::Replace { size, .. } => *size,
             Self::Raise { size, to, .. } => size.saturating_mul(to.len() as u64),
-            Self::Reconcile { .. } | Self::PutAside { .. } | Self::Restore { .. } => 0,
+            Self::Reconcile { .. } | Self::Quarantine { .. } | Self::Restore { .. } => 0,
         }
     }
 
@@ -168,7 +168,7 @@ impl Step {
         match self {
             Self::Copy { to, size, .. } => (std::slice::from_ref(to), *size),
             Self::Raise { to, size, .. } => (to, *size),
-            Self::Reconcile { .. } | Self::PutAside { .. } | Self::Replace { .. } | Self::Restore { .. } => (&[], 0),
+            Self::Reconcile { .. } | Self::Quarantine { .. } | Self::Replace { .. } | Self::Restore { .. } => (&[], 0),
         }
     }
 
@@ -179,7 +179,7 @@ impl Step {
             Self::Copy { from, to, .. } => vec![from, to],
             Self::Raise { holders, to, .. } => holders.iter().chain(to).map(String::as_str).collect(),
             Self::Reconcile { holders, .. }
-            | Self::PutAside { holders, .. }
+            | Self::Quarantine { holders, .. }
             | Self::Replace { holders, .. }
             | Self::Restore { holders, .. } => holders.iter().map(String::as_str).collect(),
         }
@@ -214,14 +214,18 @@ impl fmt::Display for Step {
             Self::Reconcile { volume, holders } => {
                 write!(f, "synchronise the copies of volume {volume}: {}", holders.join(", "))
             }
-            Self::PutAside { volume, any_of, .. } if any_of.len() == 1 => {
+            Self::Quarantine {
+                volume,
+                candidate_servers,
+                ..
+            } if candidate_servers.len() == 1 => {
                 write!(
                     f,
                     "quarantine the copy of volume {volume} at {}; its files are kept",
-                    any_of.concat()
+                    candidate_servers.concat()
                 )
             }
-            Self::PutAside { volume, holders, .. } => {
+            Self::Quarantine { volume, holders, .. } => {
                 write!(
                     f,
                     "quarantine one of the {} copies of volume {volume}; its files are kept",

@@ -21,7 +21,7 @@ pub struct Volume {
     /// Whether its server refuses writes to it.
     pub read_only: bool,
     /// Its object counts and compaction revision.
-    pub written: Written,
+    pub written: WriteCounters,
     /// Whether it has a TTL or a disk type. Only data with the same attributes is written to it.
     pub is_special: bool,
     /// Damage that Quorate has found in its files. The masters do not track this.
@@ -48,7 +48,7 @@ impl Volume {
 
 /// The write counters of a copy. Copies of a volume with equal counters and equal size have the same objects.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteCounters {
     /// The number of objects, including deleted ones.
     pub objects: u64,
     /// The number of deleted objects.
@@ -68,7 +68,8 @@ pub struct LastSeen {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub absent: BTreeSet<String>,
     /// A running server has dropped its copy, as happens when the bucket is deleted.
-    pub is_dwindling: bool,
+    #[serde(rename = "is_dwindling")]
+    pub is_partly_deleted: bool,
     /// All holders went down, and none has returned with the volume.
     pub is_lost: bool,
 }

@@ -272,7 +272,7 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     if !view.spec.nodes.contains_key(node) {
         return Some("it is no longer declared".to_owned());
     }
-    let local_change = facts(report).and_then(|facts| facts.strayed.as_ref());
+    let local_change = facts(report).and_then(|facts| facts.local_change.as_ref());
     if let Some(local_change) = local_change.filter(|_| !is_only_acknowledger(view, node)) {
         return Some(format!("only this node {local_change}"));
     }
@@ -289,7 +289,12 @@ fn fault(view: &View<'_>, node: &NodeId) -> Option<String> {
     if let Some(why) = view.stuck(node) {
         return Some(why);
     }
-    let no_stream_since = view.seen.streamless.get(node).copied().unwrap_or(view.seen.phase_since);
+    let no_stream_since = view
+        .seen
+        .no_stream_since
+        .get(node)
+        .copied()
+        .unwrap_or(view.seen.phase_since);
     let idle_for = match report.source_silence {
         Some(_) if !view.is_stream_idle(node) => return None,
         Some(silence) => silence,

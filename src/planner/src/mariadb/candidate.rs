@@ -76,7 +76,7 @@ fn unreachable_by_replicas(
     }
     let address = &view.spec.nodes.get(candidate)?.door;
     let lacks_stream = |member: &NodeId| {
-        let without = view.now.since(*view.seen.unfed.get(member)?);
+        let without = view.now.since(*view.seen.reconnecting_since.get(member)?);
         (without >= NO_STREAM_MAX).then(|| {
             let fact = format!(
                 "no stream from the candidate {candidate} at {address} for {}",

@@ -51,7 +51,7 @@ pub(crate) fn rejoin_step(view: &View<'_>, node: &NodeId, report: &AgentReport) 
 
 /// Describes a change that makes the node's data differ although its positions match.
 pub(crate) fn local_change(node: &NodeId, facts: &ServerFacts) -> Option<String> {
-    let local_change = facts.strayed.as_ref()?;
+    let local_change = facts.local_change.as_ref()?;
     Some(format!("{node} alone {local_change}"))
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn diverged(view: &View<'_>, node: &NodeId) -> Option<String> {
 
 /// Describes a permanent applier failure.
 pub(crate) fn describe_apply_failure(node: &NodeId, facts: &ServerFacts) -> Option<String> {
-    let error = facts.unappliable.as_ref()?;
+    let error = facts.apply_failure.as_ref()?;
     Some(format!(
         "{node} is permanently stuck and needs a rebuild: it cannot apply the primary's changes: {error}"
     ))

@@ -55,7 +55,7 @@ impl Draft {
             epoch: self.epoch,
             index: self.index,
             unprotected: self.unprotected,
-            kept: None,
+            keep_binlog_until: None,
             task,
         };
         self.orders.insert(node.clone(), order);
@@ -68,7 +68,7 @@ impl Draft {
             format!("restarts with its binlog up to {end}, which is replicated"),
         );
         if let Some(order) = self.orders.get_mut(node) {
-            order.kept = Some(end);
+            order.keep_binlog_until = Some(end);
         }
     }
 

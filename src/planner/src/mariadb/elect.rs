@@ -101,7 +101,7 @@ fn exclude_locally_changed(view: &View<'_>, candidates: &mut Vec<Candidate<'_>>,
     if !sound && (settled || view.time_in_phase() >= LAST_RESORT_AFTER) {
         return;
     }
-    candidates.retain(|candidate| match &candidate.facts.strayed {
+    candidates.retain(|candidate| match &candidate.facts.local_change {
         Some(local_change) => {
             unfit.push(format!("{} alone {local_change}", candidate.node));
             false
@@ -217,7 +217,7 @@ fn next_ack_set(view: &View<'_>, best: &Candidate<'_>) -> BTreeMap<NodeId, Incar
         let member = |report: &AgentReport| (report.node.clone(), report.incarnation.clone());
         reports.into_iter().map(member).collect::<BTreeMap<_, _>>()
     };
-    let local_change = |report: &AgentReport| facts(report).is_some_and(|facts| facts.strayed.is_some());
+    let local_change = |report: &AgentReport| facts(report).is_some_and(|facts| facts.local_change.is_some());
     let older = |report: &AgentReport| older(view, &report.node, best.node).is_some();
     let among = |fits: &dyn Fn(&AgentReport) -> bool| {
         members(others().filter(|report| ready(report) && fits(report)).collect())

@@ -139,7 +139,7 @@ pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
             if let Some(why) = unreachable(view, node) {
                 note.push_str(&format!(", but most routers cannot connect to it at {why}"));
             }
-            if let Some(local_change) = &facts.strayed {
+            if let Some(local_change) = &facts.local_change {
                 note.push_str(&format!(
                     ", as the last resort after half a minute: only this node {local_change}"
                 ));
@@ -188,7 +188,7 @@ pub(crate) fn no_successor_reason(view: &View<'_>) -> Option<String> {
     };
     match found {
         Err(why) => Some(why),
-        Ok((node, facts)) if !elected && facts.strayed.is_some() && !is_away(view) => Some(format!(
+        Ok((node, facts)) if !elected && facts.local_change.is_some() && !is_away(view) => Some(format!(
             "only {node} is left, whose data differ: the primary has some seconds to recover"
         )),
         // Even the best candidate could not finish its promotion, and the primary may still be alive.
@@ -230,7 +230,7 @@ fn is_away(view: &View<'_>) -> bool {
 /// The nodes that could replace the elected candidate, best first.
 pub(crate) fn alternatives<'a>(view: &View<'a>) -> Vec<(&'a NodeId, &'a ServerFacts)> {
     let mut fit = successors(view, false).unwrap_or_default();
-    fit.retain(|(_, facts)| facts.strayed.is_none());
+    fit.retain(|(_, facts)| facts.local_change.is_none());
     fit
 }
 
@@ -280,7 +280,7 @@ fn successors<'a>(view: &View<'a>, include_primary: bool) -> Result<Vec<(&'a Nod
         .collect();
     // A node with a local change is only a last resort. The other nodes are then rebuilt from it.
     if fit.iter().any(|(_, facts)| is_sound(facts)) {
-        fit.retain(|(_, facts)| facts.strayed.is_none());
+        fit.retain(|(_, facts)| facts.local_change.is_none());
     }
     fit.sort_by_key(|(node, facts)| rank(view, node, facts));
     Ok(fit)
@@ -328,7 +328,7 @@ fn vouching_member<'a>(view: &View<'a>, member: &NodeId) -> Result<&'a ServerFac
 
 /// The node that could become primary without a replica to acknowledge, when there is no working primary.
 pub(crate) fn standalone_candidate<'a>(view: &View<'a>) -> Result<&'a NodeId, String> {
-    let applies = |facts: &ServerFacts| facts.unappliable.is_none() || facts.applied.covers(&facts.received);
+    let applies = |facts: &ServerFacts| facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
     let holds = |node: &&NodeId| {
         let facts = view.fresh(node).and_then(facts);
         facts.is_some_and(|facts| {

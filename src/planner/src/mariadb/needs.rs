@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_model::legacy::error_number;
 use quorate_model::mariadb::{
-    AgentReport, Ailing, Ailment, ExitKind, IoThread, Phase, ServerFacts, ServerState, StuckCode,
+    AgentReport, ExitKind, FaultKind, IoThread, PersistentFault, Phase, ServerFacts, ServerState, StuckCode,
 };
 use quorate_model::{Moment, NodeId};
 
@@ -79,12 +79,12 @@ pub(crate) fn rebuild_need(view: &View<'_>, node: &NodeId) -> Option<RebuildNeed
     if outdated(view, node).is_some() || view.bad_disk(node).is_some() {
         return None;
     }
-    let fault = view.seen.ailing.get(node)?;
+    let fault = view.seen.faults.get(node)?;
     let (why, wait) = classify_fault(view, report, fault)?;
     let certain = fault.since.max(view.seen.phase_since).after(wait);
     // No backoff applies to an empty directory: it has nothing to lose, and is new because its disk was replaced.
-    let is_gone = matches!(&fault.kind, Ailing::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
-    let replaced_at = view.seen.renewed.get(node).filter(|_| !report.pristine && !is_gone);
+    let is_gone = matches!(&fault.kind, FaultKind::Starting { exit, .. } if exit.code == ExitKind::DataMissing);
+    let replaced_at = view.seen.replaced_at.get(node).filter(|_| !report.pristine && !is_gone);
     // The last rebuild failed to help only if the fault started soon after it.
     let ineffective_rebuild = replaced_at.filter(|replaced_at| fault.since < replaced_at.after(NEW_FAULT_AFTER));
     let backoff = ineffective_rebuild
@@ -101,18 +101,18 @@ pub(crate) fn rebuild_need(view: &View<'_>, node: &NodeId) -> Option<RebuildNeed
 /// The end of the backoff for a node that keeps diverging. Repeated divergence means that its cause persists, usually
 /// an application that bypasses the proxy, and each copy loads its source.
 fn divergence_backoff(view: &View<'_>, node: &NodeId) -> Option<Moment> {
-    let repeats = *view.seen.repeats.get(node)?;
+    let repeats = *view.seen.repeat_replacements.get(node)?;
     let wait = DIVERGENCE_BACKOFF_STEP
         .saturating_mul(repeats)
         .min(DIVERGENCE_BACKOFF_MAX);
-    Some(view.seen.renewed.get(node)?.after(wait))
+    Some(view.seen.replaced_at.get(node)?.after(wait))
 }
 
 /// Describes a fault that calls for a rebuild, and returns how long it must last first.
-fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &Ailment) -> Option<(String, Duration)> {
+fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault) -> Option<(String, Duration)> {
     let lasted = ms(view.now.since(fault.since));
     match (&fault.kind, &report.server) {
-        (Ailing::Replication { error }, ServerState::Running { facts, .. }) => {
+        (FaultKind::Replication { error }, ServerState::Running { facts, .. }) => {
             // A retry may be running, and a replica that has all the primary's transactions needs no rebuild.
             if (facts.applier && facts.io == IoThread::Yes) || !is_behind_primary(view, facts) {
                 return None;
@@ -127,8 +127,8 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &Ailment) -> Opt
                 wait,
             ))
         }
-        (Ailing::Stuck { why }, _) if why.code == StuckCode::ApplierStopped => None,
-        (Ailing::Stuck { why }, ServerState::Running { facts, .. }) if is_behind_primary(view, facts) => {
+        (FaultKind::Stuck { why }, _) if why.code == StuckCode::ApplierStopped => None,
+        (FaultKind::Stuck { why }, ServerState::Running { facts, .. }) if is_behind_primary(view, facts) => {
             // The agent has identified damage that only a rebuild repairs.
             let wait = if why.code == StuckCode::LogDamaged {
                 PERMANENT_ERROR_WAIT
@@ -137,12 +137,12 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &Ailment) -> Opt
             };
             Some((format!("stuck for {lasted}: {}", brief(why)), wait))
         }
-        (Ailing::Starting { exit, .. }, ServerState::Down { .. } | ServerState::Starting)
+        (FaultKind::Starting { exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if exit.code == ExitKind::DataMissing =>
         {
             Some((brief(exit), PERMANENT_ERROR_WAIT))
         }
-        (Ailing::Starting { failures, exit, .. }, ServerState::Down { .. } | ServerState::Starting)
+        (FaultKind::Starting { failures, exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if *failures >= FAILED_STARTS =>
         {
             let why = format!(

@@ -106,7 +106,7 @@ fn rebuild_the_others(view: &View<'_>, primary: &NodeId, draft: &mut Draft) {
     let Some(local_change) = view
         .report(primary)
         .and_then(facts)
-        .and_then(|facts| facts.strayed.as_ref())
+        .and_then(|facts| facts.local_change.as_ref())
     else {
         return;
     };

@@ -48,7 +48,7 @@ pub(crate) enum Readiness {
 pub(crate) fn readiness(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> Readiness {
     if !facts.applied.covers(&facts.received) {
         if !facts.applier {
-            return if facts.unappliable.is_some() {
+            return if facts.apply_failure.is_some() {
                 Readiness::ApplierFailed
             } else {
                 Readiness::ApplierStopped
@@ -79,8 +79,8 @@ impl Readiness {
 /// Whether the node has no local change and can apply its whole relay log. Such a node is always preferred to one with
 /// a local change.
 pub(crate) fn is_sound(facts: &ServerFacts) -> bool {
-    let can_end = facts.unappliable.is_none() || facts.applied.covers(&facts.received);
-    facts.strayed.is_none() && can_end
+    let can_end = facts.apply_failure.is_none() || facts.applied.covers(&facts.received);
+    facts.local_change.is_none() && can_end
 }
 
 /// The estimated time to apply the node's backlog.
@@ -90,7 +90,7 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
         return Duration::ZERO;
     }
     let stalled_for = |node: &NodeId| {
-        let since = view.seen.standing.get(node);
+        let since = view.seen.apply_stalled_since.get(node);
         since.map(|since| view.now.since(*since)).unwrap_or_default()
     };
     // A transaction that keeps another node busy will delay this one too, if it has not reached it yet.
@@ -152,7 +152,7 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
         )),
         Readiness::ApplierFailed => Some(format!(
             "{node}, whose applier cannot reach the end of its relay log: {}",
-            facts.unappliable.as_deref().unwrap_or_default()
+            facts.apply_failure.as_deref().unwrap_or_default()
         )),
     }
 }

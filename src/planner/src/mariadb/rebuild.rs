@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Observations, PLANNER, Phase, RebuildPolicy, State, Task, room_for_copy};
+use quorate_model::mariadb::{Observations, PLANNER, Phase, RebuildPolicy, State, Task, space_for_copy};
 use quorate_model::{Change, Moment, NodeId};
 
 use super::draft::Draft;
@@ -77,7 +77,7 @@ fn obstacle(view: &View<'_>, node: &NodeId, need: &RebuildNeed) -> Option<(Strin
         return Some((by_hand, None));
     }
     let record = view.state.nodes.get(node);
-    if view.state.spared.get(node) == record.map(|record| &record.incarnation) {
+    if view.state.cancelled_rebuilds.get(node) == record.map(|record| &record.incarnation) {
         let cancelled = format!("an operator, who cancelled it: `quorate rebuild {node}` restarts it");
         return Some((cancelled, None));
     }
@@ -335,7 +335,7 @@ fn standalone_source(
 
 /// Why a copy of `source` does not fit beside the current data of `node`, if that is known.
 fn lacking_space(view: &View<'_>, node: &NodeId, source: &NodeId) -> Option<String> {
-    let needed = room_for_copy(view.report(source)?.data_bytes) >> 20;
+    let needed = space_for_copy(view.report(source)?.data_bytes) >> 20;
     let report = view.report(node)?;
     let free = report.probes.space?.free.saturating_add(report.reclaimable_bytes) >> 20;
     (free < needed).then(|| {

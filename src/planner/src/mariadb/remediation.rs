@@ -224,7 +224,7 @@ pub(crate) fn skip_transaction_advice(view: &View<'_>) -> Option<String> {
         return None;
     }
     let leader = most_advanced(view)?;
-    let stops = |facts: &&ServerFacts| facts.unappliable.is_some() && !facts.applied.covers(&facts.received);
+    let stops = |facts: &&ServerFacts| facts.apply_failure.is_some() && !facts.applied.covers(&facts.received);
     view.report(leader).and_then(facts).filter(stops)?;
     let others = view.state.primary.iter().chain(&view.state.deposed);
     let away = others.into_iter().find(|node| view.fresh(node).is_none())?;

@@ -97,7 +97,7 @@ pub(crate) fn adjust(view: &View<'_>, draft: &mut Draft) {
         .filter(|report| matches!(report.progress, Progress::Serving { epoch } if epoch == view.epoch()))
         .map(|report| &report.admitted);
     match admitted {
-        Some(admitted) if admitted.is_within(&fewer) => {
+        Some(admitted) if admitted.is_subset_of(&fewer) => {
             draft.because("routers", format!("agents now admit only {fewer}"));
             draft.change(Change::RoutersAdmitted { routers: fewer });
         }

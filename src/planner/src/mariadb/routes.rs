@@ -3,7 +3,7 @@
 //! Rule: the primary is writable only in an open epoch. A replica is readable if it follows the primary with little lag
 //! or, while there is no working primary, has applied its relay log. Nodes in maintenance serve no replica reads.
 
-use quorate_model::mariadb::{Admission, DoorState, Endpoint, IoThread, Phase, Progress, RouteTable};
+use quorate_model::mariadb::{Admission, Endpoint, IoThread, Phase, Progress, ProxyState, RouteTable};
 use quorate_model::{Cause, NodeId};
 
 use super::draft::Draft;
@@ -43,7 +43,7 @@ pub(crate) fn table(view: &View<'_>) -> RouteTable {
         elected: primary_in_phase(Phase::Elected).filter(|_| !lazy_confirmation),
         readable: readers.into_iter().filter_map(endpoint).collect(),
         standby: standby.into_iter().filter_map(endpoint).collect(),
-        nobody_waits: lazy_confirmation,
+        lazy_confirmation,
     }
 }
 
@@ -84,11 +84,11 @@ fn readable_without_primary(view: &View<'_>, node: &NodeId, primary_lost: bool) 
         Phase::Forming | Phase::Elected => false,
     };
     waits
-        && report.door == DoorState::ReadOnly { epoch }
+        && report.door == ProxyState::ReadOnly { epoch }
         && view.state.ack_set.contains_key(node)
         && view.known_directory(report)
         && view.stuck(node).is_none()
         && facts(report).is_some_and(|facts| {
-            facts.applied.covers(&facts.received) && facts.strayed.is_none() && view.errant(facts).is_empty()
+            facts.applied.covers(&facts.received) && facts.local_change.is_none() && view.errant(facts).is_empty()
         })
 }

@@ -213,7 +213,7 @@ pub(crate) fn check_safe<'a>(view: &View<'a>, node: &NodeId, proof: &SafetyProof
         return Err(format!("{node} holds {gtid}, an errant transaction"));
     }
     if let Some(error) = facts
-        .unappliable
+        .apply_failure
         .as_ref()
         .filter(|_| !facts.applied.covers(&facts.received))
     {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::NodeId;
-use quorate_model::mariadb::{AgentReport, Ailing, IoThread, Progress};
+use quorate_model::mariadb::{AgentReport, FaultKind, IoThread, Progress};
 
 use super::view::{View, facts};
 
@@ -37,10 +37,10 @@ pub(crate) fn receives(view: &View<'_>, node: &NodeId) -> bool {
 
 /// Why the agent persistently fails to make its node a replica. It would fail with any other primary too.
 pub(crate) fn cannot_attach<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a str> {
-    let fault = view.seen.ailing.get(node).filter(|_| !receives(view, node))?;
+    let fault = view.seen.faults.get(node).filter(|_| !receives(view, node))?;
     match &fault.kind {
-        Ailing::Stuck { why } if fault.last.since(fault.since) >= FAILING_MIN => Some(why.text.as_str()),
-        Ailing::Stuck { .. } | Ailing::Replication { .. } | Ailing::Starting { .. } => None,
+        FaultKind::Stuck { why } if fault.last.since(fault.since) >= FAILING_MIN => Some(why.text.as_str()),
+        FaultKind::Stuck { .. } | FaultKind::Replication { .. } | FaultKind::Starting { .. } => None,
     }
 }
 

@@ -241,7 +241,7 @@ fn replication_cut(view: &View<'_>, primary: &NodeId) -> Option<Suspicion> {
     // A damaged replica's silence is no evidence against the primary.
     let damaged = |node: &&NodeId| {
         let facts = view.fresh(node).and_then(facts);
-        facts.is_some_and(|facts| facts.unappliable.is_some() || facts.strayed.is_some())
+        facts.is_some_and(|facts| facts.apply_failure.is_some() || facts.local_change.is_some())
     };
     let members = || view.state.ack_set.keys().filter(|node| !damaged(node));
     members().next()?;
@@ -288,8 +288,8 @@ fn severed(view: &View<'_>, primary: &NodeId, node: &NodeId) -> Option<String> {
         None => {
             // The timer restarts when its server runs again.
             let since = match report.server {
-                ServerState::Running { .. } => &view.seen.unfed,
-                ServerState::Down { .. } | ServerState::Starting => &view.seen.streamless,
+                ServerState::Running { .. } => &view.seen.reconnecting_since,
+                ServerState::Down { .. } | ServerState::Starting => &view.seen.no_stream_since,
             };
             let without = view.now.since(*since.get(node)?);
             (without >= limit).then(|| format!("no stream from {primary} for {}", ms(without)))

@@ -7,7 +7,8 @@
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, DoorState, Evidence, GtidSet, IoThread, Observations, Phase, Progress, ServerFacts, ServerState, State,
+    AgentReport, Evidence, GtidSet, IoThread, Observations, Phase, Progress, ProxyState, ServerFacts, ServerState,
+    State,
 };
 use quorate_model::{Change, Moment, NodeId};
 
@@ -244,7 +245,7 @@ fn unfrozen_bound(view: &View<'_>, report: &AgentReport) -> Option<GtidSet> {
     let ServerState::Running { facts, age } = &report.server else {
         return None;
     };
-    let clients_out = report.promised >= view.epoch() && !matches!(report.door, DoorState::Open { .. });
+    let clients_out = report.promised >= view.epoch() && !matches!(report.door, ProxyState::Open { .. });
     let read_since = view.time_in_phase() >= view.policy().freeze_limit && *age <= view.policy().freeze_limit / 2;
     let replicated = view.state.ack_set.keys().any(|member| {
         view.report(member)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, Ailing, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
+    AgentReport, FaultKind, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
     RebuildStep, ServerFacts, ServerState, StuckCode,
 };
 use quorate_model::{Bytes, Finding, NodeId};
@@ -142,7 +142,7 @@ fn holds_up_the_election(view: &View<'_>, report: &AgentReport) -> bool {
 /// The condition of a replica whose server and data are sound.
 fn replica_condition(view: &View<'_>, node: &NodeId, report: &AgentReport, facts: &ServerFacts) -> (NodeState, String) {
     let streams = streams(view, node);
-    if !streams && facts.applier && facts.unappliable.is_none() && is_leaderless(view) {
+    if !streams && facts.applier && facts.apply_failure.is_none() && is_leaderless(view) {
         return (NodeState::Joining, "waits for a primary".to_owned());
     }
     // The server's own error names the local relay's port, which misleads.
@@ -208,10 +208,10 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
 
 /// The replication error that has stopped the replica for at least `STUCK_AFTER`.
 pub(crate) fn persistent_replication_error(view: &View<'_>, node: &NodeId) -> Option<String> {
-    let fault = view.seen.ailing.get(node)?;
+    let fault = view.seen.faults.get(node)?;
     match &fault.kind {
-        Ailing::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error.clone()),
-        Ailing::Replication { .. } | Ailing::Starting { .. } | Ailing::Stuck { .. } => None,
+        FaultKind::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error.clone()),
+        FaultKind::Replication { .. } | FaultKind::Starting { .. } | FaultKind::Stuck { .. } => None,
     }
 }
 
@@ -236,7 +236,7 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
     if let Some(left) = progress.remaining() {
         note.push_str(&format!(", about {} s left", left.as_secs()));
     }
-    if let Some(error) = &progress.trouble {
+    if let Some(error) = &progress.error {
         let is_past = step != RebuildStep::Waiting;
         note.push_str(if is_past { "; previous attempt: " } else { "; " });
         note.push_str(error);

@@ -42,7 +42,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn allows_unprotected(&self) -> bool {
-        self.state.degrades()
+        self.state.allows_unprotected()
     }
 
     pub(crate) fn in_maintenance(&self, node: &NodeId) -> bool {
@@ -122,7 +122,7 @@ impl<'a> View<'a> {
     /// Whether several consecutive reports show an idle stream. A single one may only mean that the agent or this
     /// supervisor was briefly descheduled.
     pub(crate) fn is_stream_idle(&self, node: &NodeId) -> bool {
-        let Some((since, seen)) = self.seen.quiet.get(node).zip(self.seen.agents.get(node)) else {
+        let Some((since, seen)) = self.seen.idle_since.get(node).zip(self.seen.agents.get(node)) else {
             return false;
         };
         seen.at.since(*since) >= IDLE_CONFIRMED_AFTER
@@ -207,7 +207,7 @@ impl<'a> View<'a> {
     /// out its own network.
     fn confirms_never_reported(&self, voter: &VoterView, node: &NodeId, threshold: Duration) -> bool {
         let enough = threshold.max(self.policy().silence_cap);
-        if voter.unheard.get(node).is_none_or(|waited| *waited <= enough) {
+        if voter.never_reported.get(node).is_none_or(|waited| *waited <= enough) {
             return false;
         }
         let others: Vec<&NodeId> = self

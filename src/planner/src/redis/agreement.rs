@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_model::redis::{Due, Examination, Grace, Opinion, SLOTS, Trouble};
+use quorate_model::redis::{Grace, HealthReport, PendingRepairs, RedisFinding, RepairVote, SLOTS};
 use quorate_model::{Moment, Severity};
 
 use super::maintenance::MAINTENANCE;
@@ -27,20 +27,25 @@ const MISPLACED: Duration = Duration::from_secs(5);
 const REPLACED: Duration = Duration::from_secs(5);
 
 /// The findings that have repair steps and whose grace period has ended.
-pub fn due<'a>(found: &'a Examination, due: &'a Due, grace: Grace, now: Moment) -> impl Iterator<Item = &'a Trouble> {
-    let is_due = move |finding: &&Trouble| due_at(found, due, grace, finding).is_some_and(|at| at <= now);
-    found.troubles.iter().filter(is_due)
+pub fn due<'a>(
+    found: &'a HealthReport,
+    due: &'a PendingRepairs,
+    grace: Grace,
+    now: Moment,
+) -> impl Iterator<Item = &'a RedisFinding> {
+    let is_due = move |finding: &&RedisFinding| due_at(found, due, grace, finding).is_some_and(|at| at <= now);
+    found.findings.iter().filter(is_due)
 }
 
 /// The end of a finding's grace period; `None` if it has no repair steps.
 #[must_use]
-pub fn due_at(found: &Examination, due: &Due, grace: Grace, finding: &Trouble) -> Option<Moment> {
+pub fn due_at(found: &HealthReport, due: &PendingRepairs, grace: Grace, finding: &RedisFinding) -> Option<Moment> {
     Some(due.since(finding.steps())?.after(grace_period(found, grace, finding)))
 }
 
 /// Whether at least `needed` other supervisors vote for the finding's next steps.
 #[must_use]
-pub fn agree(finding: &Trouble, others: &[Opinion], needed: usize) -> bool {
+pub fn agree(finding: &RedisFinding, others: &[RepairVote], needed: usize) -> bool {
     let steps = finding.next_steps();
     let agreeing = others
         .iter()
@@ -49,7 +54,7 @@ pub fn agree(finding: &Trouble, others: &[Opinion], needed: usize) -> bool {
 }
 
 /// How long a finding must persist before it is repaired.
-fn grace_period(found: &Examination, grace: Grace, finding: &Trouble) -> Duration {
+fn grace_period(found: &HealthReport, grace: Grace, finding: &RedisFinding) -> Duration {
     let all_served = found.served == usize::from(SLOTS);
     let lacks_replica = found.shards.iter().any(|shard| shard.replicas.is_empty());
     match finding.code.as_str() {
@@ -58,7 +63,7 @@ fn grace_period(found: &Examination, grace: Grace, finding: &Trouble) -> Duratio
         "node.replaced" => REPLACED,
         // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
         // only if no replacement is pending.
-        "node.ghost" if !lacks_replica && found.troubles.iter().all(|it| it.code != "node.replaced") => REPLACED,
+        "node.ghost" if !lacks_replica && found.findings.iter().all(|it| it.code != "node.replaced") => REPLACED,
         "master.empty" if all_served && lacks_replica => grace.unassigned,
         "node.unknown" if all_served => FORGOTTEN,
         "master.alone" => SPARE,

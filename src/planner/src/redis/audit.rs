@@ -6,7 +6,7 @@
 use std::fmt;
 
 use quorate_model::cluster::Record;
-use quorate_model::redis::{NodeId, Policy, Redis, Sights, Step, View};
+use quorate_model::redis::{NodeId, Observations, Policy, Redis, Step, View};
 
 use super::offsets::reachable_views;
 
@@ -53,7 +53,7 @@ impl fmt::Display for Violation {
 ///
 /// # Errors
 /// The first rule that it breaks.
-pub fn audit(record: &Record<Redis>, observations: &Sights, step: &Step) -> Result<(), Violation> {
+pub fn audit(record: &Record<Redis>, observations: &Observations, step: &Step) -> Result<(), Violation> {
     let in_maintenance = |node: &NodeId| record.maintenance.contains_key(node.as_str());
     let is_exempt = match step {
         Step::Bar { node, barred } => !barred || record.spec.automatic || in_maintenance(node),
@@ -95,22 +95,28 @@ pub fn audit(record: &Record<Redis>, observations: &Sights, step: &Step) -> Resu
         Step::Bar { .. }
         | Step::Meet { .. }
         | Step::Withdraw { .. }
-        | Step::Settle { .. }
+        | Step::SetStable { .. }
         | Step::Reopen { .. }
         | Step::Finish { .. }
-        | Step::Return { .. }
-        | Step::Functions { .. }
+        | Step::ReturnKeys { .. }
+        | Step::CopyFunctions { .. }
         | Step::Claim { .. } => Ok(()),
     }
 }
 
 /// Checks that the candidate has at least the data of a replica that is recent enough, and that no promotable replica
 /// is ahead of it.
-fn takeover(record: &Record<Redis>, observations: &Sights, candidate: &View, master: &NodeId) -> Result<(), Violation> {
+fn takeover(
+    record: &Record<Redis>,
+    observations: &Observations,
+    candidate: &View,
+    master: &NodeId,
+) -> Result<(), Violation> {
     let own = &candidate.replication;
     let comparable = || {
-        reachable_views(observations)
-            .filter(|it| it.master() == Some(master) && it.replication.history == own.history && has_copy(it))
+        reachable_views(observations).filter(|it| {
+            it.master() == Some(master) && it.replication.replication_id == own.replication_id && has_copy(it)
+        })
     };
     let is_recent = |view: &View| {
         let stream = &view.replication;
@@ -135,7 +141,7 @@ fn takeover(record: &Record<Redis>, observations: &Sights, candidate: &View, mas
 
 /// Whether a node's data can be overwritten: it is an empty master, or its master or another complete replica is
 /// reachable.
-fn is_redundant(observations: &Sights, node: &View) -> bool {
+fn is_redundant(observations: &Observations, node: &View) -> bool {
     let Some(master) = node.master() else {
         return node.keys == 0;
     };
@@ -143,7 +149,7 @@ fn is_redundant(observations: &Sights, node: &View) -> bool {
         || reachable_views(observations).any(|it| it.id != node.id && it.master() == Some(master) && has_copy(it))
 }
 
-fn replica<'a>(observations: &'a Sights, node: &NodeId, master: &NodeId) -> Result<&'a View, Violation> {
+fn replica<'a>(observations: &'a Observations, node: &NodeId, master: &NodeId) -> Result<&'a View, Violation> {
     member(observations, node)
         .filter(|view| view.master() == Some(master) && has_copy(view))
         .ok_or(Violation::NoCopy)
@@ -155,7 +161,7 @@ const fn has_copy(replica: &View) -> bool {
     !stream.syncing && (stream.link_up || stream.down_ms.is_some())
 }
 
-fn member<'a>(observations: &'a Sights, node: &NodeId) -> Option<&'a View> {
+fn member<'a>(observations: &'a Observations, node: &NodeId) -> Option<&'a View> {
     reachable_views(observations).find(|view| view.id == *node)
 }
 

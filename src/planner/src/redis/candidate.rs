@@ -7,7 +7,7 @@
 
 use std::cmp::Reverse;
 
-use quorate_model::redis::{Exclusion, NodeId, Sight, View};
+use quorate_model::redis::{Exclusion, NodeId, Observation, View};
 
 use super::cluster_view::ClusterView;
 use super::migrations::migrating_to;
@@ -40,7 +40,7 @@ pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&
     };
     if eligible
         .iter()
-        .any(|(_, view)| view.replication.history != first.replication.history)
+        .any(|(_, view)| view.replication.replication_id != first.replication.replication_id)
     {
         return Err("its replicas have different replication IDs, so their offsets cannot be compared".to_owned());
     }
@@ -77,7 +77,8 @@ pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&
 fn supersedes(other: &View, eligible: &View, master: &NodeId) -> bool {
     let stream = &other.replication;
     let is_complete = !stream.syncing && (stream.link_up || stream.down_ms.is_some());
-    let is_ahead = stream.history == eligible.replication.history && stream.offset > eligible.replication.offset;
+    let is_ahead =
+        stream.replication_id == eligible.replication.replication_id && stream.offset > eligible.replication.offset;
     other.master() == Some(master) && is_complete && is_ahead && knows_slots(other, master)
 }
 
@@ -93,7 +94,7 @@ pub(super) fn unresponsive_replica<'a>(cluster: &ClusterView<'a>, master: &NodeI
     let follows = |id: &NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
     cluster
         .known()
-        .find(|id| cluster.observation(id) == Some(&Sight::Silent) && follows(id))
+        .find(|id| cluster.observation(id) == Some(&Observation::Unresponsive) && follows(id))
 }
 
 /// The replica with the most data, however much it lacks.
@@ -121,10 +122,10 @@ fn is_foreign(cluster: &ClusterView<'_>, replica: &View) -> bool {
     if replica.replication.behind_ms.is_some() {
         return false;
     }
-    let history = &replica.replication.history;
+    let history = &replica.replication.replication_id;
     let shares = |master: &View| {
         let inherited = master.replication.inherited.as_ref();
-        master.replication.history == *history || inherited.is_some_and(|(former, _)| former == history)
+        master.replication.replication_id == *history || inherited.is_some_and(|(former, _)| former == history)
     };
     let mut others = cluster.views.iter().filter(|(id, _)| Some(**id) != replica.master());
     others.any(|(id, view)| view.master().is_none() && shares(view) && !cluster.slots_of(Some(id)).is_empty())
@@ -162,7 +163,7 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
         .values()
         .filter(|it| it.master() == Some(master))
         .map(|it| &it.replication);
-    let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.history == replication.history);
+    let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.replication_id == replication.replication_id);
     if marked.any(|it| replication.offset < it.offset.saturating_add(it.awaited_bytes)) {
         return Some("lacks writes or migrated keys that only its master has".to_owned());
     }
@@ -197,7 +198,7 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
         ));
     };
     let link_broke_at = view.at_unix_ms.saturating_sub(down);
-    let last_pong = cluster.others(master).map(|(_, line)| line.heard_unix_ms).max();
+    let last_pong = cluster.others(master).map(|(_, line)| line.pong_unix_ms).max();
     let stale = last_pong.unwrap_or(0).saturating_sub(link_broke_at);
     (stale > STALE_MAX_MS).then(|| lacks(stale, "its replication link was down for that long"))
 }

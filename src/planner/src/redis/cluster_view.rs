@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use quorate_model::redis::{Exclusion, Failing, NodeId, NodeLine, Role, SLOTS, Shard, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{
+    Exclusion, Failing, NodeId, NodeLine, Observation, Observations, Role, SLOTS, Shard, SlotSet, View,
+};
 
 /// After a machine loses power, the other nodes' connections to it stay open. It counts as dead once none of them has
 /// received a pong for this long.
@@ -26,7 +28,7 @@ pub(super) struct ClusterView<'a> {
     pub(super) addresses: BTreeMap<&'a NodeId, &'a str>,
     /// Reachable non-members by address: they lost their `nodes.conf` or belong to another cluster.
     pub(super) strays: BTreeMap<&'a str, &'a View>,
-    observations: &'a Sights,
+    observations: &'a Observations,
     /// For each node, the lines that describe it, each with the reporting node.
     reports: BTreeMap<&'a NodeId, Vec<(&'a NodeId, &'a NodeLine)>>,
     /// Slot ownership, in slot order.
@@ -41,11 +43,11 @@ struct OwnedRange<'a> {
 }
 
 impl<'a> ClusterView<'a> {
-    pub(super) fn new(observations: &'a Sights) -> Self {
+    pub(super) fn new(observations: &'a Observations) -> Self {
         let answers = observations
             .iter()
             .filter_map(|(address, observation)| match observation {
-                Sight::Answers(view) => Some((address.as_str(), view.as_ref())),
+                Observation::Reachable(view) => Some((address.as_str(), view.as_ref())),
                 _ => None,
             });
         let (mut views, mut addresses) = (BTreeMap::new(), BTreeMap::new());
@@ -132,7 +134,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The observation at a node's address, which shows why the node did not answer.
-    pub(super) fn observation(&self, node: &NodeId) -> Option<&'a Sight> {
+    pub(super) fn observation(&self, node: &NodeId) -> Option<&'a Observation> {
         self.observations.get(self.address(node)?)
     }
 
@@ -150,15 +152,17 @@ impl<'a> ClusterView<'a> {
         }
         match self.observation(node) {
             // It replied, so it is alive: it is running a script, loading data or rejecting this client.
-            Some(Sight::Busy { .. } | Sight::Denies { .. }) => false,
+            Some(Observation::Busy { .. } | Observation::Denied { .. }) => false,
             // It is frozen or running one long command, whose writes a takeover would lose. Wait until Redis flags it
             // after the node timeout.
-            Some(Sight::Silent) => self.majority_reports(node, |line| line.failing != Failing::No),
+            Some(Observation::Unresponsive) => self.majority_reports(node, |line| line.failing != Failing::No),
             // It has no address (`noaddr`), or another node answers there.
-            None | Some(Sight::Answers(_)) => true,
-            Some(Sight::Refuses) => self.majority_reports(node, |line| !line.connected || line.failing != Failing::No),
+            None | Some(Observation::Reachable(_)) => true,
+            Some(Observation::ConnectionRefused) => {
+                self.majority_reports(node, |line| !line.connected || line.failing != Failing::No)
+            }
             // Either its machine is down, or only this observer's route to it.
-            Some(Sight::Unreachable { .. }) => {
+            Some(Observation::Unreachable { .. }) => {
                 self.majority_reports(node, |line| !line.connected || line.failing != Failing::No)
                     || self.has_no_pong_for(node, NO_PONG_MIN_MS)
                     || (self.has_no_pong_for(node, UNANSWERED_MIN_MS) && self.has_unanswered_ping(node))
@@ -171,7 +175,7 @@ impl<'a> ClusterView<'a> {
     pub(super) fn has_no_pong_for(&self, node: &NodeId, ms: u64) -> bool {
         let ages = self.others(node).filter_map(|(reporter, line)| {
             let now = self.views.get(reporter)?.at_unix_ms;
-            Some(now.saturating_sub(line.heard_unix_ms))
+            Some(now.saturating_sub(line.pong_unix_ms))
         });
         ages.min().is_some_and(|age| age > ms)
     }
@@ -232,7 +236,7 @@ impl<'a> ClusterView<'a> {
             .map(|(master, slots)| Shard {
                 master: master.clone(),
                 address: self.address(master).map(str::to_owned),
-                answers: self.views.contains_key(master),
+                reachable: self.views.contains_key(master),
                 serves: self.views.get(master).is_some_and(|view| view.ok),
                 slots,
                 replicas: replicas(master),
@@ -286,7 +290,7 @@ impl<'a> ClusterView<'a> {
         self.observations
             .iter()
             .filter_map(|(address, observation)| match observation {
-                Sight::Answers(view) => {
+                Observation::Reachable(view) => {
                     let place = self.addresses.get(&view.id)?;
                     (*place != address.as_str()).then_some((&view.id, address.as_str()))
                 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::redis::{
-    Examination, Map, Members, NodeId, NodeLine, Repair, Role, SLOTS, Sight, Sights, SlotSet, Step, View,
+    HealthReport, Map, Members, NodeId, NodeLine, Observation, Observations, Repair, Role, SLOTS, SlotSet, Step, View,
 };
 
 /// With fewer masters, no majority remains to elect a replica.
@@ -14,7 +14,7 @@ const MASTERS_MIN: usize = 3;
 ///
 /// # Errors
 /// An address cannot be used; the message gives the reason.
-pub fn create(addresses: &[String], observations: &Sights, masters: usize) -> Result<Vec<Step>, String> {
+pub fn create(addresses: &[String], observations: &Observations, masters: usize) -> Result<Vec<Step>, String> {
     if masters < MASTERS_MIN || masters > addresses.len() {
         return Err(format!(
             "cannot create a cluster of {} nodes with {masters} masters: failover needs at least {MASTERS_MIN} masters",
@@ -61,24 +61,24 @@ pub fn create(addresses: &[String], observations: &Sights, masters: usize) -> Re
 
 /// Leaves a cluster that is being formed to [`create`]. The usual repairs would give the remaining slots to the wrong servers, and
 /// make replicas of future masters, which `create` then refuses.
-pub fn await_creation(found: &mut Examination, observations: &Sights, committed: Option<&Map>) {
+pub fn await_creation(found: &mut HealthReport, observations: &Observations, committed: Option<&Map>) {
     let is_unfinished = |members: &Members| {
         let owned: usize = members.values().map(|member| member.slots.len()).sum();
         owned < usize::from(SLOTS) && members.values().all(|member| member.role == Role::Master)
     };
     let has_keys = observations
         .values()
-        .any(|observation| matches!(observation, Sight::Answers(view) if view.keys > 0));
+        .any(|observation| matches!(observation, Observation::Reachable(view) if view.keys > 0));
     if has_keys || !found.members.iter().all(is_unfinished) || !committed.is_some_and(|map| is_unfinished(&map.members))
     {
         return;
     }
     for finding in found
-        .troubles
+        .findings
         .iter_mut()
         .filter(|it| it.code == "slots.unowned" || !it.steps().is_empty())
     {
-        finding.repair = Repair::Person {
+        finding.repair = Repair::Operator {
             remedy: "form the cluster with `quorate redis create`".to_owned(),
         };
     }
@@ -101,8 +101,8 @@ fn spread_over_machines(views: &mut [(&String, &View)]) {
 }
 
 /// The view of the node at `address`, provided that it has no keys and belongs to no cluster.
-pub(super) fn empty<'a>(address: &str, observation: Option<&'a Sight>) -> Result<&'a View, String> {
-    if let Some(Sight::Answers(view)) = observation
+pub(super) fn empty<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, String> {
+    if let Some(Observation::Reachable(view)) = observation
         && is_in_cluster(view)
     {
         return Err(format!(
@@ -117,9 +117,9 @@ fn is_in_cluster(view: &View) -> bool {
     view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
 }
 
-fn keyless<'a>(address: &str, observation: Option<&'a Sight>) -> Result<&'a View, String> {
+fn keyless<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, String> {
     let view = match observation {
-        Some(Sight::Answers(view)) => view,
+        Some(Observation::Reachable(view)) => view,
         Some(other) => return Err(format!("{address}: {other}")),
         None => {
             return Err(format!(

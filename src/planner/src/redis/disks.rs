@@ -1,7 +1,7 @@
 //! Rules for disks that are filling. A server with a full disk refuses writes, and exits when its `nodes.conf` grows.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Repair, Trouble};
+use quorate_model::redis::{RedisFinding, Repair};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -11,7 +11,7 @@ const FULL_PERCENT: u64 = 95;
 /// A successor must have clearly more free space, or the role would move back and forth.
 const SUCCESSOR_PERCENT_MAX: u64 = 90;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
     for (node, view) in &cluster.views {
         let Some(percent) = view.disk_percent else { continue };
         let problem = format!("the disk of {} is {percent} % full", named(cluster, node));
@@ -22,7 +22,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
             "disk.filling",
             Severity::Warning,
             problem,
-            Repair::Person { remedy },
+            Repair::Operator { remedy },
         ));
     }
 }

@@ -5,7 +5,7 @@
 //! two servers share a node ID, or the nodes form several clusters of which none has a majority.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Examination, Policy, Repair, Shard, Sights, Trouble};
+use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Shard};
 
 use super::cluster_view::ClusterView;
 use super::finding::new_finding;
@@ -13,13 +13,13 @@ use super::{disks, map, masters, members, migrations, ownership, placement, repl
 
 /// Examines a cluster from one poll, under the `store` policy.
 #[must_use]
-pub fn examine(observations: &Sights) -> Examination {
+pub fn examine(observations: &Observations) -> HealthReport {
     examine_declared(observations, usize::MAX, Policy::Store)
 }
 
 /// Examines a cluster under `policy`. Once `declared` servers are reachable, dead nodes are considered surplus.
 #[must_use]
-pub fn examine_declared(observations: &Sights, declared: usize, policy: Policy) -> Examination {
+pub fn examine_declared(observations: &Observations, declared: usize, policy: Policy) -> HealthReport {
     let cluster = ClusterView::new(observations);
     let mut shards = cluster.shards();
     shards.sort_by(|one, other| one.slots.cmp(&other.slots));
@@ -54,21 +54,21 @@ pub fn examine_declared(observations: &Sights, declared: usize, policy: Policy) 
         masters::reporting_cluster_down(&cluster, &shards, &mut findings);
     }
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    Examination {
+    HealthReport {
         shards,
         served,
-        troubles: findings,
+        findings,
         members,
     }
 }
 
 /// The finding that forbids all repairs, if any: a duplicate node ID, more than one cluster, or fewer than half of the
 /// nodes reachable, which suggests that the observer is the one partitioned.
-fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Trouble> {
+fn unreliable_view(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     if let Some((node, address)) = cluster.duplicate_ids().next() {
         let problem = format!("{address} and another server both report the node ID {node}");
         let remedy = "stop the server that was started from a copy of the other's data directory, or list nodes of one cluster only";
-        let repair = Repair::Person {
+        let repair = Repair::Operator {
             remedy: remedy.to_owned(),
         };
         return Some(new_finding("node.twice", Severity::Critical, problem, repair));
@@ -80,7 +80,7 @@ fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Trouble> {
             "cluster.two",
             Severity::Critical,
             problem,
-            Repair::Person { remedy },
+            Repair::Operator { remedy },
         ));
     }
     let (answering, known) = (cluster.views.len(), cluster.known().count());
@@ -88,6 +88,6 @@ fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Trouble> {
         let problem = format!("only {answering} of {known} nodes are reachable from here");
         let remedy =
             "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
-        new_finding("view.partial", Severity::Critical, problem, Repair::Person { remedy })
+        new_finding("view.partial", Severity::Critical, problem, Repair::Operator { remedy })
     })
 }

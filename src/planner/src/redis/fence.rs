@@ -4,14 +4,14 @@
 //! Inputs: a poll of the whole cluster, since the other nodes can. Invariant: the master stays fenced while any
 //! evidence suggests that it has been or is being replaced.
 
-use quorate_model::redis::{Failing, NodeId, Sight, Sights};
+use quorate_model::redis::{Failing, NodeId, Observation, Observations};
 
 use super::cluster_view::ClusterView;
 
 /// Whether at least half of the nodes are reachable, and none of them has replaced `own` or is about to. `observations`
 /// covers the whole cluster.
 #[must_use]
-pub fn may_write_alone(own: &NodeId, observations: &Sights) -> bool {
+pub fn may_write_alone(own: &NodeId, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
     let Some(line) = cluster.views.get(own).and_then(|view| view.own()) else {
         return false;
@@ -35,7 +35,7 @@ pub fn may_write_alone(own: &NodeId, observations: &Sights) -> bool {
 fn may_be_replaced(cluster: &ClusterView<'_>, own: &NodeId) -> bool {
     cluster.views.get(own).is_some_and(|view| {
         let replicas = view.nodes.values().filter(|it| it.master() == Some(own));
-        let mut silent = replicas.filter(|it| cluster.observation(&it.id) == Some(&Sight::Silent));
+        let mut silent = replicas.filter(|it| cluster.observation(&it.id) == Some(&Observation::Unresponsive));
         silent.clone().count() > view.replication.unacknowledged_s.len() && silent.any(|it| it.failing == Failing::No)
     })
 }

@@ -1,12 +1,12 @@
 //! Helpers for building and wording findings.
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Trouble};
+use quorate_model::redis::{NodeId, RedisFinding, Repair};
 
 use super::cluster_view::ClusterView;
 
-pub(super) fn new_finding(code: &str, severity: Severity, problem: String, repair: Repair) -> Trouble {
-    Trouble::new(code, severity, problem, repair)
+pub(super) fn new_finding(code: &str, severity: Severity, problem: String, repair: Repair) -> RedisFinding {
+    RedisFinding::new(code, severity, problem, repair)
 }
 
 /// A node's name in messages: its address and short ID.

@@ -9,8 +9,9 @@ use super::cluster_view::ClusterView;
 /// slots.
 pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
     let mut shards = cluster.shards();
-    shards
-        .retain(|shard| shard.answers && shard.master != *node && master.is_none_or(|master| *master == shard.master));
+    shards.retain(|shard| {
+        shard.reachable && shard.master != *node && master.is_none_or(|master| *master == shard.master)
+    });
     let best = shards.into_iter().min_by_key(|shard| {
         let replicas = shard.replicas.iter().filter(|(id, _)| id != node).count();
         let beside = cluster.share_a_machine(node, &shard.master);

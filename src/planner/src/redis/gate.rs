@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{NodeId, NodeLine, Nodes, Repair, Role, Sight, Sights, Step};
+use quorate_model::redis::{NodeId, NodeLine, Nodes, Observation, Observations, Repair, Role, Step};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
@@ -35,7 +35,7 @@ pub enum Gate {
 
 /// Whether the server of `own` may start. `data` is whether it has any data. `observations` covers the other nodes.
 #[must_use]
-pub fn gate(own: &NodeId, data: bool, observations: &Sights) -> Gate {
+pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
     let cluster = ClusterView::new(observations);
     let open = |why| Gate::Open { why };
     if cluster.views.is_empty() {
@@ -83,13 +83,13 @@ pub fn gate(own: &NodeId, data: bool, observations: &Sights) -> Gate {
 /// The steps that clear the `fail` flag of the returned master `own` on nodes that still have it set. `observations` covers
 /// the whole cluster.
 #[must_use]
-pub fn clear_fail_flag(own: &NodeId, observations: &Sights) -> Vec<Step> {
+pub fn clear_fail_flag(own: &NodeId, observations: &Observations) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
     let found = examine(observations);
-    let findings = found.troubles.iter().filter(|finding| finding.code == BACK);
+    let findings = found.findings.iter().filter(|finding| finding.code == BACK);
     let steps = findings.filter_map(|finding| match &finding.repair {
         Repair::Steps(steps) => Some(steps),
-        Repair::Wait { .. } | Repair::Person { .. } => None,
+        Repair::Wait { .. } | Repair::Operator { .. } => None,
     });
     steps.flatten().filter(concerns).cloned().collect()
 }
@@ -97,7 +97,7 @@ pub fn clear_fail_flag(own: &NodeId, observations: &Sights) -> Vec<Step> {
 /// The master that owns all slots that a server had when it stopped; `None` if there is no single such master or it is
 /// unreachable.
 #[must_use]
-pub fn successor_of(own: &NodeLine, observations: &Sights) -> Option<NodeId> {
+pub fn successor_of(own: &NodeLine, observations: &Observations) -> Option<NodeId> {
     let cluster = ClusterView::new(observations);
     let mut owners = own.slots.iter().map(|slot| cluster.owner(slot));
     let first = owners.next()??;
@@ -113,14 +113,14 @@ pub fn successor_of(own: &NodeLine, observations: &Sights) -> Option<NodeId> {
 /// Whether any slot of a stopped master has a newer owner, even an unreachable one. Starting the master would delete
 /// its keys in those slots.
 #[must_use]
-pub fn is_replaced(own: &NodeLine, observations: &Sights) -> bool {
+pub fn is_replaced(own: &NodeLine, observations: &Observations) -> bool {
     rivals(&ClusterView::new(observations), own).any(|rival| own.slots.iter().any(|slot| rival.slots.contains(slot)))
 }
 
 /// Whether all slots of a stopped server's shard have since moved to other shards. Starting it would delete keys that
 /// may have no other copy. `known` is its `nodes.conf`.
 #[must_use]
-pub fn is_given_away(known: &Nodes, observations: &Sights) -> bool {
+pub fn is_given_away(known: &Nodes, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
     let own = known.values().find(|line| line.myself);
     let Some(master) = own.and_then(|own| known.get(own.master().unwrap_or(&own.id))) else {
@@ -144,10 +144,11 @@ fn rivals<'a>(cluster: &ClusterView<'a>, master: &NodeLine) -> impl Iterator<Ite
 /// Whether a stopped server's data can be discarded, because it would fully resynchronize from a serving master.
 /// `observations` covers the whole cluster.
 #[must_use]
-pub fn is_expendable(own: &NodeLine, observations: &Sights) -> bool {
+pub fn is_expendable(own: &NodeLine, observations: &Observations) -> bool {
     let cluster = ClusterView::new(observations);
     let master = own.master().and_then(|master| cluster.views.get(master));
-    let is_down = own.address.as_ref().and_then(|address| observations.get(address)) == Some(&Sight::Refuses);
+    let is_down =
+        own.address.as_ref().and_then(|address| observations.get(address)) == Some(&Observation::ConnectionRefused);
     is_down
         && cluster.slots_of(Some(&own.id)).is_empty()
         && master.is_some_and(|view| view.ok && view.master().is_none() && view.keys > 0)
@@ -159,7 +160,7 @@ pub fn is_expendable(own: &NodeLine, observations: &Sights) -> bool {
 /// As soon as their replicas resume, they request a full synchronization from the server at that address. A new, empty
 /// server there would wipe them.
 #[must_use]
-pub fn vanished_masters(address: &str, observations: &Sights) -> BTreeSet<NodeId> {
+pub fn vanished_masters(address: &str, observations: &Observations) -> BTreeSet<NodeId> {
     let cluster = ClusterView::new(observations);
     let is_gone = |id: &&NodeId| {
         let answers = cluster.views.contains_key(id);
@@ -184,7 +185,7 @@ pub enum FrozenAction {
 
 /// Chooses the action for the frozen server of `own`. `observations` covers the other nodes.
 #[must_use]
-pub fn frozen_action(own: &NodeId, observations: &Sights) -> FrozenAction {
+pub fn frozen_action(own: &NodeId, observations: &Observations) -> FrozenAction {
     let cluster = ClusterView::new(observations);
     if cluster.views.is_empty() {
         return FrozenAction::Wait;
@@ -215,10 +216,10 @@ pub fn frozen_action(own: &NodeId, observations: &Sights) -> FrozenAction {
 
 /// The handover for a reachable master that is about to stop; `None` if it has no slots or no replica is eligible.
 #[must_use]
-pub fn successor(own: &NodeId, observations: &Sights) -> Option<Step> {
+pub fn successor(own: &NodeId, observations: &Observations) -> Option<Step> {
     let cluster = ClusterView::new(observations);
     let mut shards = cluster.shards().into_iter();
-    let shard = shards.find(|shard| shard.master == *own && shard.answers)?;
+    let shard = shards.find(|shard| shard.master == *own && shard.reachable)?;
     Some(Step::HandOver {
         node: shard.successor?,
         from: own.clone(),

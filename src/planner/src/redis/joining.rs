@@ -1,6 +1,6 @@
 //! Plans the addition and removal of nodes.
 
-use quorate_model::redis::{NodeId, Role, Sight, Sights, SlotSet, Step};
+use quorate_model::redis::{NodeId, Observation, Observations, Role, SlotSet, Step};
 
 use super::cluster_view::ClusterView;
 use super::creation::empty;
@@ -13,17 +13,17 @@ use super::migrations::{cancel_migration, migrating_to};
 ///
 /// # Errors
 /// The server is not empty, or the cluster must be repaired first.
-pub fn plan_join(observations: &Sights, address: &str) -> Result<Vec<Step>, String> {
+pub fn plan_join(observations: &Observations, address: &str) -> Result<Vec<Step>, String> {
     let new = empty(address, observations.get(address))?;
     let cluster = healthy_view(observations)?;
-    let host = cluster.shards().into_iter().find(|shard| shard.answers);
+    let host = cluster.shards().into_iter().find(|shard| shard.reachable);
     let host = host.ok_or("there is no cluster to join")?.master;
     let meeting = Step::Meet {
         on: host.clone(),
         node: new.id.clone(),
         address: address.to_owned(),
     };
-    let functions = Step::Functions {
+    let functions = Step::CopyFunctions {
         node: new.id.clone(),
         from: host,
     };
@@ -34,14 +34,14 @@ pub fn plan_join(observations: &Sights, address: &str) -> Result<Vec<Step>, Stri
 ///
 /// # Errors
 /// The server is a member or is unreachable, or it is ambiguous which nodes form the cluster.
-pub fn non_member_keys(observations: &Sights, address: &str) -> Result<u64, String> {
+pub fn non_member_keys(observations: &Observations, address: &str) -> Result<u64, String> {
     let cluster = ClusterView::new(observations);
     if let Some((one, other)) = cluster.separate_clusters() {
         return Err(format!("{one} and {other} belong to different clusters of equal size"));
     }
     match observations.get(address) {
-        Some(Sight::Answers(view)) if cluster.others(&view.id).next().is_none() => Ok(view.keys),
-        Some(Sight::Answers(_)) => Err(format!(
+        Some(Observation::Reachable(view)) if cluster.others(&view.id).next().is_none() => Ok(view.keys),
+        Some(Observation::Reachable(_)) => Err(format!(
             "{address} is a member of the cluster: remove it with `quorate redis remove`"
         )),
         Some(other) => Err(format!("{address}: {other}")),
@@ -52,9 +52,9 @@ pub fn non_member_keys(observations: &Sights, address: &str) -> Result<u64, Stri
 /// The observations as they would be after a reset of the server at `address`, so that later checks can run before any
 /// data is deleted.
 #[must_use]
-pub fn emptied(observations: &Sights, address: &str) -> Sights {
+pub fn emptied(observations: &Observations, address: &str) -> Observations {
     let mut observations = observations.clone();
-    if let Some(Sight::Answers(view)) = observations.get_mut(address) {
+    if let Some(Observation::Reachable(view)) = observations.get_mut(address) {
         view.keys = 0;
         view.nodes.retain(|_, line| line.myself);
         for own in view.nodes.values_mut() {
@@ -69,13 +69,13 @@ pub fn emptied(observations: &Sights, address: &str) -> Sights {
 ///
 /// # Errors
 /// The given master has no slots, or there is no master.
-pub fn follow(observations: &Sights, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
+pub fn follow(observations: &Observations, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
     attach(&ClusterView::new(observations), node, master)
 }
 
 /// The first of a master's former `replicas` that owns slots.
 #[must_use]
-pub fn replaced_by(replicas: &[NodeId], observations: &Sights) -> Option<NodeId> {
+pub fn replaced_by(replicas: &[NodeId], observations: &Observations) -> Option<NodeId> {
     let cluster = ClusterView::new(observations);
     replicas
         .iter()
@@ -88,7 +88,7 @@ pub fn replaced_by(replicas: &[NodeId], observations: &Sights) -> Option<NodeId>
 ///
 /// # Errors
 /// The node has slots, or may have the only copy of its shard's keys.
-pub fn plan_removal(observations: &Sights, node: &NodeId) -> Result<Vec<Step>, String> {
+pub fn plan_removal(observations: &Observations, node: &NodeId) -> Result<Vec<Step>, String> {
     let cluster = ClusterView::new(observations);
     let slots = cluster.slots_of(Some(node));
     if !slots.is_empty() {
@@ -127,7 +127,7 @@ pub fn plan_removal(observations: &Sights, node: &NodeId) -> Result<Vec<Step>, S
 
 /// Makes a replica of one server of a new cluster that has no role yet. None unless every master can get equally many.
 #[must_use]
-pub fn further_replica(observations: &Sights) -> Option<Step> {
+pub fn further_replica(observations: &Observations) -> Option<Step> {
     let cluster = ClusterView::new(observations);
     let node = *super::members::idle_masters(&cluster).first()?;
     let is_even = cluster.views.len().is_multiple_of(cluster.shards().len());

@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Replication, Role, SLOTS, Shift, Sight, Sights, SlotSet, Trouble};
+use quorate_model::redis::{
+    NodeId, Observation, Observations, RedisFinding, Replication, Role, SLOTS, SlotMigration, SlotSet,
+};
 
 use super::cluster_view::ClusterView;
 use super::examine::examine;
@@ -35,7 +37,7 @@ pub enum SlotSelection {
 ///
 /// # Errors
 /// No node matches, or several do.
-pub fn find(observations: &Sights, name: &str) -> Result<NodeId, String> {
+pub fn find(observations: &Observations, name: &str) -> Result<NodeId, String> {
     let cluster = ClusterView::new(observations);
     let by_address = cluster.known().find(|id| cluster.address(id) == Some(name));
     if let Some(id) = by_address {
@@ -55,7 +57,7 @@ pub fn find(observations: &Sights, name: &str) -> Result<NodeId, String> {
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn rebalance(observations: &Sights, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<Shift>, String> {
+pub fn rebalance(observations: &Observations, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<SlotMigration>, String> {
     let cluster = healthy_view(observations)?;
     let masters = masters(&cluster);
     if let Some(unknown) = weights.keys().find(|id| !masters.contains_key(*id)) {
@@ -94,10 +96,10 @@ pub fn rebalance(observations: &Sights, weights: &BTreeMap<NodeId, u32>) -> Resu
 /// # Errors
 /// As [`rebalance`].
 pub fn resume_rebalance(
-    observations: &Sights,
+    observations: &Observations,
     weights: &BTreeMap<NodeId, u32>,
     masters: &[NodeId],
-) -> Result<Vec<Shift>, String> {
+) -> Result<Vec<SlotMigration>, String> {
     let cluster = ClusterView::new(observations);
     let holder = |(id, weight): (&NodeId, &u32)| match cluster.views.get(id).and_then(|view| view.master()) {
         // A master that gives away its last slot becomes a replica of the receiver, which must not inherit its weight.
@@ -111,7 +113,7 @@ pub fn resume_rebalance(
 ///
 /// # Errors
 /// The cluster must be repaired first, or the sources do not have enough slots.
-pub fn reshard(observations: &Sights, to: &NodeId, wanted: &SlotSelection) -> Result<Vec<Shift>, String> {
+pub fn reshard(observations: &Observations, to: &NodeId, wanted: &SlotSelection) -> Result<Vec<SlotMigration>, String> {
     let cluster = healthy_view(observations)?;
     let mut masters = masters(&cluster);
     if !cluster.views.contains_key(to) {
@@ -127,7 +129,7 @@ pub fn reshard(observations: &Sights, to: &NodeId, wanted: &SlotSelection) -> Re
     }
     let (number, donors) = match wanted {
         SlotSelection::Slots(slots) => {
-            let planned = masters.into_iter().map(|(from, theirs)| Shift {
+            let planned = masters.into_iter().map(|(from, theirs)| SlotMigration {
                 from: from.clone(),
                 to: to.clone(),
                 slots: slots.iter().filter(|slot| theirs.contains(*slot)).collect(),
@@ -152,7 +154,7 @@ pub fn reshard(observations: &Sights, to: &NodeId, wanted: &SlotSelection) -> Re
             *most -= 1;
         }
     }
-    let gives = |(from, slots): (&NodeId, SlotSet)| Shift {
+    let gives = |(from, slots): (&NodeId, SlotSet)| SlotMigration {
         from: from.clone(),
         to: to.clone(),
         slots: split(&slots, left[from]).1,
@@ -169,8 +171,12 @@ pub fn reshard(observations: &Sights, to: &NodeId, wanted: &SlotSelection) -> Re
 ///
 /// # Errors
 /// The cluster must be repaired first, or the target is no longer a master and has no successor.
-pub fn resume(observations: &Sights, anchor: Option<u16>, begun: &[Shift]) -> Result<Vec<Shift>, String> {
-    let Some(Shift { to, .. }) = begun.first() else {
+pub fn resume(
+    observations: &Observations,
+    anchor: Option<u16>,
+    begun: &[SlotMigration],
+) -> Result<Vec<SlotMigration>, String> {
+    let Some(SlotMigration { to, .. }) = begun.first() else {
         return Ok(Vec::new());
     };
     let cluster = healthy_view(observations)?;
@@ -194,7 +200,7 @@ pub fn resume(observations: &Sights, anchor: Option<u16>, begun: &[Shift]) -> Re
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn vacate(observations: &Sights, node: &NodeId) -> Result<Vec<Shift>, String> {
+pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigration>, String> {
     let cluster = healthy_view(observations)?;
     let masters = masters(&cluster);
     let slots = masters.get(node).map_or(0, SlotSet::len);
@@ -216,7 +222,7 @@ pub fn vacate(observations: &Sights, node: &NodeId) -> Result<Vec<Shift>, String
 
 /// Returns the migrations if every target can accept and keep the keys. A slot would be stuck half migrated at a full
 /// master.
-fn accepted(cluster: &ClusterView<'_>, planned: Vec<Shift>) -> Result<Vec<Shift>, String> {
+fn accepted(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Vec<SlotMigration>, String> {
     if let Some(full) = cluster
         .views
         .values()
@@ -228,7 +234,7 @@ fn accepted(cluster: &ClusterView<'_>, planned: Vec<Shift>) -> Result<Vec<Shift>
         ));
     }
     let refusal = planned.iter().find_map(|migration| {
-        let why = cluster.views.get(&migration.to)?.refuses.as_deref();
+        let why = cluster.views.get(&migration.to)?.write_refusal.as_deref();
         let why = why.map(|why| format!("refuses writes: {why}"));
         let why = why.or_else(|| lagging_replica(cluster, &migration.to))?;
         Some(format!("{} would get slots and {why}", migration.to))
@@ -246,7 +252,7 @@ fn lagging_replica(cluster: &ClusterView<'_>, master: &NodeId) -> Option<String>
     let is_stalled = |id: &NodeId| cluster.views.get(id).is_some_and(|view| cluster.is_stalled(view));
     let lags = |id: &&&NodeId| match stream(id) {
         Some(stream) => (stream.down_ms.is_some() && !stream.syncing) || is_stalled(id),
-        None => cluster.observation(id) == Some(&Sight::Silent) || !cluster.is_dead(id),
+        None => cluster.observation(id) == Some(&Observation::Unresponsive) || !cluster.is_dead(id),
     };
     let is_covered = replicas
         .iter()
@@ -265,13 +271,13 @@ fn too_few() -> String {
 }
 
 /// The cluster view, provided that no finding blocks a migration.
-pub(super) fn healthy_view(observations: &Sights) -> Result<ClusterView<'_>, String> {
+pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_>, String> {
     let found = examine(observations);
     // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
-    let is_blocking = |finding: &&Trouble| {
+    let is_blocking = |finding: &&RedisFinding| {
         (finding.severity == Severity::Critical && finding.code != REFUSES) || finding.code.starts_with("slot.")
     };
-    match found.troubles.iter().find(is_blocking) {
+    match found.findings.iter().find(is_blocking) {
         Some(finding) if finding.code == "slot.moving" => Err(format!("{}: wait until it finishes", finding.problem)),
         Some(finding) => Err(format!(
             "{}: repair that first with `quorate redis fix`",
@@ -295,7 +301,7 @@ fn masters<'a>(cluster: &ClusterView<'a>) -> BTreeMap<&'a NodeId, SlotSet> {
 
 /// The migrations from masters above their `wanted` count to those below it. A master missing from `wanted` gives up
 /// all its slots.
-fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>) -> Vec<Shift> {
+fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, usize>) -> Vec<SlotMigration> {
     let lacks = |(id, slots): (&&NodeId, &SlotSet)| {
         let lacking = wanted.get(*id)?.checked_sub(slots.len())?;
         (lacking > 0).then(|| ((*id).clone(), lacking))
@@ -307,7 +313,7 @@ fn redistribute(masters: BTreeMap<&NodeId, SlotSet>, wanted: &BTreeMap<&NodeId, 
         while let Some((to, lacking)) = takers.last_mut().filter(|_| !surplus.is_empty()) {
             let (gives, rest) = split(&surplus, *lacking);
             *lacking -= gives.len();
-            planned.push(Shift {
+            planned.push(SlotMigration {
                 from: from.clone(),
                 to: to.clone(),
                 slots: gives,

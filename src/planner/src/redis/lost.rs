@@ -5,7 +5,7 @@
 //! under `cache`.
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Policy, Repair, Shard, Sight, Step, Trouble, View};
+use quorate_model::redis::{NodeId, Observation, Policy, RedisFinding, Repair, Shard, Step, View};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
@@ -13,7 +13,7 @@ use super::finding::{named, new_finding};
 use super::members::idle_masters;
 
 /// The `shard.lost` finding. `found` describes the dead master, and `why` the reason that no replica is eligible.
-pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> Trouble {
+pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, found: &str, why: &str) -> RedisFinding {
     let given_up = match policy {
         Policy::Store => None,
         Policy::Cache => give_up(cluster, shard),
@@ -29,7 +29,7 @@ pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, fo
 }
 
 /// Bars the replicas of a lost shard. Redis would elect one after its node timeout, however much data it lacks.
-pub(super) fn bar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+pub(super) fn bar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
     // An empty shard also appears lost, and Redis's election is the right recovery for it.
     bar_if(cluster, shard, |view| {
         view.keys > 0 || view.replication.behind_bytes > Some(0)
@@ -38,11 +38,11 @@ pub(super) fn bar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
 
 /// Bars the stale replicas of an unresponsive master. A frozen master counts as dead only when Redis is about to elect,
 /// which is too late for a bar.
-pub(super) fn bar_stale(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+pub(super) fn bar_stale(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
     bar_if(cluster, shard, |view| candidate::is_stale(cluster, &shard.master, view))
 }
 
-fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool) -> Option<Trouble> {
+fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> bool) -> Option<RedisFinding> {
     let replicas = shard.replicas.iter().map(|(node, _)| node);
     let electable = replicas.filter(|node| {
         cluster
@@ -64,7 +64,7 @@ fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> 
 }
 
 /// Readmits one barred replica that has caught up with its reachable master.
-pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
     // A link that drops all packets is still reported as up. A healthy one is acknowledged every second.
     let receives = |view: &View| view.replication.is_in_sync() && cluster.unacknowledged_s(view) <= 1;
     // An awaited offset beyond the master's own belongs to an earlier replication ID and is ignored.
@@ -136,10 +136,10 @@ fn new_owner<'a>(cluster: &ClusterView<'a>, shard: &Shard) -> Option<&'a NodeId>
 fn wait_for_data(cluster: &ClusterView<'_>, master: &NodeId, why: &str) -> Repair {
     let name = named(cluster, master);
     let first = match cluster.observation(master) {
-        Some(Sight::Silent) => {
+        Some(Observation::Unresponsive) => {
             format!("resume the stopped process of {name} (`kill -CONT`), or restart it with its data")
         }
-        None | Some(Sight::Answers(_)) => {
+        None | Some(Observation::Reachable(_)) => {
             format!(
                 "a different node answers at the address of {name}, as after a disk loss. If its data still exists, start it with that data (see any `node.stray` finding)"
             )
@@ -152,5 +152,5 @@ fn wait_for_data(cluster: &ClusterView<'_>, master: &NodeId, why: &str) -> Repai
         "{first}: no other node is known to have all of it ({why}). If that data is gone, `quorate redis fix --policy cache` serves the slots \
          with the remaining data. Avoid `redis-cli --cluster fix`: it scatters the slots, and data that returns is deleted"
     );
-    Repair::Person { remedy }
+    Repair::Operator { remedy }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::Severity;
-use quorate_model::redis::{Examination, NodeId, Repair, Sights, Step, Trouble};
+use quorate_model::redis::{HealthReport, NodeId, Observations, RedisFinding, Repair, Step};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
@@ -13,13 +13,13 @@ use super::finding::{named, new_finding};
 pub(super) const MAINTENANCE: &str = "maintenance.pending";
 
 /// Adapts a health report to the `nodes` in maintenance mode.
-pub fn respect_maintenance(found: &mut Examination, observations: &Sights, nodes: &BTreeSet<NodeId>) {
+pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations, nodes: &BTreeSet<NodeId>) {
     if nodes.is_empty() || found.members.is_none() {
         return;
     }
     let cluster = ClusterView::new(observations);
     for node in nodes {
-        for held in &mut found.troubles {
+        for held in &mut found.findings {
             if held
                 .steps()
                 .iter()
@@ -30,10 +30,10 @@ pub fn respect_maintenance(found: &mut Examination, observations: &Sights, nodes
             }
         }
     }
-    let pending: Vec<Trouble> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
-    found.troubles.extend(pending);
+    let pending: Vec<RedisFinding> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
+    found.findings.extend(pending);
     found
-        .troubles
+        .findings
         .sort_by_key(|finding| std::cmp::Reverse(finding.severity));
 }
 
@@ -53,7 +53,7 @@ fn displaces(cluster: &ClusterView<'_>, code: &str, step: &Step, node: &NodeId) 
     }
 }
 
-fn pending(cluster: &ClusterView<'_>, found: &Examination, node: &NodeId) -> Option<Trouble> {
+fn pending(cluster: &ClusterView<'_>, found: &HealthReport, node: &NodeId) -> Option<RedisFinding> {
     let view = cluster.views.get(node)?;
     let (state, repair) = match found.shards.iter().find(|shard| shard.master == *node) {
         Some(shard) => {
@@ -85,13 +85,13 @@ fn pending(cluster: &ClusterView<'_>, found: &Examination, node: &NodeId) -> Opt
 ///
 /// # Errors
 /// If `master` is no reachable master with slots, or the replica cannot take over without loss.
-pub fn switchover_target(observations: &Sights, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
+pub fn switchover_target(observations: &Observations, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
     let cluster = ClusterView::new(observations);
     let name = named(&cluster, master);
     let shard = cluster
         .shards()
         .into_iter()
-        .find(|shard| shard.master == *master && shard.answers);
+        .find(|shard| shard.master == *master && shard.reachable);
     let shard = shard.ok_or_else(|| format!("{name} is not a reachable master with slots"))?;
     let Some(to) = to else {
         return shard

@@ -1,6 +1,6 @@
 //! Derives the members of the committed map from a poll, and validates the map's addresses.
 
-use quorate_model::redis::{Member, Members, NodeId, NodeLine, Role, Sight};
+use quorate_model::redis::{Member, Members, NodeId, NodeLine, Observation, Role};
 
 use super::cluster_view::ClusterView;
 
@@ -40,6 +40,6 @@ fn newest<'a>(cluster: &ClusterView<'a>, id: &NodeId) -> Option<&'a NodeLine> {
 /// Whether the map's node `id` is still at its address. A server of another cluster may have received that address
 /// since.
 #[must_use]
-pub fn is_at_address(id: &NodeId, observation: &Sight) -> bool {
-    matches!(observation, Sight::Answers(view) if view.id == *id)
+pub fn is_at_address(id: &NodeId, observation: &Observation) -> bool {
+    matches!(observation, Observation::Reachable(view) if view.id == *id)
 }

@@ -5,7 +5,7 @@
 //! refused writes. Invariant: a takeover is proposed only if `is_dead` holds for the master.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Failing, NodeId, Policy, Repair, Shard, Sight, Step, Trouble};
+use quorate_model::redis::{Failing, NodeId, Observation, Policy, RedisFinding, Repair, Shard, Step};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -21,9 +21,9 @@ pub(super) const BACK: &str = "master.back";
 /// sensible node timeout.
 const PONG_AGE_MAX_MS: u64 = 2000;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], policy: Policy, findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], policy: Policy, findings: &mut Vec<RedisFinding>) {
     for shard in shards {
-        if shard.answers {
+        if shard.reachable {
             findings.extend(still_failing(cluster, shard));
             findings.extend(refusing(cluster, shard));
             findings.extend(lost::unbar(cluster, shard));
@@ -41,11 +41,11 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], policy: Polic
 
 /// Reports masters that still consider the cluster down when there is no other critical finding. Redis waits up to five
 /// seconds before it trusts a majority that has returned.
-pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
+pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<RedisFinding>) {
     if findings.iter().any(|finding| finding.severity == Severity::Critical) {
         return;
     }
-    for shard in shards.iter().filter(|shard| shard.answers && !shard.serves) {
+    for shard in shards.iter().filter(|shard| shard.reachable && !shard.serves) {
         let problem = format!(
             "{} refuses clients: it reports the cluster as down",
             named(cluster, &shard.master)
@@ -61,29 +61,29 @@ pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard]
 }
 
 /// The finding for a master that serves reads but refuses writes.
-fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
     let view = cluster.views.get(&shard.master)?;
     let problem = format!(
         "{} refuses writes: {}",
         named(cluster, &shard.master),
-        view.refuses.as_deref()?
+        view.write_refusal.as_deref()?
     );
-    let can_write = |node: &&NodeId| cluster.views.get(node).is_some_and(|view| view.refuses.is_none());
+    let can_write = |node: &&NodeId| cluster.views.get(node).is_some_and(|view| view.write_refusal.is_none());
     // Hand over only for a disk failure: if memory is full, the replica's is full too.
     let repair = match shard.successor.as_ref().filter(|_| view.disk_fails).filter(can_write) {
         Some(node) => Repair::Steps(vec![Step::HandOver {
             node: node.clone(),
             from: shard.master.clone(),
         }]),
-        None if view.replication.lacks_replicas => Repair::Person {
+        None if view.replication.lacks_replicas => Repair::Operator {
             remedy: "start its replica, or CONFIG SET min-replicas-to-write 0. With `--fence-writes` its agent does that, unless it \
                      hangs (`kill -CONT`) or reaches too few nodes"
                 .to_owned(),
         },
-        None if view.disk_fails => Repair::Person {
+        None if view.disk_fails => Repair::Operator {
             remedy: "free space on its disk, then run BGREWRITEAOF on it. Migrate no slots until then: it exits if it cannot write `nodes.conf`".to_owned(),
         },
-        None => Repair::Person {
+        None => Repair::Operator {
             remedy: "add memory (CONFIG SET maxmemory) or disk space, or migrate some of its slots with `quorate redis reshard`; \
                      end a pause with CLIENT UNPAUSE"
                 .to_owned(),
@@ -92,7 +92,7 @@ fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
     Some(new_finding(REFUSES, Severity::Critical, problem, repair))
 }
 
-fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> Trouble {
+fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> RedisFinding {
     let master = &shard.master;
     let found = format!(
         "{} is down: slots {} are unavailable",
@@ -113,14 +113,14 @@ fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> Trouble {
 }
 
 /// The finding for a master that did not answer the poll but is not known to be dead.
-fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> Trouble {
+fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> RedisFinding {
     let why = match cluster.observation(&shard.master) {
-        Some(Sight::Busy { why }) => format!("is busy ({why})"),
-        Some(Sight::Denies { why }) => {
+        Some(Observation::Busy { why }) => format!("is busy ({why})"),
+        Some(Observation::Denied { why }) => {
             let problem = format!("{} refuses this client: {why}", named(cluster, &shard.master));
             let remedy = "give it the password that the other servers have, or name an account that may run CLUSTER, INFO and PING: \
                           --user and --password-file, for supervisors `user` and `password_file`".to_owned();
-            return new_finding("node.denies", Severity::Critical, problem, Repair::Person { remedy });
+            return new_finding("node.denies", Severity::Critical, problem, Repair::Operator { remedy });
         }
         _ => "is unreachable from here, but a majority has not marked it as failed".to_owned(),
     };
@@ -131,7 +131,7 @@ fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> Trouble {
 
 /// The finding for a reachable master that other nodes still flag as failed. Redis clears the flag of a master with
 /// slots only after twice the node timeout; forgetting and meeting it again is faster.
-fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<Trouble> {
+fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
     let master = &shard.master;
     // A replica cannot forget its own master.
     let follows = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.master() == Some(master));

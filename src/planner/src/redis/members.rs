@@ -5,14 +5,14 @@
 //! target of an open migration is never forgotten here.
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Role, Shard, Step, Trouble, View};
+use quorate_model::redis::{NodeId, RedisFinding, Repair, Role, Shard, Step, View};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
 use super::following::attach;
 use super::migrations::migrating_to;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<RedisFinding>) {
     let members = cluster.views.keys().filter(|id| cluster.others(id).next().is_some());
     let are_all_reachable = members.count() >= declared;
     findings.extend(disconnected_pairs(cluster));
@@ -36,7 +36,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usi
 ///
 /// Every such pair gets a `CLUSTER MEET`. Gossip from one node is not enough, because others ignore a node that they
 /// were recently told to forget.
-fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<Trouble> {
+fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     let mut meetings = Vec::new();
     for on in cluster.views.keys() {
         for node in cluster.disconnected_from(on) {
@@ -72,12 +72,12 @@ fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<Trouble> {
 }
 
 /// The finding for a node that lost its `nodes.conf` but kept its data, or that belongs to another cluster.
-fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
+fn stray(address: &str, view: &View, shards: &[Shard]) -> RedisFinding {
     let problem = format!(
         "{address} does not know this cluster, and has {} keys: it lost its `nodes.conf`, or belongs to another cluster",
         view.keys
     );
-    let remedy = match shards.iter().find(|shard| !shard.answers && view.keys > 0) {
+    let remedy = match shards.iter().find(|shard| !shard.reachable && view.keys > 0) {
         Some(Shard { master, slots, .. }) => format!(
             "delete nothing: it may have the only copy of slots {slots}. If it was {master}, it can get that name back: see \
              \"A master that has lost its name\" in docs/redis.md"
@@ -87,14 +87,14 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> Trouble {
              {address} NODE`, with any other node as NODE. If it belongs to another cluster, stop listing it"
         ),
     };
-    new_finding("node.stray", Severity::Warning, problem, Repair::Person { remedy })
+    new_finding("node.stray", Severity::Warning, problem, Repair::Operator { remedy })
 }
 
 /// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
 /// the master with the fewest replicas. If its address is new, as a pod's is, it is admitted only when some master has
 /// no replica.
-fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Trouble> {
-    let is_needed = shards.iter().any(|shard| shard.answers && shard.replicas.is_empty());
+fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<RedisFinding> {
+    let is_needed = shards.iter().any(|shard| shard.reachable && shard.replicas.is_empty());
     let is_missed = |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
     let gone = cluster.known().find(is_missed)?;
     let empty = |view: &View| {
@@ -107,7 +107,7 @@ fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Trouble> {
         attach(cluster, new, None).ok()?
     } else {
         Step::Meet {
-            on: shards.iter().find(|shard| shard.answers)?.master.clone(),
+            on: shards.iter().find(|shard| shard.reachable)?.master.clone(),
             node: (*new).clone(),
             address: place.to_owned(),
         }
@@ -139,7 +139,12 @@ fn is_stale_id(cluster: &ClusterView<'_>, shards: &[Shard], node: &NodeId) -> bo
 
 /// The finding for a dead node without slots. It is forgotten if its ID is stale or all configured servers are
 /// reachable.
-fn dead_member(cluster: &ClusterView<'_>, shards: &[Shard], are_all_reachable: bool, node: &NodeId) -> Option<Trouble> {
+fn dead_member(
+    cluster: &ClusterView<'_>,
+    shards: &[Shard],
+    are_all_reachable: bool,
+    node: &NodeId,
+) -> Option<RedisFinding> {
     if !is_gone(cluster, shards, node) {
         return None;
     }
@@ -160,7 +165,7 @@ fn dead_member(cluster: &ClusterView<'_>, shards: &[Shard], are_all_reachable: b
     }
     let problem = format!("{} is down", named(cluster, node));
     let remedy = "restart it; if it is permanently lost, run `quorate redis remove`";
-    let repair = Repair::Person {
+    let repair = Repair::Operator {
         remedy: remedy.to_owned(),
     };
     Some(new_finding("node.down", Severity::Warning, problem, repair))
@@ -181,9 +186,11 @@ pub(super) fn idle_masters<'a>(cluster: &ClusterView<'a>) -> Vec<&'a NodeId> {
 }
 
 /// The findings for masters without slots. Each becomes a replica of a master that has none, if there is one.
-fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<Trouble> {
+fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<RedisFinding> {
     let idle = idle_masters(cluster);
-    let unreplicated = shards.iter().filter(|shard| shard.answers && shard.replicas.is_empty());
+    let unreplicated = shards
+        .iter()
+        .filter(|shard| shard.reachable && shard.replicas.is_empty());
     let mut unreplicated =
         order_by_anti_affinity(cluster, &idle, unreplicated.map(|shard| &shard.master).collect()).into_iter();
     idle.into_iter()
@@ -194,7 +201,7 @@ fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<Trouble> {
                     node: node.clone(),
                     master: master.clone(),
                 }]),
-                None => Repair::Person {
+                None => Repair::Operator {
                     remedy: "assign it slots with `quorate redis rebalance`, or remove it with `quorate redis remove`"
                         .to_owned(),
                 },

@@ -9,12 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Role, Shift, Sights, SlotSet, Step, Trouble, Winner};
+use quorate_model::redis::{NodeId, Observations, RedisFinding, Repair, Role, SlotMigration, SlotSet, Step, Winner};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
     let torn = torn(cluster);
     findings.extend(repair_torn(cluster, &torn));
     if cluster.views.values().any(|view| view.moving) {
@@ -35,14 +35,14 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
     // Two repairs of one slot would both be executed, and the second would undo the first on only some nodes.
     let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
     let open = open.into_iter().filter(|slot| !is_torn(slot));
-    let mut found: Vec<Trouble> = open.filter_map(|slot| of_slot(cluster, slot)).collect();
+    let mut found: Vec<RedisFinding> = open.filter_map(|slot| of_slot(cluster, slot)).collect();
     found.dedup_by(|one, other| one.problem == other.problem);
     findings.extend(found);
 }
 
 /// The open migrations on which source and target agree.
 #[must_use]
-pub fn open_migrations(observations: &Sights) -> Vec<Shift> {
+pub fn open_migrations(observations: &Observations) -> Vec<SlotMigration> {
     let cluster = ClusterView::new(observations);
     let mut open: BTreeMap<(&NodeId, &NodeId), SlotSet> = BTreeMap::new();
     for target in cluster
@@ -58,7 +58,7 @@ pub fn open_migrations(observations: &Sights) -> Vec<Shift> {
         }
     }
     open.into_iter()
-        .map(|((from, to), slots)| Shift {
+        .map(|((from, to), slots)| SlotMigration {
             from: from.clone(),
             to: to.clone(),
             slots,
@@ -119,7 +119,7 @@ fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<Torn<'a>> {
     torn
 }
 
-fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<Trouble> {
+fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<RedisFinding> {
     let (slot, from, to, _) = torn.first()?;
     let problem = format!(
         "slot {slot} was migrating from {} to {} when its owner changed{}: migrated keys may appear to be missing",
@@ -151,7 +151,7 @@ fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<Trouble> 
     ))
 }
 
-fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Trouble> {
+fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<RedisFinding> {
     let owner = cluster.owner(slot)?;
     let target = cluster
         .views
@@ -183,21 +183,21 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Trouble> {
                 .filter(|(node, _)| **node != owner && is_importing(node));
             let mut steps: Vec<Step> = importers
                 .filter_map(|(node, view)| match view.master() {
-                    None => Some(Step::Return {
+                    None => Some(Step::ReturnKeys {
                         slot,
                         from: (*node).clone(),
                         to: owner.clone(),
                     }),
                     // Valkey replicas have their master's flags and keep those of a former master. Only a master can
                     // clear them, and its command is replicated.
-                    Some(master) => (!is_importing(master)).then(|| Step::Settle {
+                    Some(master) => (!is_importing(master)).then(|| Step::SetStable {
                         node: master.clone(),
                         slot,
                     }),
                 })
                 .collect();
             if target.is_some() {
-                steps.push(Step::Settle {
+                steps.push(Step::SetStable {
                     node: owner.clone(),
                     slot,
                 });
@@ -238,11 +238,11 @@ pub(super) fn migrating_to<'a>(cluster: &ClusterView<'a>, to: &NodeId) -> impl I
 
 /// The steps that cancel a migration and return the slot's keys from other masters to the owner.
 pub(super) fn cancel_migration(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId) -> Vec<Step> {
-    let settle = Step::Settle {
+    let settle = Step::SetStable {
         node: owner.clone(),
         slot,
     };
-    let returns = holders(cluster, slot, owner).map(|holder| Step::Return {
+    let returns = holders(cluster, slot, owner).map(|holder| Step::ReturnKeys {
         slot,
         from: holder.clone(),
         to: owner.clone(),
@@ -252,7 +252,13 @@ pub(super) fn cancel_migration(cluster: &ClusterView<'_>, slot: u16, owner: &Nod
 
 /// The finding for an open slot whose target is unreachable. The migrated keys are on `to`, or on a replica that Redis
 /// has elected in its place, which can be identified only by those keys.
-fn without_receiver(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId, to: &NodeId, problem: String) -> Trouble {
+fn without_receiver(
+    cluster: &ClusterView<'_>,
+    slot: u16,
+    owner: &NodeId,
+    to: &NodeId,
+    problem: String,
+) -> RedisFinding {
     let receiver = named(cluster, to);
     if !cluster.slots_of(Some(to)).is_empty() {
         let why = format!("{receiver} or its successor: some of the keys are there");
@@ -272,6 +278,6 @@ fn without_receiver(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId, to: &N
         "slot.receiver_down",
         Severity::Critical,
         problem,
-        Repair::Person { remedy },
+        Repair::Operator { remedy },
     )
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Members, NodeId, Policy, Replication, Role, Sights, View};
+use quorate_model::redis::{Members, NodeId, Observations, Policy, Replication, Role, View};
 
 use super::offsets::{Offsets, reachable_views};
 use super::recovery::RestartGrace;
@@ -35,7 +35,7 @@ pub struct PollHistory {
 
 impl PollHistory {
     /// Records a poll, and annotates it with information from earlier polls.
-    pub fn observe(&mut self, observations: &mut Sights, policy: Policy, now: Moment) {
+    pub fn observe(&mut self, observations: &mut Observations, policy: Policy, now: Moment) {
         self.stalls.correct(observations, now);
         self.offsets.compare(observations, now);
         if policy == Policy::Store {
@@ -48,7 +48,7 @@ impl PollHistory {
         &mut self,
         recorded: &BTreeSet<NodeId>,
         members: &Members,
-        observations: &Sights,
+        observations: &Observations,
         now: Moment,
     ) -> BTreeSet<NodeId> {
         let views: BTreeMap<&NodeId, &View> = reachable_views(observations).map(|view| (&view.id, view)).collect();

@@ -9,7 +9,7 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Eligibility, Exclusion, NodeId, Replication, Sight, Sights, View};
+use quorate_model::redis::{Eligibility, Exclusion, NodeId, Observation, Observations, Replication, View};
 
 /// The number of positions kept for each master, which covers more than twenty seconds of polls.
 const POSITIONS_MAX: usize = 64;
@@ -75,7 +75,7 @@ impl Offsets {
     }
 
     /// Records the masters' offsets, and sets the lag of each replica whose master is unreachable.
-    pub fn compare(&mut self, observations: &mut Sights, now: Moment) {
+    pub fn compare(&mut self, observations: &mut Observations, now: Moment) {
         for view in reachable_views(observations).filter(|view| view.master().is_none()) {
             self.record(view, now);
         }
@@ -89,11 +89,11 @@ impl Offsets {
         let first_missed = |master: &&NodeId| ((*master).clone(), self.missed.get(*master).copied().unwrap_or(now));
         self.missed = unreachable.keys().map(first_missed).collect();
         for observation in observations.values_mut() {
-            if let Sight::Answers(view) = observation {
+            if let Observation::Reachable(view) = observation {
                 let positions = view.master().and_then(|master| unreachable.get(master));
                 view.replication.behind_ms = positions.and_then(|positions| behind(positions, &view.replication));
                 let last = positions.and_then(|positions| positions.last());
-                let last = last.filter(|last| last.replication_id == view.replication.history);
+                let last = last.filter(|last| last.replication_id == view.replication.replication_id);
                 view.replication.behind_bytes = last.map(|last| last.offset.saturating_sub(view.replication.offset));
             }
         }
@@ -102,9 +102,9 @@ impl Offsets {
     /// Marks the nodes that `eligibility` rules out. Call it after [`Offsets::compare`].
     ///
     /// A lagging replica is not marked if this observer has measured its lag. An observer that knows less therefore permits less.
-    pub fn exclude(&self, observations: &mut Sights, eligibility: &Eligibility) {
+    pub fn exclude(&self, observations: &mut Observations, eligibility: &Eligibility) {
         for observation in observations.values_mut() {
-            if let Sight::Answers(view) = observation {
+            if let Observation::Reachable(view) = observation {
                 view.replication.excluded = if eligibility.maintenance.contains(&view.id) {
                     Some(Exclusion::Maintenance)
                 } else {
@@ -130,7 +130,7 @@ impl Offsets {
         let positions = self.masters.get(master)?;
         let reached = positions
             .iter()
-            .rposition(|it| it.replication_id == replica.history && it.offset <= replica.offset)?;
+            .rposition(|it| it.replication_id == replica.replication_id && it.offset <= replica.offset)?;
         let since = positions.get(reached..)?;
         let next_polls = since.iter().skip(1).map(|it| &it.since).chain(self.missed.get(master));
         let is_unbroken = since
@@ -142,9 +142,7 @@ impl Offsets {
 
     fn record(&mut self, view: &View, now: Moment) {
         let Replication {
-            offset,
-            history: replication_id,
-            ..
+            offset, replication_id, ..
         } = &view.replication;
         let positions = self.masters.entry(view.id.clone()).or_default();
         match positions.last_mut() {
@@ -163,9 +161,9 @@ impl Offsets {
 }
 
 /// The views of the reachable nodes.
-pub fn reachable_views(observations: &Sights) -> impl Iterator<Item = &View> {
+pub fn reachable_views(observations: &Observations) -> impl Iterator<Item = &View> {
     observations.values().filter_map(|observation| match observation {
-        Sight::Answers(view) => Some(view.as_ref()),
+        Observation::Reachable(view) => Some(view.as_ref()),
         _ => None,
     })
 }
@@ -173,10 +171,12 @@ pub fn reachable_views(observations: &Sights) -> impl Iterator<Item = &View> {
 /// A lower bound on how long the master had writes that the replica lacks, in milliseconds. `None` if the replication
 /// IDs differ, so that offsets cannot be compared.
 fn behind(positions: &[Position], replica: &Replication) -> Option<u64> {
-    let last = positions.last().filter(|last| last.replication_id == replica.history)?;
+    let last = positions
+        .last()
+        .filter(|last| last.replication_id == replica.replication_id)?;
     let mut same = positions
         .iter()
-        .filter(|position| position.replication_id == replica.history);
+        .filter(|position| position.replication_id == replica.replication_id);
     let lacks = same.find(|position| position.offset > replica.offset);
     let lasted = lacks.map(|position| last.until.since(position.since));
     u64::try_from(lasted.unwrap_or_default().as_millis()).ok()
@@ -195,7 +195,7 @@ mod tests {
             until: Moment::from_micros(second * 1_000_000),
         };
         let replica = |offset| Replication {
-            history: "h".to_owned(),
+            replication_id: "h".to_owned(),
             offset,
             ..Replication::default()
         };

@@ -7,18 +7,18 @@
 use std::collections::BTreeMap;
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, NodeLine, Repair, Role, SLOTS, SlotSet, Step, Trouble, View};
+use quorate_model::redis::{NodeId, NodeLine, RedisFinding, Repair, Role, SLOTS, SlotSet, Step, View};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
     let unassigned = cluster.slots_of(None);
     if !unassigned.is_empty() {
         let problem = format!("slots {unassigned} are unassigned");
         let repair = match assign_owners(cluster, &unassigned) {
             Ok(steps) => Repair::Steps(steps),
-            Err(remedy) => Repair::Person { remedy },
+            Err(remedy) => Repair::Operator { remedy },
         };
         findings.push(new_finding("slots.unowned", Severity::Critical, problem, repair));
     }
@@ -71,7 +71,7 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Result<Vec<Step>
 }
 
 /// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
-fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Trouble> {
+fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<RedisFinding> {
     let view = cluster.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
     // A node that has just become a replica has not dropped any slots.
@@ -106,7 +106,7 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Trouble> {
     );
     // Each of the two redirects clients to the other, and either may have keys.
     let returns = slots.iter().filter_map(|slot| {
-        Some(Step::Return {
+        Some(Step::ReturnKeys {
             slot,
             from: receiver(slot)?.id.clone(),
             to: node.clone(),
@@ -127,7 +127,7 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Trouble> {
 
 /// The finding for a master that claims some of another's slots with a higher config epoch. The owner deletes its keys
 /// in those slots as soon as it learns of the claim.
-fn contested(cluster: &ClusterView<'_>) -> Option<Trouble> {
+fn contested(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     let masters = || {
         cluster
             .views

@@ -1,12 +1,12 @@
 //! Checks the placement of servers on machines, their agents, and their coverage setting.
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Shard, Step, Trouble};
+use quorate_model::redis::{NodeId, RedisFinding, Repair, Shard, Step};
 
 use super::cluster_view::ClusterView;
 use super::finding::{abridged, named, new_finding};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<RedisFinding>) {
     // Two shards have no second copy while their replicas swap, so only one swap runs at a time, and only in a healthy
     // cluster.
     let mut may_swap = shards.iter().all(|shard| shard.serves && shard.successor.is_some());
@@ -21,7 +21,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
             Some(_) => Repair::Wait {
                 why: "every master to have a replica in sync; then two replicas swap their masters".to_owned(),
             },
-            None => Repair::Person {
+            None => Repair::Operator {
                 remedy: "add a replica on another machine with `quorate redis add`".to_owned(),
             },
         };
@@ -35,7 +35,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
 fn is_on_one_machine(cluster: &ClusterView<'_>, shard: &Shard) -> bool {
     let beside = |node: &NodeId| cluster.share_a_machine(node, &shard.master);
     let together = !shard.replicas.is_empty() && shard.replicas.iter().all(|(node, _)| beside(node));
-    shard.answers && together && cluster.views.keys().any(|node| !beside(node))
+    shard.reachable && together && cluster.views.keys().any(|node| !beside(node))
 }
 
 /// The steps that swap one of the shard's replicas with one of another shard, so that neither shares a machine with its
@@ -55,8 +55,8 @@ fn swap(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Ve
 }
 
 /// The finding for servers that were not started by `quorate redis serve`.
-fn without_agent(cluster: &ClusterView<'_>) -> Option<Trouble> {
-    let servers = cluster.views.iter().filter(|(_, view)| view.unattended);
+fn without_agent(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
+    let servers = cluster.views.iter().filter(|(_, view)| view.without_agent);
     let all: Vec<&str> = servers.map(|(id, _)| cluster.addresses[id]).collect();
     let names = abridged(&all);
     let problem = format!(
@@ -67,12 +67,19 @@ fn without_agent(cluster: &ClusterView<'_>) -> Option<Trouble> {
     let remedy =
         "start each server with `quorate redis serve --fence-writes -- redis-server …`, and let clients use a router"
             .to_owned();
-    (!all.is_empty()).then(|| new_finding("node.unattended", Severity::Notice, problem, Repair::Person { remedy }))
+    (!all.is_empty()).then(|| {
+        new_finding(
+            "node.unattended",
+            Severity::Notice,
+            problem,
+            Repair::Operator { remedy },
+        )
+    })
 }
 
 /// The finding for servers with Redis's default `cluster-require-full-coverage yes`, with which one failed shard stops
 /// all others.
-fn requiring_coverage(cluster: &ClusterView<'_>) -> Option<Trouble> {
+fn requiring_coverage(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     let servers = cluster.views.iter().filter(|(_, view)| view.requires_coverage);
     let all: Vec<&str> = servers.map(|(id, _)| cluster.addresses[id]).collect();
     let problem = format!(
@@ -80,5 +87,5 @@ fn requiring_coverage(cluster: &ClusterView<'_>) -> Option<Trouble> {
         abridged(&all)
     );
     let remedy = "set it to `no` with `CONFIG SET`, and in each server's configuration".to_owned();
-    (!all.is_empty()).then(|| new_finding("node.coverage", Severity::Notice, problem, Repair::Person { remedy }))
+    (!all.is_empty()).then(|| new_finding("node.coverage", Severity::Notice, problem, Repair::Operator { remedy }))
 }

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use quorate_model::Moment;
 use quorate_model::cluster::Record;
 use quorate_model::redis::{
-    Due, Examination, Exclusion, NodeId, Opinion, Policy, Redis, Repair, Sights, Step, Trouble, View,
+    Exclusion, HealthReport, NodeId, Observations, PendingRepairs, Policy, Redis, RedisFinding, Repair, RepairVote,
+    Step, View,
 };
 
 use super::agreement::{agree, due_at};
@@ -22,7 +23,7 @@ use super::offsets::reachable_views;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Planned<'a> {
     /// The finding.
-    pub finding: &'a Trouble,
+    pub finding: &'a RedisFinding,
     /// The end of its grace period. From then on this supervisor votes for the repair.
     pub due_at: Moment,
     /// None if the leader executes it now.
@@ -47,7 +48,7 @@ pub enum Hold {
 impl Hold {
     /// Whether the record forbids the automatic repair of `finding`.
     #[must_use]
-    pub fn by_record(record: &Record<Redis>, finding: &Trouble) -> Option<Self> {
+    pub fn by_record(record: &Record<Redis>, finding: &RedisFinding) -> Option<Self> {
         let all = |is: fn(&Step) -> bool| finding.steps().iter().all(is);
         let is_requested = finding.code == MAINTENANCE || (record.fix().is_some() && all(Step::is_failover));
         if is_requested || all(|step| matches!(step, Step::Bar { barred: false, .. })) {
@@ -63,9 +64,9 @@ impl Hold {
 
 /// Examines a poll under the record's policy. [`Offsets::exclude`](super::Offsets::exclude) must have marked it.
 #[must_use]
-pub fn assess(record: &Record<Redis>, observations: &Sights) -> Examination {
+pub fn assess(record: &Record<Redis>, observations: &Observations) -> HealthReport {
     let mut found = examine_declared(observations, record.spec.nodes, record.policy());
-    for finding in &mut found.troubles {
+    for finding in &mut found.findings {
         if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
             finding.repair = Repair::Wait {
                 why: "it to catch up with its master".to_owned(),
@@ -80,13 +81,13 @@ pub fn assess(record: &Record<Redis>, observations: &Sights) -> Examination {
 #[must_use]
 pub fn plan<'a>(
     record: &Record<Redis>,
-    found: &'a Examination,
-    due: &Due,
-    votes: &[Opinion],
+    found: &'a HealthReport,
+    due: &PendingRepairs,
+    votes: &[RepairVote],
     needed: usize,
     polled: Moment,
 ) -> Vec<Planned<'a>> {
-    let planned = found.troubles.iter().filter_map(|finding| {
+    let planned = found.findings.iter().filter_map(|finding| {
         let due_at = due_at(found, due, record.spec.grace, finding)?;
         let is_uncommitted = |step: &Step| step.loses_data() && !record.state.approved.contains(step);
         let hold = Hold::by_record(record, finding)
@@ -101,7 +102,7 @@ pub fn plan<'a>(
 /// Replicas that are recorded as lagging and that Redis might elect. Any supervisor bars them at once, without a vote: the decision is
 /// committed, and a replica that wakes up can start an election within half a second.
 #[must_use]
-pub fn urgent_bars(record: &Record<Redis>, observations: &Sights) -> Vec<NodeId> {
+pub fn urgent_bars(record: &Record<Redis>, observations: &Observations) -> Vec<NodeId> {
     if !record.spec.automatic || record.spec.policy != Policy::Store || record.state.lagging.is_empty() {
         return Vec::new();
     }

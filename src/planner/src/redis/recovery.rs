@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{NodeId, Sight, Sights, View};
+use quorate_model::redis::{NodeId, Observation, Observations, View};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
@@ -36,10 +36,10 @@ pub struct AofExtent {
 impl AofExtent {
     /// The bytes that a restart of `master` saves: none unless its best replica has a known gap and the AOF covers that replica.
     #[must_use]
-    pub fn recoverable(&self, master: &NodeId, observations: &Sights) -> Option<u64> {
+    pub fn recoverable(&self, master: &NodeId, observations: &Observations) -> Option<u64> {
         let streams = replicas_of(master, observations).map(|view| &view.replication);
         let best = streams
-            .filter(|it| it.history == self.replication_id)
+            .filter(|it| it.replication_id == self.replication_id)
             .map(|it| it.offset)
             .max()?;
         let gap = self.covered.checked_sub(best).filter(|gap| *gap > 0)?;
@@ -48,7 +48,7 @@ impl AofExtent {
 
     /// Whether the AOF has writes that `successor` lacks; none if that is unknown.
     #[must_use]
-    pub fn is_ahead_of(&self, successor: &NodeId, observations: &Sights) -> Option<bool> {
+    pub fn is_ahead_of(&self, successor: &NodeId, observations: &Observations) -> Option<bool> {
         let kept = self.offset_of(successor, observations)?;
         if self.covered > kept {
             return Some(true);
@@ -58,7 +58,7 @@ impl AofExtent {
 
     /// The offset up to which `successor` has the AOF's writes, if that is known.
     #[must_use]
-    pub fn offset_of(&self, successor: &NodeId, observations: &Sights) -> Option<u64> {
+    pub fn offset_of(&self, successor: &NodeId, observations: &Observations) -> Option<u64> {
         let (replication_id, offset) = ClusterView::new(observations)
             .views
             .get(successor)?
@@ -70,16 +70,16 @@ impl AofExtent {
 }
 
 /// The replicas of `master` that answer.
-pub fn replicas_of<'a>(master: &'a NodeId, observations: &'a Sights) -> impl Iterator<Item = &'a View> {
+pub fn replicas_of<'a>(master: &'a NodeId, observations: &'a Observations) -> impl Iterator<Item = &'a View> {
     observations.values().filter_map(move |observation| match observation {
-        Sight::Answers(view) if view.master() == Some(master) => Some(view.as_ref()),
+        Observation::Reachable(view) if view.master() == Some(master) => Some(view.as_ref()),
         _ => None,
     })
 }
 
 /// Whether a replica of `master` accepts connections without answering.
 #[must_use]
-pub fn has_stalled_replica(master: &NodeId, observations: &Sights) -> bool {
+pub fn has_stalled_replica(master: &NodeId, observations: &Observations) -> bool {
     candidate::unresponsive_replica(&ClusterView::new(observations), master).is_some()
 }
 
@@ -94,25 +94,28 @@ pub struct RestartGrace {
 
 impl RestartGrace {
     /// Reports such a master as busy during the grace period. A master whose host is unreachable gets none.
-    pub fn apply(&mut self, observations: &mut Sights, now: Moment) {
+    pub fn apply(&mut self, observations: &mut Observations, now: Moment) {
         self.stalled.retain(|_, at| now.since(*at) < STALL_GRACE);
         let silent = observations
             .iter()
-            .filter(|(_, observation)| **observation == Sight::Silent);
+            .filter(|(_, observation)| **observation == Observation::Unresponsive);
         self.stalled.extend(silent.map(|(address, _)| (address.clone(), now)));
         self.waiting
-            .retain(|address, _| !matches!(observations.get(address), None | Some(Sight::Answers(_))));
-        if !observations.values().any(|observation| *observation == Sight::Refuses) {
+            .retain(|address, _| !matches!(observations.get(address), None | Some(Observation::Reachable(_))));
+        if !observations
+            .values()
+            .any(|observation| *observation == Observation::ConnectionRefused)
+        {
             return;
         }
         let cluster = ClusterView::new(observations);
         let crashed = cluster
             .known()
-            .filter(|id| cluster.observation(id) == Some(&Sight::Refuses));
+            .filter(|id| cluster.observation(id) == Some(&Observation::ConnectionRefused));
         let held: Vec<String> = crashed.filter_map(|master| self.held(&cluster, master, now)).collect();
         for address in held {
             let why = "it has exited; its replica may lack writes, so its agent gets time to restart it".to_owned();
-            observations.insert(address, Sight::Busy { why });
+            observations.insert(address, Observation::Busy { why });
         }
     }
 

@@ -4,7 +4,7 @@
 //! spare one, but only from a shard that keeps another replica in sync.
 
 use quorate_model::Severity;
-use quorate_model::redis::{NodeId, Repair, Shard, Sight, Step, Trouble, View};
+use quorate_model::redis::{NodeId, Observation, RedisFinding, Repair, Shard, Step, View};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
@@ -13,18 +13,18 @@ use super::finding::{named, new_finding};
 /// A replication link that is down for longer than this is reported.
 const DOWN_MAX_MS: u64 = 3_000;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Trouble>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<RedisFinding>) {
     for (node, view) in &cluster.views {
         if let Some(master) = view.master() {
             findings.extend(stream(cluster, node, view, master));
         }
     }
     let denial = |id| match cluster.observation(id) {
-        Some(Sight::Denies { why }) => Some((id, why.as_str())),
+        Some(Observation::Denied { why }) => Some((id, why.as_str())),
         _ => None,
     };
     let denying: Vec<(&NodeId, &str)> = cluster.known().filter_map(denial).collect();
-    for shard in shards.iter().filter(|shard| shard.answers) {
+    for shard in shards.iter().filter(|shard| shard.reachable) {
         let refuses = refusing(cluster, &denying, shard);
         if refuses.is_none() {
             findings.extend(without_replica(cluster, shards, shard));
@@ -34,7 +34,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
 }
 
 /// The finding for a replica that is not receiving its master's stream.
-fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Trouble> {
+fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<RedisFinding> {
     let replication = &view.replication;
     let place = cluster.addresses.get(master)?;
     if (replication.link_up && !cluster.is_stalled(view)) || replication.syncing {
@@ -68,7 +68,7 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
         );
         let remedy =
             "see the replica's log; check `masterauth`, `masteruser`, the network, disk space and `repl-backlog-size`";
-        let repair = Repair::Person {
+        let repair = Repair::Operator {
             remedy: remedy.to_owned(),
         };
         new_finding("replica.cut", Severity::Warning, problem, repair)
@@ -77,7 +77,7 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
 
 /// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
 /// applications too.
-fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Trouble> {
+fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<RedisFinding> {
     let follows = |id: &NodeId| cluster.others(id).any(|(_, line)| line.master() == Some(&shard.master));
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
     let problem = format!(
@@ -87,13 +87,13 @@ fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shar
     );
     let remedy = "give it the password that the other servers have (CONFIG SET requirepass and masterauth, and in its \
                   configuration file), or name an account that may run CLUSTER, INFO and PING: --user, --password-file";
-    let repair = Repair::Person {
+    let repair = Repair::Operator {
         remedy: remedy.to_owned(),
     };
     Some(new_finding("node.denies", Severity::Critical, problem, repair))
 }
 
-fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Trouble> {
+fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<RedisFinding> {
     shard.replicas.is_empty().then(|| {
         let problem = format!(
             "{} has no replica: its failure would make slots {} unavailable",
@@ -105,7 +105,7 @@ fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -
                 node: node.clone(),
                 master: shard.master.clone(),
             }]),
-            None => Repair::Person {
+            None => Repair::Operator {
                 remedy: "restart its replica, or add one with `quorate redis add`".to_owned(),
             },
         };

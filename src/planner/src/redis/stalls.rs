@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Sight, Sights};
+use quorate_model::redis::{Observation, Observations};
 
 /// A machine counts as running for this long after its kernel accepted a connection.
 const RUNNING_FOR: Duration = Duration::from_secs(3);
@@ -18,12 +18,14 @@ pub struct Stalls(BTreeMap<String, Moment>);
 
 impl Stalls {
     /// Reclassifies an unreachable server as unresponsive if it was unresponsive within `RUNNING_FOR`.
-    pub fn correct(&mut self, observations: &mut Sights, now: Moment) {
+    pub fn correct(&mut self, observations: &mut Observations, now: Moment) {
         self.0.retain(|_, at| now.since(*at) < RUNNING_FOR);
         for (address, observation) in observations {
             match observation {
-                Sight::Silent => drop(self.0.insert(address.clone(), now)),
-                Sight::Unreachable { .. } if self.0.contains_key(address) => *observation = Sight::Silent,
+                Observation::Unresponsive => drop(self.0.insert(address.clone(), now)),
+                Observation::Unreachable { .. } if self.0.contains_key(address) => {
+                    *observation = Observation::Unresponsive
+                }
                 _ => drop(self.0.remove(address)),
             }
         }
@@ -36,14 +38,14 @@ mod tests {
 
     #[test]
     fn a_full_queue_of_connections_is_no_lost_machine_at_first() {
-        let (mut stalls, gone) = (Stalls::default(), Sight::Unreachable { why: String::new() });
+        let (mut stalls, gone) = (Stalls::default(), Observation::Unreachable { why: String::new() });
         for (second, seen, expected) in [
             (0, &gone, &gone),
-            (1, &Sight::Silent, &Sight::Silent),
-            (3, &gone, &Sight::Silent),
+            (1, &Observation::Unresponsive, &Observation::Unresponsive),
+            (3, &gone, &Observation::Unresponsive),
             (4, &gone, &gone),
         ] {
-            let mut observations = Sights::from([("a:1".to_owned(), seen.clone())]);
+            let mut observations = Observations::from([("a:1".to_owned(), seen.clone())]);
             stalls.correct(&mut observations, Moment::from_micros(second * 1_000_000));
             assert_eq!(&observations["a:1"], expected, "after {second} s");
         }

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use quorate_model::Severity;
-use quorate_model::redis::{Repair, Trouble};
+use quorate_model::redis::{RedisFinding, Repair};
 
 use super::cluster_view::ClusterView;
 use super::finding::{abridged, new_finding};
 
 /// Leaves the repair to an operator, because the correct list is unknown: a user may have been deleted while a server
 /// was down.
-pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<Trouble> {
+pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     let lists = || {
         cluster
             .views
@@ -38,6 +38,6 @@ pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<Trouble> {
         "node.users",
         Severity::Warning,
         problem,
-        Repair::Person { remedy },
+        Repair::Operator { remedy },
     ))
 }

@@ -12,7 +12,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Step, Topology, Trouble, Volume, VolumeId, VolumeMap, VolumeServer, Written};
+use quorate_model::seaweedfs::{
+    Step, StorageFinding, Topology, Volume, VolumeId, VolumeMap, VolumeServer, WriteCounters,
+};
 use quorate_model::{Finding, Moment, Severity};
 
 use super::irregular::Irregular;
@@ -51,7 +53,7 @@ struct Group {
 }
 
 /// The size and write counters that a server reports for a copy.
-type Counters = (u64, Written);
+type Counters = (u64, WriteCounters);
 
 impl AntiEntropyState {
     /// Updates the groups from `topology`, and returns comparisons for the copies that are not known to be equal.
@@ -181,7 +183,7 @@ impl AntiEntropyState {
                 });
             }
             // The remaining copies have everything unless a client wrote meanwhile, so they are compared once more.
-            Step::PutAside { holders, .. } | Step::Replace { holders, .. } => {
+            Step::Quarantine { holders, .. } | Step::Replace { holders, .. } => {
                 groups.retain(|group| !holders.iter().any(|holder| group.servers.contains(holder)));
             }
             Step::Restore { .. } => {}
@@ -215,9 +217,9 @@ fn counters_match(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
 
 /// The finding for volumes whose copies differ. Each step comes with the number of missing objects.
 #[must_use]
-pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<Trouble> {
+pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<StorageFinding> {
     let objects: usize = mismatch.iter().map(|(_, objects)| objects).sum();
-    (objects > 0).then(|| Trouble {
+    (objects > 0).then(|| StorageFinding {
 finding: Finding::new(
 "volumes.differ",
 Severity::Critical,

@@ -120,10 +120,14 @@ fn check_copies(situation: &Situation<'_>, step: &Step) -> Result<(), Violation>
             require(placement.copies() >= wanted, Violation::TooFewCopies)?;
             holders
         }
-        Step::PutAside { holders, any_of, .. } => {
+        Step::Quarantine {
+            holders,
+            candidate_servers,
+            ..
+        } => {
             require(copies.len() > wanted, Violation::TooFewCopies)?;
             let all_intact = copies.iter().all(|copy| copy.damage.is_none());
-            for server in any_of {
+            for server in candidate_servers {
                 let is_expendable = copy_at(topology, id, server)?.damage == Some(Damage::Torn) && !all_torn;
                 require(is_verified && (all_intact || is_expendable), Violation::LastIntactCopy)?;
             }

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Allocation, Growth, Placement, Policies, Topology, Trouble, VolumeId, VolumeServer, label,
+    Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer, label,
 };
 use quorate_model::{Finding, Severity};
 
@@ -152,14 +152,14 @@ fn choose(topology: &Topology, placement: Placement, free: &Slots<'_>) -> Option
 }
 
 /// Reports a lack of slots for new volumes, now or after the loss of a server, or else for repairs.
-pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+pub(super) fn examine(topology: &Topology, policies: &Policies) -> Option<StorageFinding> {
     let for_writes = servers_full_finding(topology, policies).or_else(|| write_redundancy_finding(topology, policies));
     for_writes.or_else(|| slots(topology))
 }
 
 /// Reports if the loss of one server could not be repaired for lack of slots. Racks are ignored, so the real shortage
 /// may be greater.
-fn slots(topology: &Topology) -> Option<Trouble> {
+fn slots(topology: &Topology) -> Option<StorageFinding> {
     let lacking = |(address, lost): (&String, &VolumeServer)| {
         let others = || {
             topology
@@ -189,7 +189,7 @@ fn slots(topology: &Topology) -> Option<Trouble> {
         .map(lacking)
         .max()
         .filter(|(count, _)| *count > 0)?;
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             "servers.slots",
             Severity::Warning,
@@ -201,7 +201,7 @@ fn slots(topology: &Topology) -> Option<Trouble> {
 }
 
 /// Reports if a new bucket could not be written to: its first volumes need a server with a free slot for each copy.
-fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<StorageFinding> {
     // The masters' default replication is inferred from the buckets without a policy.
     let mut counts: BTreeMap<(bool, usize), usize> = BTreeMap::new();
     for volume in topology.servers.values().flat_map(|server| server.volumes.values()) {
@@ -217,7 +217,7 @@ fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Trou
         .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
     let usual = policies.default.map_or(usual, |policy| policy.minimum);
     let with_free_slots = topology.servers.values().filter(|server| server.free > 0).count();
-    (with_free_slots < usual).then(|| Trouble {
+    (with_free_slots < usual).then(|| StorageFinding {
 finding: Finding::new(
 "servers.full",
 Severity::Critical,
@@ -232,7 +232,7 @@ steps: Vec::new(),
 }
 
 /// Reports the buckets that could not be written to after the loss of one server.
-fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<Trouble> {
+fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<StorageFinding> {
     let fatal = |(collection, bucket): (&str, Bucket)| {
         // Under a policy, new volumes may fall back to its minimum.
         let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
@@ -250,7 +250,7 @@ fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<
         Some(format!("{name}, for example, without {lost}"))
     };
     let at_risk: Vec<String> = buckets(topology, policies).into_iter().filter_map(fatal).collect();
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             "servers.room",
             Severity::Warning,

@@ -4,7 +4,7 @@
 //! to its volume forever, so it is replaced from an intact one. Corrupt objects are rewritten in place. Invariant: a
 //! torn copy is removed only if a copy that is not torn exists.
 
-use quorate_model::seaweedfs::{Damage, Step, Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::{Damage, Step, StorageFinding, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 
 use super::anti_entropy::is_unrepairable;
@@ -26,7 +26,7 @@ pub(super) fn torn<'a>(
     volumes: &[VolumeId],
     compared: &AntiEntropyState,
     free: &mut Slots<'a>,
-) -> Option<Trouble> {
+) -> Option<StorageFinding> {
     let (repairable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
         volumes.iter().partition(|id| has_intact_copy(topology, **id));
     let example = *stuck.first().or_else(|| repairable.first())?;
@@ -40,7 +40,7 @@ pub(super) fn torn<'a>(
             stuck.len()
         )
     };
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             "volumes.torn",
             Severity::Warning,
@@ -69,16 +69,16 @@ fn replace<'a>(
     let (from, intact) = source(topology, volume)?;
     let (holders, torn) = (topology.holders(volume), torn_copies(topology, volume));
     if holders.len() > intact.placement.copies() {
-        return Some(Step::PutAside {
+        return Some(Step::Quarantine {
             volume,
             holders,
-            valued: compared
+            protected: compared
                 .protected_servers(volume)
                 .into_iter()
                 .chain(&torn)
                 .cloned()
                 .collect(),
-            any_of: torn,
+            candidate_servers: torn,
         });
     }
     copy(topology, volume, free).or_else(|| {
@@ -93,7 +93,7 @@ fn replace<'a>(
 }
 
 /// The finding and repair steps for objects that do not match their checksums.
-pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
+pub(super) fn corrupt(topology: &Topology) -> Option<StorageFinding> {
     let copies = topology
         .servers
         .iter()
@@ -113,7 +113,7 @@ pub(super) fn corrupt(topology: &Topology) -> Option<Trouble> {
             holders,
         })
     });
-    Some(Trouble {
+    Some(StorageFinding {
 finding: Finding::new(
 "volumes.corrupt",
 Severity::Critical,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 
 use super::operations::{Rejection, reject};
@@ -44,7 +44,7 @@ pub(super) fn examine<'a>(
     topology: &'a Topology,
     leaving: &[(VolumeId, &String)],
     free: &mut Slots<'a>,
-) -> Option<Trouble> {
+) -> Option<StorageFinding> {
     let (_, example) = leaving.first()?;
     let steps: Vec<Step> = leaving
         .iter()
@@ -61,7 +61,7 @@ pub(super) fn examine<'a>(
             format!("{stuck} of them fit on no other server: add one, or raise `-max`"),
         ),
     };
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new("servers.draining", severity, problem, remedy),
         steps,
     })

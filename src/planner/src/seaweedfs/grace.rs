@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Examination, Policies, Step, Topology, VolumeId, VolumeMap};
+use quorate_model::seaweedfs::{HealthReport, Policies, Step, Topology, VolumeId, VolumeMap};
 
 use super::coverage::EMPTY_VOLUME_BYTES;
 
@@ -63,8 +63,8 @@ pub struct Grace {
 impl Grace {
     /// Records a poll. A volume keeps its timer until it is fully replicated, because no copy is planned while its
     /// source hangs briefly.
-    pub fn record(&mut self, found: &Examination, responsive: &Topology, now: Moment) {
-        let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+    pub fn record(&mut self, found: &HealthReport, responsive: &Topology, now: Moment) {
+        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
         let waiting = steps.filter(|step| waits(step)).map(Step::volume);
         let lacking = self
             .since
@@ -130,6 +130,6 @@ fn waits(step: &Step) -> bool {
         Step::Copy { .. } | Step::Replace { .. } => true,
         // Copies that disagree on their replication may be a change in progress that not every server has reported yet.
         Step::Raise { to, .. } => to.is_empty(),
-        Step::Reconcile { .. } | Step::PutAside { .. } | Step::Restore { .. } => false,
+        Step::Reconcile { .. } | Step::Quarantine { .. } | Step::Restore { .. } => false,
     }
 }

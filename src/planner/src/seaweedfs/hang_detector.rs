@@ -14,7 +14,7 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{
     Allocation, Fence, LastSeen, Placement, Policies, State, Step, Topology, VolumeId, VolumeMap,
 };
-use quorate_model::{Moment, Opinion, UnixMillis};
+use quorate_model::{Moment, RepairVote, UnixMillis};
 
 use super::coverage::allocations;
 use super::locations::StaleLocations;
@@ -137,8 +137,8 @@ impl HangDetector {
 
     /// Counts the other supervisors' votes, of which `needed` must agree. Returns the newly fenced servers, which stay
     /// fenced until they answer.
-    pub fn agree(&mut self, others: &[Opinion<Fence>], needed: usize) -> Vec<String> {
-        let names = |other: &Opinion<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
+    pub fn agree(&mut self, others: &[RepairVote<Fence>], needed: usize) -> Vec<String> {
+        let names = |other: &RepairVote<Fence>, server: &String| other.steps.iter().any(|it| it.server == *server);
         let is_agreed = |server: &&String| others.iter().filter(|other| names(other, server)).count() >= needed;
         let agreed = self.silent.keys().filter(is_agreed).cloned();
         agreed.filter(|server| self.fenced.insert(server.clone())).collect()
@@ -171,7 +171,7 @@ impl HangDetector {
     pub fn step_attempted(&mut self, step: &Step, now: Moment) {
         match step {
             Step::Copy { volume, .. } | Step::Raise { volume, .. } => self.stale.add(*volume, now),
-            Step::Reconcile { .. } | Step::PutAside { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
+            Step::Reconcile { .. } | Step::Quarantine { .. } | Step::Replace { .. } | Step::Restore { .. } => {}
         }
     }
 

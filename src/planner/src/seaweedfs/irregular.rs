@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::seaweedfs::{Place, Step, Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 
 use super::{Slots, reserve, volumes_have};
@@ -49,7 +49,12 @@ impl Irregular {
     }
 
     /// The finding and repair steps for `volumes`, which all have this irregularity.
-    pub(super) fn finding<'a>(self, topology: &'a Topology, volumes: &[VolumeId], free: &mut Slots<'a>) -> Trouble {
+    pub(super) fn finding<'a>(
+        self,
+        topology: &'a Topology,
+        volumes: &[VolumeId],
+        free: &mut Slots<'a>,
+    ) -> StorageFinding {
         let (code, severity, what, remedy) = match self {
             Self::Duplicate => (
                 "volumes.duplicate",
@@ -83,7 +88,7 @@ impl Irregular {
         };
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
         let example = volumes.first().copied().unwrap_or_default();
-        Trouble {
+        StorageFinding {
             finding: Finding::new(
                 code,
                 severity,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{LastSeen, Topology, Trouble, VolumeId, VolumeMap, label};
+use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap, label};
 use quorate_model::{Finding, Moment, Severity};
 
 use super::volumes_have;
@@ -79,7 +79,7 @@ impl VolumeInventory {
 
     /// Records the volumes in `topology`, and reports the lost ones. A volume that vanishes while all its servers are
     /// up was deleted.
-    pub fn record(&mut self, topology: &Topology, now: Moment) -> Option<Trouble> {
+    pub fn record(&mut self, topology: &Topology, now: Moment) -> Option<StorageFinding> {
         // After an election, the servers register with the new master one by one.
         if topology.servers.is_empty() {
             return None;
@@ -103,7 +103,7 @@ impl VolumeInventory {
                 // A server that is up has dropped its copy, or lost its disk, since the last observation.
                 let is_up = |holder: &String| topology.servers.contains_key(holder);
                 if !last.is_lost && last.holders.iter().any(is_up) {
-                    last.is_dwindling = true;
+                    last.is_partly_deleted = true;
                     last.absent.extend(last.holders.iter().filter(|it| is_up(it)).cloned());
                     last.holders.retain(|it| !is_up(it));
                 }
@@ -125,7 +125,7 @@ impl VolumeInventory {
         let holders: BTreeSet<String> = holders().cloned().collect();
         let is_partly_deleted = last.is_some_and(|last| {
             let mut former = last.holders.difference(&holders);
-            (last.is_dwindling && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
+            (last.is_partly_deleted && last.holders == holders) || former.any(|it| topology.servers.contains_key(it))
         });
         let lacking = last.filter(|_| holders.len() < volume.placement.copies());
         let seen = LastSeen {
@@ -134,7 +134,7 @@ impl VolumeInventory {
                 .map(|last| &(&last.holders | &last.absent) - &holders)
                 .unwrap_or_default(),
             holders,
-            is_dwindling: is_partly_deleted,
+            is_partly_deleted,
             is_lost: false,
         };
         self.last.insert(id, seen);
@@ -144,7 +144,7 @@ impl VolumeInventory {
     /// deletion to the masters.
     #[must_use]
     pub fn maybe_deleted(&self) -> BTreeSet<String> {
-        let is_gone = |last: &&LastSeen| last.is_lost && last.is_dwindling && !last.collection.is_empty();
+        let is_gone = |last: &&LastSeen| last.is_lost && last.is_partly_deleted && !last.collection.is_empty();
         let mut gone: BTreeSet<String> = self
             .last
             .values()
@@ -164,7 +164,7 @@ impl VolumeInventory {
 
     /// The finding for the volumes that were lost as of the last [`VolumeInventory::record`].
     #[must_use]
-    pub fn finding(&self, topology: &Topology) -> Option<Trouble> {
+    pub fn finding(&self, topology: &Topology) -> Option<StorageFinding> {
         let lost: Vec<_> = self.last.iter().filter(|(_, last)| last.is_lost).collect();
         let holders: BTreeSet<&str> = lost
             .iter()
@@ -174,7 +174,7 @@ impl VolumeInventory {
         let back = holders.iter().all(|holder| topology.servers.contains_key(*holder));
         let named = |names: BTreeSet<&str>| names.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
         let ids: Vec<String> = lost.iter().take(NAMED_MAX).map(|(id, _)| id.to_string()).collect();
-        (!lost.is_empty()).then(|| Trouble {
+        (!lost.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
 "volumes.lost",
 Severity::Critical,

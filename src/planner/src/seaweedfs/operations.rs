@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{
-    Apart, COPIES_MAX, DefaultPolicy, FilerConfig, Placement, Policies, Policy, PolicyEdit, Step, Topology,
+    COPIES_MAX, DefaultPolicy, FailureDomain, FilerConfig, Placement, Policies, Policy, PolicyEdit, Step, Topology,
     collection_of, label, path_of,
 };
 
@@ -85,7 +85,7 @@ fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
             format!("use a minimum from 1 to {copies}"),
         );
     }
-    let most = if apart == Apart::Centers { 3 } else { COPIES_MAX };
+    let most = if apart == FailureDomain::Centers { 3 } else { COPIES_MAX };
     reject(
         format!("SeaweedFS cannot have {copies} copies on different {apart}"),
         format!("use 1 to {most} copies"),
@@ -181,7 +181,7 @@ pub fn forecast(
                 .is_some_and(|it| is_affected(&it.collection))
     };
     let raises: Vec<&Step> = found
-        .troubles
+        .findings
         .iter()
         .flat_map(|trouble| &trouble.steps)
         .filter(is_raise)

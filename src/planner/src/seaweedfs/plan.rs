@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::seaweedfs::{Disk, Examination, Policies, Removal, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Disk, HealthReport, Policies, Removal, Step, Topology, VolumeId};
 
 use super::{AntiEntropyState, Grace, Limits, Restrictions, VolumeInventory, examine_with};
 
@@ -99,7 +99,7 @@ pub enum Wait {
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// The findings.
-    pub found: Examination,
+    pub found: HealthReport,
     /// The steps that may start, most urgent first, each with its limit in bytes a second.
     pub due: Vec<(Step, u64)>,
     /// Volumes whose only step is a routine comparison. These never end while clients write.
@@ -119,7 +119,7 @@ pub fn plan(history: &mut History, situation: &Situation<'_>) -> Plan {
     // Copies that may differ go first, because objects can be unreadable until they are compared.
     let mut steps = history.compared.due(topology, now);
     let found = examine_with(topology, policies, &history.compared, situation.restrictions);
-    steps.extend(found.troubles.iter().flat_map(|finding| &finding.steps).cloned());
+    steps.extend(found.findings.iter().flat_map(|finding| &finding.steps).cloned());
     let routine_steps = history.compared.routine_comparisons(topology, now);
     let mut routine: BTreeSet<VolumeId> = routine_steps.iter().map(Step::volume).collect();
     for step in &steps {

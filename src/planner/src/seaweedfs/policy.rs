@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Place, Placement, Policies, Policy, Step, Topology, Trouble, VolumeId, VolumeServer, label,
+    Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer, label,
 };
 use quorate_model::{Finding, Severity};
 
@@ -130,7 +130,7 @@ pub(super) fn has_room(topology: &Topology, placement: Placement, is_available: 
 
 /// Reports buckets whose new data gets fewer copies than the target, and volumes below the target although there are
 /// enough servers.
-pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<Trouble> {
+pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mut Slots<'a>) -> Vec<StorageFinding> {
     let layouts = WritableLayouts::of(topology);
     let rules = layouts.rules(policies);
     let mut findings = degraded(&layouts, &rules, policies);
@@ -138,7 +138,11 @@ pub(super) fn examine<'a>(topology: &'a Topology, policies: &Policies, free: &mu
     findings
 }
 
-fn degraded(layouts: &WritableLayouts<'_>, rules: &BTreeMap<String, Placement>, policies: &Policies) -> Vec<Trouble> {
+fn degraded(
+    layouts: &WritableLayouts<'_>,
+    rules: &BTreeMap<String, Placement>,
+    policies: &Policies,
+) -> Vec<StorageFinding> {
     let fewer = |(bucket, rule): (&String, &Placement)| {
         let (copies, target) = (rule.copies(), policies.get(bucket)?.copies);
         (copies < target).then(|| format!("{} {copies} instead of {target}", label(bucket)))
@@ -148,7 +152,7 @@ fn degraded(layouts: &WritableLayouts<'_>, rules: &BTreeMap<String, Placement>, 
     let unwritable = rules.iter().filter(|(bucket, rule)| !layouts.accepts(bucket, **rule));
     let unwritable: Vec<String> = unwritable.map(|(bucket, _)| label(bucket)).collect();
     if !unwritable.is_empty() {
-        findings.push(Trouble {
+        findings.push(StorageFinding {
 finding: Finding::new(
 "bucket.unwritable",
 Severity::Critical,
@@ -164,7 +168,7 @@ steps: Vec::new(),
 });
     }
     if !lowered.is_empty() {
-        findings.push(Trouble {
+        findings.push(StorageFinding {
             finding: Finding::new(
                 "bucket.fewer_copies",
                 Severity::Warning,
@@ -182,7 +186,7 @@ fn below_policy<'a>(
     rules: &BTreeMap<String, Placement>,
     policies: &Policies,
     free: &mut Slots<'a>,
-) -> Option<Trouble> {
+) -> Option<StorageFinding> {
     let mut lacking: Vec<(usize, VolumeId, Placement)> = Vec::new();
     for id in topology.volumes() {
         let copies: Vec<_> = topology.copies(id).collect();
@@ -207,7 +211,7 @@ fn below_policy<'a>(
         .iter()
         .filter_map(|(_, id, rule)| raise(topology, *id, *rule, free))
         .collect();
-    (!lacking.is_empty()).then(|| Trouble {
+    (!lacking.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
 "volumes.below_policy",
 Severity::Warning,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_model::Bytes;
-use quorate_model::seaweedfs::{Busy, Step};
+use quorate_model::seaweedfs::{RepairSlots, Step};
 
 /// The most steps that an estimate simulates, since the cost is quadratic.
 const SAMPLE_MAX: usize = 512;
@@ -55,7 +55,7 @@ impl fmt::Display for Estimate {
 #[must_use]
 pub fn duration(steps: &[&Step], bytes_per_second: impl Fn(&Step) -> u64) -> Duration {
     let takes = |step: &Step| Duration::from_secs_f64(step.bytes() as f64 / bytes_per_second(step).max(1) as f64);
-    let (mut busy, mut now) = (Busy::default(), Duration::ZERO);
+    let (mut busy, mut now) = (RepairSlots::default(), Duration::ZERO);
     let (mut waiting, mut running) = (steps.to_vec(), Vec::new());
     loop {
         running.extend(

@@ -177,10 +177,10 @@ impl Scrub {
                 self.checked.remove(&(*volume, at.clone(), depth));
             }
         }
-        if let Step::PutAside {
+        if let Step::Quarantine {
             volume,
             holders,
-            any_of: gone,
+            candidate_servers: gone,
             ..
         } = step
             && !gone.is_empty()

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::seaweedfs::{Disk, Topology, Trouble};
+use quorate_model::seaweedfs::{Disk, StorageFinding, Topology};
 use quorate_model::{Bytes, Finding, Severity};
 
-pub(super) fn none_registered() -> Trouble {
-    Trouble {
+pub(super) fn none_registered() -> StorageFinding {
+    StorageFinding {
         finding: Finding::new(
             "servers.unheard",
             Severity::Critical,
@@ -20,9 +20,9 @@ pub(super) fn none_registered() -> Trouble {
 
 /// The finding for hung volume servers, which count as lost.
 #[must_use]
-pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
+pub fn hangs(silent: &BTreeSet<String>) -> Option<StorageFinding> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
-    (!silent.is_empty()).then(|| Trouble {
+    (!silent.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
             "servers.hang",
             Severity::Warning,
@@ -35,10 +35,10 @@ pub fn hangs(silent: &BTreeSet<String>) -> Option<Trouble> {
 
 /// The finding for unresponsive masters. `all` is the number of masters.
 #[must_use]
-pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<Trouble> {
+pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<StorageFinding> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
     (!silent.is_empty()).then(|| {
-        Trouble {
+        StorageFinding {
 finding: Finding::new(
 "masters.hang",
 Severity::Warning,
@@ -63,7 +63,7 @@ const COMPETING: [&str; 4] = [
 /// The finding for harmful commands in the masters' periodic maintenance scripts. `text` has one command per line, and
 /// `servers` is the number of volume servers.
 #[must_use]
-pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
+pub fn scripts(text: &str, servers: usize) -> Option<StorageFinding> {
     let commands = text
         .split(['\n', ';'])
         .filter_map(|line| line.split_whitespace().next());
@@ -71,7 +71,7 @@ pub fn scripts(text: &str, servers: usize) -> Option<Trouble> {
     let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
     let found: Vec<&str> = commands.filter(harms).collect();
     (!found.is_empty()).then(|| {
-        Trouble {
+        StorageFinding {
 finding: Finding::new(
 "masters.scripts",
 Severity::Warning,
@@ -89,9 +89,9 @@ steps: Vec::new(),
 
 /// The finding for known volume servers that have disappeared. Their volumes are re-replicated after `grace_s` seconds.
 #[must_use]
-pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<Trouble> {
+pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<StorageFinding> {
     let names: Vec<&str> = gone.iter().map(String::as_str).collect();
-    (!gone.is_empty()).then(|| Trouble {
+    (!gone.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
 "servers.gone",
 Severity::Warning,
@@ -108,9 +108,9 @@ steps: Vec::new(),
 /// The finding for running volume servers that have not registered with the leading master. After an election they
 /// register one by one.
 #[must_use]
-pub fn unregistered_finding(running: &BTreeSet<String>) -> Trouble {
+pub fn unregistered_finding(running: &BTreeSet<String>) -> StorageFinding {
     let names: Vec<&str> = running.iter().map(String::as_str).collect();
-    Trouble {
+    StorageFinding {
         finding: Finding::new(
             "servers.unheard",
             Severity::Warning,
@@ -126,8 +126,8 @@ pub fn unregistered_finding(running: &BTreeSet<String>) -> Trouble {
 
 /// The equivalent for a one-off check, which cannot know which servers are running.
 #[must_use]
-pub fn new_leader() -> Trouble {
-    Trouble {
+pub fn new_leader() -> StorageFinding {
+    StorageFinding {
         finding: Finding::new(
             "masters.new",
             Severity::Notice,
@@ -149,7 +149,7 @@ pub fn exhausted(disks_by_server: &BTreeMap<String, Disk>) -> BTreeSet<String> {
 /// Reports the volume servers without disk space for another copy. In `topology`, it clears their free slots and marks
 /// the copies of [`exhausted`] ones as read-only.
 #[must_use]
-pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<Trouble> {
+pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<StorageFinding> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
     let largest = volumes.map(|volume| volume.size).max().unwrap_or_default();
     let full = disks_by_server
@@ -177,7 +177,7 @@ pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) 
                 .for_each(|copy| copy.read_only |= is_exhausted);
         }
     }
-    (!named.is_empty()).then(|| Trouble {
+    (!named.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
             "servers.disk",
             Severity::Warning,
@@ -200,7 +200,7 @@ pub enum FilerReadError {
 /// The finding for the filers, which hold all object names. `responsive`: whether each filer that the masters list
 /// responds. `read_error`: a failed read from one that does.
 #[must_use]
-pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerReadError>) -> Option<Trouble> {
+pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerReadError>) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let machines = "check their hosts and logs, and restart them";
@@ -228,7 +228,7 @@ pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerRead
         let problem = format!("filers that do not answer: {}", silent.join(", "));
         ("filers.hang", Severity::Warning, problem, machines)
     };
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(code, severity, problem, remedy.to_owned()),
         steps: Vec::new(),
     })
@@ -237,7 +237,7 @@ pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerRead
 /// The finding for the S3 gateways. `responsive`: whether each gateway that the masters list responds. Having none is a
 /// problem only if there were some before.
 #[must_use]
-pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<Trouble> {
+pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
     let (code, severity, problem) = match (responsive.len(), silent.len()) {
@@ -255,7 +255,7 @@ pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Op
             ("gateways.hang", Severity::Warning, problem)
         }
     };
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             code,
             severity,
@@ -282,7 +282,7 @@ pub fn single_frontend(
     front: FrontendKind,
     responsive: &BTreeMap<String, bool>,
     largest_set: &BTreeSet<String>,
-) -> Option<Trouble> {
+) -> Option<StorageFinding> {
     let (left, _) = responsive
         .first_key_value()
         .filter(|_| responsive.len() == 1 && largest_set.len() > 1)?;
@@ -295,7 +295,7 @@ pub fn single_frontend(
         FrontendKind::Filers => ("filers.one", "filers"),
         FrontendKind::Gateways => ("gateways.one", "S3 gateways"),
     };
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             code,
             Severity::Warning,

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::seaweedfs::{Topology, Trouble, VolumeId};
+use quorate_model::seaweedfs::{StorageFinding, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
 
-pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
+pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     let mut volumes: BTreeMap<VolumeId, Vec<(&String, u32)>> = BTreeMap::new();
     for (address, server) in &topology.servers {
         for (id, shards) in &server.shards {
@@ -27,7 +27,7 @@ pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
         .filter(|(_, holders)| left(holders, None) < NEEDED)
         .collect();
     if let Some((example, holders)) = unreadable.first() {
-        return Some(Trouble {
+        return Some(StorageFinding {
             finding: Finding::new(
                 "shards.lost",
                 Severity::Critical,
@@ -47,7 +47,7 @@ pub(super) fn examine(topology: &Topology) -> Option<Trouble> {
     });
     let at_risk: Vec<_> = at_risk.collect();
     let (example, lost) = at_risk.first()?;
-    Some(Trouble {
+    Some(StorageFinding {
         finding: Finding::new(
             "shards.risk",
             Severity::Warning,

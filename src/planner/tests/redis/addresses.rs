@@ -1,6 +1,6 @@
 //! Which addresses in the `nodes.conf` of node 1 are replaced before its start.
 
-use quorate_model::redis::{NodeId, Nodes, Sight};
+use quorate_model::redis::{NodeId, Nodes, Observation};
 use quorate_planner::redis::relocated;
 
 use crate::scene::{Scene, address, id};
@@ -12,13 +12,13 @@ fn moved(scene: &Scene) -> Vec<NodeId> {
     lines.map(|line| line.id.clone()).collect()
 }
 
-/// Node `nth` answers at the address `at` too, as the process `run`.
+/// Node `nth` answers at the address `at` too, as the process `run_id`.
 fn also_at(scene: &mut Scene, nth: usize, at: usize, run: &str) {
     Scene::whole().view(nth, |view| {
-        run.clone_into(&mut view.run);
+        run.clone_into(&mut view.run_id);
         scene
             .observations
-            .insert(address(at), Sight::Answers(Box::new(view.clone())));
+            .insert(address(at), Observation::Reachable(Box::new(view.clone())));
     });
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{NodeId, Role, SLOTS, Shift, Sight, SlotSet, Step};
+use quorate_model::redis::{NodeId, Observation, Role, SLOTS, SlotMigration, SlotSet, Step};
 use quorate_planner::redis::{
     SlotSelection, find, follow, plan_join, plan_removal, rebalance, replaced_by, reshard, resume, vacate,
 };
@@ -10,7 +10,7 @@ use quorate_planner::redis::{
 use super::scene::{Scene, address, id};
 
 /// The sizes after the moves, of the masters 1 to 4.
-fn after(scene: &Scene, migrations: &[Shift]) -> Vec<usize> {
+fn after(scene: &Scene, migrations: &[SlotMigration]) -> Vec<usize> {
     let mut owned: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
     for shard in quorate_planner::redis::examine(&scene.observations).shards {
         owned.insert(shard.master, shard.slots);
@@ -155,16 +155,18 @@ fn nodes_are_found_by_address_and_by_the_beginning_of_their_name() {
 fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
     let mut scene = Scene::whole();
     let mut view = match &scene.observations[&address(5)] {
-        Sight::Answers(view) => view.clone(),
+        Observation::Reachable(view) => view.clone(),
         observation => panic!("{observation}"),
     };
     let mut own = view.own().unwrap().clone();
     (view.id, own.id, own.role, view.keys) = (id(7), id(7), Role::Master, 0);
     view.nodes = [(id(7), own)].into();
-    scene.observations.insert(address(7), Sight::Answers(view.clone()));
+    scene
+        .observations
+        .insert(address(7), Observation::Reachable(view.clone()));
     let steps = plan_join(&scene.observations, &address(7)).unwrap();
     assert!(
-        matches!(&steps[..], [Step::Meet { node, .. }, Step::Functions { .. }] if *node == id(7)),
+        matches!(&steps[..], [Step::Meet { node, .. }, Step::CopyFunctions { .. }] if *node == id(7)),
         "{steps:?}"
     );
     assert!(
@@ -172,13 +174,13 @@ fn an_empty_server_is_invited_and_follows_who_needs_it_most() {
         "it belongs to the cluster already"
     );
     view.keys = 3;
-    scene.observations.insert(address(7), Sight::Answers(view));
+    scene.observations.insert(address(7), Observation::Reachable(view));
     assert!(
         plan_join(&scene.observations, &address(7)).is_err(),
         "its keys would be lost"
     );
     // Master 2 has lost its replica.
-    scene.observations.insert(address(5), Sight::Refuses);
+    scene.observations.insert(address(5), Observation::ConnectionRefused);
     let step = follow(&scene.observations, &id(7), None).unwrap();
     assert_eq!(step.to_string(), format!("{} follows {}", id(7), id(2)));
     assert!(
@@ -228,7 +230,7 @@ fn a_replica_is_on_another_machine_than_its_master() {
     }
     // In the scene node 4 follows node 1, which is on the same machine, and so on.
     let found = quorate_planner::redis::examine(&scene.observations);
-    let codes: Vec<&str> = found.troubles.iter().map(|finding| finding.code.as_str()).collect();
+    let codes: Vec<&str> = found.findings.iter().map(|finding| finding.code.as_str()).collect();
     assert_eq!(codes, ["shard.one_host"; 3]);
     let swap: Vec<String> = found.steps().map(ToString::to_string).collect();
     assert_eq!(

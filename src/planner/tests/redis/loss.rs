@@ -1,6 +1,6 @@
 //! Where data could be lost: the policies, rival claims, and the write fence.
 
-use quorate_model::redis::{Failing, Nodes, Policy, Role, Sight, SlotSet};
+use quorate_model::redis::{Failing, Nodes, Observation, Policy, Role, SlotSet};
 use quorate_planner::redis::{examine_declared, is_given_away, may_write_alone, successor_of};
 
 use super::scene::{Scene, address, id};
@@ -35,7 +35,7 @@ fn only_a_cache_gives_a_lost_shard_up_and_to_a_neighbour() {
 fn a_cache_gives_nothing_up_while_the_master_may_live() {
     let mut scene = Scene::whole();
     scene.dies(4);
-    scene.observations.insert(address(1), Sight::Silent);
+    scene.observations.insert(address(1), Observation::Unresponsive);
     assert_eq!(as_cache(&scene), Vec::<String>::new());
 }
 
@@ -43,7 +43,7 @@ fn a_cache_gives_nothing_up_while_the_master_may_live() {
 fn a_replica_with_the_data_of_another_shard_never_takes_over() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    scene.view(4, |view| view.replication.history = "history 1".to_owned());
+    scene.view(4, |view| view.replication.replication_id = "history 1".to_owned());
     assert_eq!(codes(&scene)[0], "shard.lost");
     assert!(as_cache(&scene)[0].contains("without their keys"));
 }
@@ -86,7 +86,7 @@ fn a_master_writes_alone_only_if_most_are_there_and_nobody_has_replaced_it() {
 fn a_silent_replica_that_has_ended_its_stream_may_be_taking_over() {
     let may = |has_stream: bool, failing: Failing| {
         let mut scene = Scene::whole();
-        scene.observations.insert(address(4), Sight::Silent);
+        scene.observations.insert(address(4), Observation::Unresponsive);
         scene.others_report(4, |line| line.failing = failing);
         scene.view(1, |view| {
             view.replication.unacknowledged_s = has_stream.then(|| (address(4), 3)).into_iter().collect();
@@ -154,7 +154,7 @@ fn data_is_put_aside_only_if_another_shard_has_all_its_slots() {
 fn a_master_that_is_cut_off_on_the_bus_is_not_taken_for_one_that_is_back() {
     let mut scene = Scene::whole();
     scene.others_report(1, |line| {
-        (line.failing, line.heard_unix_ms) = (Failing::Agreed, line.heard_unix_ms - 5000);
+        (line.failing, line.pong_unix_ms) = (Failing::Agreed, line.pong_unix_ms - 5000);
     });
     assert_eq!(
         (codes(&scene), steps(&scene)),
@@ -183,7 +183,7 @@ fn a_stale_replica_is_barred_until_it_is_in_sync_and_that_of_an_empty_shard_is_n
 fn a_stale_replica_is_barred_while_its_master_is_only_silent() {
     for (behind_ms, bars) in [(0, 0), (5000, 1)] {
         let mut scene = Scene::whole();
-        scene.observations.insert(address(1), Sight::Silent);
+        scene.observations.insert(address(1), Observation::Unresponsive);
         scene.view(4, |view| {
             (view.replication.behind_bytes, view.replication.behind_ms) = (Some(9), Some(behind_ms));
         });
@@ -198,9 +198,9 @@ fn a_stale_replica_is_barred_while_its_master_is_only_silent() {
 #[test]
 fn a_replica_that_lacks_writes_does_not_take_over_while_another_one_is_silent() {
     for (lacks, other, takes_over) in [
-        (787, Sight::Silent, false),
-        (0, Sight::Silent, true),
-        (787, Sight::Refuses, true),
+        (787, Observation::Unresponsive, false),
+        (0, Observation::Unresponsive, true),
+        (787, Observation::ConnectionRefused, true),
     ] {
         let mut scene = Scene::whole();
         scene.others_report(5, |line| line.role = Role::Replica { of: id(1) });
@@ -244,7 +244,7 @@ fn a_former_replica_that_leads_another_shard_does_not_make_the_present_one_forei
 
 #[test]
 fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
-    let gone = Sight::Unreachable {
+    let gone = Observation::Unreachable {
         why: "no route".to_owned(),
     };
     for (observation, heard_ms_ago, pinged_ms_ago, expected) in [
@@ -252,11 +252,11 @@ fn an_unanswered_ping_shortens_the_wait_for_a_lost_machine_only() {
         (&gone, 1500, Some(900), "master.quiet"),
         (&gone, 1500, None, "master.quiet"),
         (&gone, 500, Some(1100), "master.quiet"),
-        (&Sight::Silent, 1500, Some(1100), "master.quiet"),
+        (&Observation::Unresponsive, 1500, Some(1100), "master.quiet"),
     ] {
         let mut scene = Scene::whole();
         scene.observations.insert(address(1), observation.clone());
-        scene.others_report(1, |line| line.heard_unix_ms -= heard_ms_ago - 500);
+        scene.others_report(1, |line| line.pong_unix_ms -= heard_ms_ago - 500);
         scene.view(2, |view| {
             view.nodes.get_mut(&id(1)).unwrap().pinged_unix_ms = pinged_ms_ago.map_or(0, |ms| view.at_unix_ms - ms);
         });

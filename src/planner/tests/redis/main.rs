@@ -16,7 +16,9 @@ mod users;
 use std::collections::BTreeSet;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Due, Failing, Opinion, Policy, Repair, Role, Sight, SlotSet, Step, Winner};
+use quorate_model::redis::{
+    Failing, Observation, PendingRepairs, Policy, Repair, RepairVote, Role, SlotSet, Step, Winner,
+};
 use quorate_planner::redis::{FrozenAction, Gate, Grace, frozen_action, gate, successor, vanished_masters};
 
 use scene::{Scene, id};
@@ -24,7 +26,7 @@ use scene::{Scene, id};
 /// The codes of everything that is found.
 fn codes(scene: &Scene) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.observations);
-    found.troubles.into_iter().map(|finding| finding.finding.code).collect()
+    found.findings.into_iter().map(|finding| finding.finding.code).collect()
 }
 
 fn steps(scene: &Scene) -> Vec<String> {
@@ -36,7 +38,7 @@ fn steps(scene: &Scene) -> Vec<String> {
 fn a_whole_cluster_has_no_trouble() {
     let scene = Scene::whole();
     let found = quorate_planner::redis::examine(&scene.observations);
-    assert_eq!(found.troubles, []);
+    assert_eq!(found.findings, []);
     assert_eq!((found.served, found.shards.len()), (16_384, 3));
     assert!(found.shards.iter().all(|shard| shard.replicas.len() == 1));
 }
@@ -74,7 +76,9 @@ fn two_of_three_masters_are_replaced_at_once() {
 fn whoever_sees_less_than_half_does_nothing() {
     let mut scene = Scene::whole();
     for nth in [1, 2, 3, 4] {
-        scene.observations.insert(scene::address(nth), Sight::Silent);
+        scene
+            .observations
+            .insert(scene::address(nth), Observation::Unresponsive);
     }
     assert_eq!(codes(&scene), ["view.partial"]);
     assert!(steps(&scene).is_empty());
@@ -90,7 +94,7 @@ fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
     });
     assert_eq!(codes(&scene), ["slot.open"]);
     let found = quorate_planner::redis::examine(&scene.observations);
-    let cleared = Step::Settle {
+    let cleared = Step::SetStable {
         node: id(1),
         slot: 16_000,
     };
@@ -100,7 +104,7 @@ fn a_replica_that_still_expects_a_slot_is_cleared_by_its_master() {
 /// A firewall between us and the master is no reason to depose it.
 #[test]
 fn a_master_that_others_reach_is_left_alone() {
-    for observation in [Sight::Refuses, Sight::Silent] {
+    for observation in [Observation::ConnectionRefused, Observation::Unresponsive] {
         let mut scene = Scene::whole();
         scene.observations.insert(scene::address(1), observation);
         assert_eq!(codes(&scene), ["master.quiet"]);
@@ -113,11 +117,13 @@ fn a_master_that_others_reach_is_left_alone() {
 fn a_master_whose_machine_is_gone_is_replaced_once_nobody_has_heard_from_it() {
     let mut scene = Scene::whole();
     let why = "no connection within 500ms".to_owned();
-    scene.observations.insert(scene::address(1), Sight::Unreachable { why });
+    scene
+        .observations
+        .insert(scene::address(1), Observation::Unreachable { why });
     assert_eq!(codes(&scene), ["master.quiet"]);
-    scene.others_report(1, |line| line.heard_unix_ms -= 3000);
+    scene.others_report(1, |line| line.pong_unix_ms -= 3000);
     assert_eq!(codes(&scene), ["master.dead"]);
-    scene.view(2, |view| view.nodes.get_mut(&id(1)).unwrap().heard_unix_ms += 2000);
+    scene.view(2, |view| view.nodes.get_mut(&id(1)).unwrap().pong_unix_ms += 2000);
     assert_eq!(codes(&scene), ["master.quiet"]);
 }
 
@@ -140,7 +146,7 @@ fn a_script_that_runs_is_proof_of_life() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let why = "BUSY Redis is busy running a script".to_owned();
-    scene.observations.insert(scene::address(1), Sight::Busy { why });
+    scene.observations.insert(scene::address(1), Observation::Busy { why });
     assert_eq!(codes(&scene), ["master.quiet"]);
 }
 
@@ -162,7 +168,7 @@ fn a_replica_without_the_data_never_takes_over() {
         scene.view(4, change);
         let found = quorate_planner::redis::examine(&scene.observations);
         assert!(found.steps().all(|step| matches!(step, Step::Bar { .. })), "{found:#?}");
-        let Repair::Person { remedy } = &found.troubles[0].repair else {
+        let Repair::Operator { remedy } = &found.findings[0].repair else {
             panic!("{found:#?}");
         };
         assert!(remedy.contains(why), "{remedy}");
@@ -185,7 +191,7 @@ fn of_two_replicas_the_one_with_more_takes_over() {
     scene.dies(1);
     scene.view(4, |view| view.replication.offset = 900);
     assert!(steps(&scene).contains(&format!("{} takes over from {}", id(5), id(1))));
-    scene.view(4, |view| "other".clone_into(&mut view.replication.history));
+    scene.view(4, |view| "other".clone_into(&mut view.replication.replication_id));
     assert!(
         !steps(&scene).iter().any(|step| step.contains("takes over")),
         "offsets of two histories"
@@ -325,11 +331,11 @@ fn due_after(scene: &Scene, millis: u64) -> Vec<String> {
 
 fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.observations);
-    let mut due = Due::default();
+    let mut due = PendingRepairs::default();
     let begin = Moment::from_micros(1_000_000);
     let end = begin.after(std::time::Duration::from_millis(millis));
-    due.note(&found, begin);
-    due.note(&found, end);
+    due.update(&found, begin);
+    due.update(&found, end);
     let due = quorate_planner::redis::due(&found, &due, grace, end);
     due.map(|finding| finding.code.clone()).collect()
 }
@@ -373,10 +379,10 @@ fn what_changes_from_look_to_look_is_never_due() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let found = quorate_planner::redis::examine(&scene.observations);
-    let (begin, mut due) = (Moment::from_micros(1), Due::default());
-    due.note(&found, begin);
-    due.note(&quorate_planner::redis::examine(&Scene::whole().observations), begin);
-    due.note(&found, begin.after(std::time::Duration::from_secs(5)));
+    let (begin, mut due) = (Moment::from_micros(1), PendingRepairs::default());
+    due.update(&found, begin);
+    due.update(&quorate_planner::redis::examine(&Scene::whole().observations), begin);
+    due.update(&found, begin.after(std::time::Duration::from_secs(5)));
     let now = begin.after(std::time::Duration::from_secs(5));
     assert_eq!(
         quorate_planner::redis::due(&found, &due, Grace::default(), now).count(),
@@ -389,8 +395,8 @@ fn nobody_mends_what_only_one_supervisor_sees() {
     let mut scene = Scene::whole();
     scene.dies(1);
     let found = quorate_planner::redis::examine(&scene.observations);
-    let finding = &found.troubles[0];
-    let opinion = |steps: Vec<Step>| Opinion {
+    let finding = &found.findings[0];
+    let opinion = |steps: Vec<Step>| RepairVote {
         voter: "s2".into(),
         cluster: "cache".to_owned(),
         steps,
@@ -463,7 +469,9 @@ fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     );
     assert!(create(&fresh(6), 2).unwrap_err().contains("at least 3"));
     let mut scene = fresh(6);
-    scene.observations.insert(scene::address(2), Sight::Refuses);
+    scene
+        .observations
+        .insert(scene::address(2), Observation::ConnectionRefused);
     assert!(create(&scene, 3).unwrap_err().contains("connection refused"));
 }
 
@@ -496,13 +504,15 @@ fn a_master_that_starts_again_lets_its_replica_lead_first() {
 #[test]
 fn a_master_without_data_never_starts_before_those_who_may_have_it() {
     let mut scene = without(1);
-    scene.observations.insert(scene::address(4), Sight::Refuses);
+    scene
+        .observations
+        .insert(scene::address(4), Observation::ConnectionRefused);
     assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
     assert!(matches!(gate(&id(1), true, &scene.observations), Gate::Open { .. }));
     let nobody = scene
         .observations
         .keys()
-        .map(|address| (address.clone(), Sight::Refuses))
+        .map(|address| (address.clone(), Observation::ConnectionRefused))
         .collect();
     assert!(matches!(gate(&id(1), false, &nobody), Gate::Closed { .. }));
     assert!(matches!(gate(&id(1), true, &nobody), Gate::Open { .. }));
@@ -524,7 +534,7 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
             false => scene.loses_its_disk(1),
         }
         assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
-        scene.observations.insert(scene::address(4), Sight::Silent);
+        scene.observations.insert(scene::address(4), Observation::Unresponsive);
         assert_eq!(vanished_masters(&at, &scene.observations), BTreeSet::from([id(1)]));
         assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
     }
@@ -534,7 +544,7 @@ fn a_new_server_at_a_masters_address_is_told_whose_data_it_would_delete() {
     for who in [2, 3] {
         scene.view(who, |view| view.nodes.get_mut(&id(4)).unwrap().role = Role::Master);
     }
-    scene.observations.insert(scene::address(4), Sight::Silent);
+    scene.observations.insert(scene::address(4), Observation::Unresponsive);
     assert!(matches!(gate(&id(1), false, &scene.observations), Gate::Closed { .. }));
     // A master that is down at another address does not delay this server.
     assert_eq!(vanished_masters(&at, &without(2).observations), BTreeSet::new());
@@ -656,7 +666,10 @@ fn a_server_that_comes_back_elsewhere_without_its_disk_takes_the_place_of_the_ol
     let mut scene = Scene::whole();
     scene.loses_its_disk(4);
     let elsewhere = "10.0.0.44:6379".to_owned();
-    let new = scene.observations.insert(scene::address(4), Sight::Refuses).unwrap();
+    let new = scene
+        .observations
+        .insert(scene::address(4), Observation::ConnectionRefused)
+        .unwrap();
     scene.observations.insert(elsewhere.clone(), new);
     scene.others_report(4, |line| {
         (line.connected, line.address) = (false, Some(scene::address(4)));
@@ -705,7 +718,7 @@ fn slots_without_an_owner_go_to_whoever_has_their_keys() {
 fn a_full_master_is_found_and_gets_no_more_slots() {
     use quorate_planner::redis::{SlotSelection, reshard};
     let mut scene = Scene::whole();
-    scene.view(1, |view| view.refuses = Some("it is full".to_owned()));
+    scene.view(1, |view| view.write_refusal = Some("it is full".to_owned()));
     assert_eq!(codes(&scene), ["master.refuses"]);
     let few = |from| SlotSelection::Number(10, vec![id(from)]);
     let refusal = reshard(&scene.observations, &id(1), &few(2)).unwrap_err();
@@ -735,7 +748,7 @@ fn who_takes_over_amid_a_move_learns_of_it() {
     let learns = format!("{} learns that keys of slot 7 have left for {}", id(4), id(2));
     assert!(steps(&scene).contains(&learns), "{:?}", steps(&scene));
     let winner = |scene: &Scene| {
-        let findings = quorate_planner::redis::examine(&scene.observations).troubles;
+        let findings = quorate_planner::redis::examine(&scene.observations).findings;
         let mut steps = findings.iter().flat_map(|finding| finding.steps()).cloned();
         steps.find_map(|step| match step {
             Step::Finish { winner, .. } => Some(winner),

@@ -1,7 +1,7 @@
 //! Restart from the AOF, or takeover.
 
 use quorate_model::Moment;
-use quorate_model::redis::{Sight, Step};
+use quorate_model::redis::{Observation, Step};
 use quorate_planner::redis::{AofExtent, RestartGrace, examine};
 
 use crate::scene::{Scene, address, id};
@@ -32,7 +32,7 @@ fn a_restart_needs_a_known_gap_and_an_aof_that_covers_every_replica() {
     scene.follows(5, 1);
     scene.view(5, |view| view.replication.offset = 3000);
     assert_eq!(extent(5000, 2000).recoverable(&id(1), &scene.observations), None);
-    scene.each(|view| view.replication.history = "another".to_owned());
+    scene.each(|view| view.replication.replication_id = "another".to_owned());
     assert_eq!(extent(5000, 5000).recoverable(&id(1), &scene.observations), None);
 }
 
@@ -55,16 +55,16 @@ fn an_aof_is_expendable_only_on_proof() {
 
 #[test]
 fn supervisors_delay_only_a_takeover_that_may_lose_writes() {
-    let lost_host = Sight::Unreachable { why: String::new() };
+    let lost_host = Observation::Unreachable { why: String::new() };
     for (master, gap, stalled, seconds) in [
-        (Sight::Refuses, 0, false, 0),
-        (Sight::Refuses, 0, true, 2),
-        (Sight::Refuses, 9, false, 5),
+        (Observation::ConnectionRefused, 0, false, 0),
+        (Observation::ConnectionRefused, 0, true, 2),
+        (Observation::ConnectionRefused, 9, false, 5),
         (lost_host, 9, true, 0),
     ] {
         let (mut scene, mut grace) = (Scene::whole(), RestartGrace::default());
         if stalled {
-            grace.apply(&mut [(address(4), Sight::Silent)].into(), Moment::ZERO);
+            grace.apply(&mut [(address(4), Observation::Unresponsive)].into(), Moment::ZERO);
         }
         scene.dies(1);
         scene.observations.insert(address(1), master);

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{Failing, NodeId, NodeLine, Replication, Role, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{Failing, NodeId, NodeLine, Observation, Observations, Replication, Role, SlotSet, View};
 
 /// The time of every node's report.
 const NOW_MS: u64 = 1_800_000_000_000;
 const SLOTS: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
 pub(crate) struct Scene {
-    pub(crate) observations: Sights,
+    pub(crate) observations: Observations,
 }
 
 pub(crate) fn id(nth: usize) -> NodeId {
@@ -36,7 +36,7 @@ fn line(nth: usize, myself: bool) -> NodeLine {
         failing: Failing::No,
         handshake: false,
         pinged_unix_ms: 0,
-        heard_unix_ms: if myself { 0 } else { NOW_MS - 500 },
+        pong_unix_ms: if myself { 0 } else { NOW_MS - 500 },
         config_epoch: u64::try_from((nth - 1) % 3 + 1).unwrap(),
         connected: true,
         slots: if master {
@@ -53,7 +53,7 @@ impl Scene {
     pub(crate) fn whole() -> Self {
         let view = |nth: usize| View {
             id: id(nth),
-            run: format!("process {nth}"),
+            run_id: format!("process {nth}"),
             nodes: (1..=6).map(|other| (id(other), line(other, other == nth))).collect(),
             ok: true,
             current_epoch: 6,
@@ -63,17 +63,17 @@ impl Scene {
                 down_ms: None,
                 syncing: false,
                 offset: 1000,
-                history: format!("history {}", (nth - 1) % 3),
+                replication_id: format!("history {}", (nth - 1) % 3),
                 ..Replication::default()
             },
             keys: 100,
             version: "7.0.15".to_owned(),
             valkey: false,
             moving: false,
-            refuses: None,
+            write_refusal: None,
             brief: false,
             disk_fails: false,
-            unattended: false,
+            without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,
@@ -81,7 +81,7 @@ impl Scene {
             orphans: SlotSet::default(),
             at_unix_ms: NOW_MS,
         };
-        let observations = (1..=6).map(|nth| (address(nth), Sight::Answers(Box::new(view(nth)))));
+        let observations = (1..=6).map(|nth| (address(nth), Observation::Reachable(Box::new(view(nth)))));
         Self {
             observations: observations.collect(),
         }
@@ -90,7 +90,7 @@ impl Scene {
     /// Changes the view of every reachable node.
     pub(crate) fn each(&mut self, mut change: impl FnMut(&mut View)) {
         for observation in self.observations.values_mut() {
-            if let Sight::Answers(view) = observation {
+            if let Observation::Reachable(view) = observation {
                 change(view);
             }
         }
@@ -121,7 +121,7 @@ impl Scene {
 
     /// Kills a node: its connections break immediately, and Redis has not flagged it yet.
     pub(crate) fn dies(&mut self, nth: usize) {
-        self.observations.insert(address(nth), Sight::Refuses);
+        self.observations.insert(address(nth), Observation::ConnectionRefused);
         self.others_report(nth, |line| line.connected = false);
         self.each(|view| {
             if view.master() == Some(&id(nth)) {
@@ -145,7 +145,7 @@ impl Scene {
         self.each(|view| view.nodes.get_mut(&id(nth)).unwrap().role = role.clone());
         self.view(nth, |view| {
             view.replication.source = Some(address(master));
-            view.replication.history = format!("history {}", master - 1);
+            view.replication.replication_id = format!("history {}", master - 1);
         });
     }
 
@@ -188,7 +188,7 @@ impl Scene {
     /// Started again at its own address, now known to all as node 9.
     pub(crate) fn loses_its_name(&mut self, nth: usize) {
         let at = address(nth);
-        let Some(Sight::Answers(mut view)) = self.observations.remove(&at) else {
+        let Some(Observation::Reachable(mut view)) = self.observations.remove(&at) else {
             panic!("{at} does not answer");
         };
         self.others_report(nth, |line| {
@@ -212,6 +212,6 @@ impl Scene {
             },
         );
         (view.id, view.keys) = (id(9), 0);
-        self.observations.insert(at, Sight::Answers(view));
+        self.observations.insert(at, Observation::Reachable(view));
     }
 }

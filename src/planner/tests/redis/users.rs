@@ -16,7 +16,7 @@ fn a_server_that_lacks_a_user_is_named_with_that_user() {
     assert_eq!(codes(&scene), [""; 0]);
     scene.view(5, |view| view.users = Some(have(&["default"])));
     assert_eq!(codes(&scene), ["node.users"]);
-    let found = examine(&scene.observations).troubles.remove(0);
+    let found = examine(&scene.observations).findings.remove(0);
     let expected = format!("users: shop. Some are missing at {},", address(5));
     assert!(found.problem.contains(&expected), "{}", found.problem);
     assert_eq!(found.steps(), []);

@@ -1,7 +1,7 @@
 //! A handover that does not succeed: the old primary leads on, under the new epoch; or it dies in the middle.
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{DoorState, Progress, Task};
+use quorate_model::mariadb::{Progress, ProxyState, Task};
 
 use super::scene::{Ask, Scene, following, node, ready, revoked, set};
 
@@ -44,7 +44,7 @@ fn nobody_caught_up_in_time() {
 fn stuck(scene: &mut Scene) {
     scene.again("m1", |report| {
         report.promised = Epoch(2);
-        report.door = DoorState::Replicas { epoch: Epoch(1) };
+        report.door = ProxyState::Replicas { epoch: Epoch(1) };
         report.progress = Progress::Stuck {
             epoch: Epoch(2),
             why: "a long transaction".into(),

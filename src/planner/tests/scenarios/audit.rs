@@ -35,7 +35,7 @@ fn ordered(scene: &Scene, name: &str, task: Task) -> Vec<&'static str> {
         epoch: scene.state.epoch,
         index: scene.state.index,
         unprotected: false,
-        kept: None,
+        keep_binlog_until: None,
         task,
     };
     found(scene, |plan| {

@@ -54,7 +54,7 @@ fn routers_say(scene: &mut Scene, routers: [&[&str]; 2]) {
         scene.router(router, 1);
         let mut report = scene.seen.routers[&router.into()].value.clone();
         report.unreachable = missed.iter().map(|name| (node(name), "timed out".to_owned())).collect();
-        scene.seen.hear_router(scene.now, report);
+        scene.seen.record_router_report(scene.now, report);
     }
 }
 

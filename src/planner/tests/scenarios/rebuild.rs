@@ -59,7 +59,7 @@ fn copying(scene: &mut Scene, name: &str, source: &str) {
             copied: 1 << 30,
             total: 4 << 30,
             elapsed: Duration::from_secs(10),
-            trouble: None,
+            error: None,
         });
     });
 }
@@ -461,7 +461,7 @@ fn the_last_one_that_can_acknowledge_is_not_given_up() {
             },
         },
     );
-    assert!(later.degrades() && later.rebuilds.contains_key(&node("m2")));
+    assert!(later.allows_unprotected() && later.rebuilds.contains_key(&node("m2")));
     scene.receive(serving("m1", 1, "0-1-100", &[]));
     assert_eq!(scene.step().ack_set(), Some(vec![]));
     assert!(scene.state.unprotected);
@@ -509,7 +509,9 @@ fn a_node_that_differs_after_every_copy_is_copied_less_and_less_often() {
     let mut scene = Scene::open();
     let mut waits = Vec::new();
     for copy in 0..5_u32 {
-        scene.facts("m2", |facts| facts.strayed = Some("left out transactions".to_owned()));
+        scene.facts("m2", |facts| {
+            facts.local_change = Some("left out transactions".to_owned())
+        });
         let differs = scene.now;
         while scene.plan().rebuilds().is_none() {
             assert!(scene.now.since(differs).as_secs() < 1_000, "{:#?}", scene.plan());

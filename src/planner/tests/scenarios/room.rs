@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Progress, room_for_copy};
+use quorate_model::mariadb::{Progress, space_for_copy};
 use quorate_model::{Cause, DiskSpace};
 use quorate_planner::rebuild_precheck;
 
@@ -17,7 +17,7 @@ fn replaced_directories_that_may_be_deleted_count_as_room() {
     scene.again("m2", |report| report.data_bytes = DATA);
     for (reclaimable, fits) in [(0, false), (DATA, true)] {
         scene.again("m3", |report| {
-            let free = room_for_copy(DATA) - DATA;
+            let free = space_for_copy(DATA) - DATA;
             report.probes.space = Some(DiskSpace { size: 4 * DATA, free });
             report.reclaimable_bytes = reclaimable;
         });

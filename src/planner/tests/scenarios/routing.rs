@@ -1,6 +1,6 @@
 //! Routers: admitted, confirmed, forgotten; and the table that they follow.
 
-use quorate_model::mariadb::{Admission, DoorState, Endpoint, Plan, ServerState, Task};
+use quorate_model::mariadb::{Admission, Endpoint, Plan, ProxyState, ServerState, Task};
 use quorate_model::{Change, Epoch, RouterId};
 
 use super::scene::{Ask, Scene, node, revoked, serving, set};
@@ -47,7 +47,7 @@ fn of_many_routers_none_is_an_event() {
     many(&mut scene, "a", 1000);
     scene.step();
     assert_eq!(scene.state.routers, Admission::Any);
-    assert!(scene.plan().routes.unwrap().nobody_waits);
+    assert!(scene.plan().routes.unwrap().lazy_confirmation);
     scene.again("m1", |report| report.admitted = Admission::Any);
     assert!(!is_about_routers(&scene.plan()));
     many(&mut scene, "b", 1000);
@@ -65,7 +65,7 @@ fn of_many_routers_none_is_an_event() {
     scene.again("m1", |report| report.admitted = few.clone());
     scene.step();
     assert_eq!(scene.state.routers, few);
-    assert!(!scene.plan().routes.unwrap().nobody_waits);
+    assert!(!scene.plan().routes.unwrap().lazy_confirmation);
 }
 
 fn is_about_routers(plan: &Plan) -> bool {
@@ -129,7 +129,7 @@ fn replicas_without_a_source_are_read_only_while_the_failover_is_held() {
         until: None,
     });
     for name in ["m2", "m3"] {
-        scene.again(name, |report| report.door = DoorState::ReadOnly { epoch: Epoch(1) });
+        scene.again(name, |report| report.door = ProxyState::ReadOnly { epoch: Epoch(1) });
     }
     scene.streams_end(&["m2", "m3"]);
     assert_eq!(names(&scene.plan().routes.unwrap().standby), ["m2", "m3"]);
@@ -151,7 +151,7 @@ fn revoked_replicas_are_read_unless_deposed_or_diverged() {
     }
     assert_eq!(scene.plan().routes.unwrap().readable, [], "older agents stay closed");
     for name in ["m1", "m2", "m3"] {
-        scene.again(name, |report| report.door = DoorState::ReadOnly { epoch: Epoch(2) });
+        scene.again(name, |report| report.door = ProxyState::ReadOnly { epoch: Epoch(2) });
     }
     assert_eq!(names(&scene.plan().routes.unwrap().readable), ["m2"]);
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    Admission, AgentReport, ClusterSpec, DoorState, GtidSet, IoThread, Link, NodeSpec, Observations, Plan, Policy,
-    Progress, RouterReport, Seen, ServerFacts, ServerState, State, VoterView,
+    Admission, AgentReport, ClusterSpec, GtidSet, IoThread, Link, NodeSpec, Observations, Plan, Policy, Progress,
+    ProxyState, RouterReport, ServerFacts, ServerState, State, Timestamped, VoterView,
 };
 use quorate_model::{
     Cause, Change, ClusterId, Command, Epoch, Moment, NodeId, OperationId, Reply, RouterId, SupervisorId, UnixMillis,
@@ -186,7 +186,7 @@ impl Scene {
                 }
             }
         }
-        self.seen.hear(self.now, report);
+        self.seen.record_report(self.now, report);
     }
 
     /// The last report of a node arrives again, changed.
@@ -232,7 +232,7 @@ impl Scene {
             report.server = ServerState::Down {
                 exit: Some("killed by signal 9".into()),
             };
-            report.door = DoorState::Closed;
+            report.door = ProxyState::Closed;
             report.progress = Progress::Idle;
             report.ackable.clear();
             report.admitted = Admission::default();
@@ -252,7 +252,7 @@ impl Scene {
     pub(crate) fn router(&mut self, name: &str, confirmed: u64) {
         self.seen.routers.insert(
             RouterId::new(name),
-            Seen {
+            Timestamped {
                 at: self.now,
                 value: RouterReport {
                     router: RouterId::new(name),
@@ -289,7 +289,7 @@ impl Scene {
                 if reporting.contains(&node.as_str()) {
                     view.silence.insert(node, Duration::from_millis(50));
                 } else {
-                    view.unheard.insert(node, Duration::from_millis(millis));
+                    view.never_reported.insert(node, Duration::from_millis(millis));
                 }
             }
         });
@@ -312,23 +312,23 @@ impl Scene {
 
     fn view(&mut self, change: impl FnOnce(&mut VoterView)) {
         let voter = SupervisorId::new("s2");
-        let seen = self.seen.voters.entry(voter.clone()).or_insert_with(|| Seen {
+        let seen = self.seen.voters.entry(voter.clone()).or_insert_with(|| Timestamped {
             at: self.now,
             value: VoterView {
                 voter,
                 silence: BTreeMap::new(),
                 disconnected: Vec::new(),
-                unheard: BTreeMap::new(),
+                never_reported: BTreeMap::new(),
                 disk: None,
                 routers: None,
                 disk_hangs: false,
-                hindrance: None,
+                failover_blocker: None,
                 has_quorum: false,
                 lacks_vote: false,
                 stragglers: Vec::new(),
                 outdated: None,
-                understands: 0,
-                declares: None,
+                max_format: 0,
+                spec_digest: None,
                 cluster: "lab".into(),
             },
         });

@@ -168,7 +168,7 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
             facts.received = set("0-1-120");
             facts.applied = set("0-1-110");
             facts.applier = false;
-            facts.unappliable = Some("Can't find record in 't' (error 1032)".to_owned());
+            facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
         });
     };
     stop(&mut scene, "m2");

@@ -11,7 +11,7 @@ const STATEMENT: &str = "carried out 1000000000-12-7: ALTER TABLE app.t DROP COL
 fn strays(scene: &mut Scene, name: &str) {
     scene.facts(name, |facts| {
         facts.local = set("1000000000-12-7");
-        facts.strayed = Some(STATEMENT.to_owned());
+        facts.local_change = Some(STATEMENT.to_owned());
     });
 }
 
@@ -95,7 +95,7 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
             facts.applied = set("0-1-100");
             facts.received = set("0-1-101");
             facts.applier = false;
-            facts.unappliable = Some(error.to_owned());
+            facts.apply_failure = Some(error.to_owned());
         });
     };
     stop(&mut scene, "m2");
@@ -187,7 +187,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
         facts.applier = false;
-        facts.unappliable = Some("Can't find record in 't' (error 1032)".to_owned());
+        facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
     });
     scene.streams_end(&["m2", "m3"]);
     scene.pass(12_000);
@@ -200,7 +200,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
         facts.applier = false;
-        facts.unappliable = Some("Can't find record in 't' (error 1032)".to_owned());
+        facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
     });
     scene.pass(30_000);
     scene.refresh_except(&["m1"]);

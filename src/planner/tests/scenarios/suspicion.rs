@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{DoorState, Progress, ServerState};
+use quorate_model::mariadb::{Progress, ProxyState, ServerState};
 use quorate_model::{Cause, Change, Incarnation};
 
 use super::scene::{Ask, Scene, node, set};
@@ -48,7 +48,7 @@ fn a_restarted_server_does_not_lead_on() {
         let mut scene = Scene::open();
         scene.again("m1", |report| {
             report.progress = progress;
-            report.door = DoorState::Closed;
+            report.door = ProxyState::Closed;
         });
         assert_eq!(scene.plan().begins(), Some(&Cause::PrimaryDown));
     }
@@ -104,7 +104,7 @@ fn appliers_that_somebody_stopped_do_not_keep_a_silent_primary() {
             scene.facts(name, |facts| {
                 facts.applied = set("0-1-99");
                 facts.applier = false;
-                facts.unappliable = why.map(str::to_owned);
+                facts.apply_failure = why.map(str::to_owned);
             });
         }
         stale_streams(&mut scene);
@@ -207,13 +207,13 @@ fn a_replica_that_is_damaged_itself_is_no_witness_against_its_primary() {
     for name in ["m2", "m3"] {
         scene.facts(name, |facts| {
             facts.applier = false;
-            facts.unappliable = Some("Relay log read failure (error 1594)".to_owned());
+            facts.apply_failure = Some("Relay log read failure (error 1594)".to_owned());
         });
     }
     scene.pass(5_000);
     scene.refresh();
     assert_eq!(scene.plan().begins(), None);
-    scene.facts("m3", |facts| facts.unappliable = None);
+    scene.facts("m3", |facts| facts.apply_failure = None);
     assert_eq!(
         scene.plan().begins(),
         Some(&Cause::ReplicationCut),

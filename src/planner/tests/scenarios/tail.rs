@@ -21,7 +21,13 @@ fn kept(scene: &Scene) -> Option<GtidSet> {
 }
 
 fn told(scene: &Scene) -> Option<GtidSet> {
-    scene.plan().orders.get(&NodeId::new("m1")).unwrap().kept.clone()
+    scene
+        .plan()
+        .orders
+        .get(&NodeId::new("m1"))
+        .unwrap()
+        .keep_binlog_until
+        .clone()
 }
 
 /// Its recovery would take the disk from those who take its place.
@@ -107,7 +113,10 @@ fn what_an_elected_node_held_already_is_not_cut_off() {
     scene.receive(revoked("m3", 3, "0-1-100"));
     let plan = scene.plan();
     assert!(scene.state.ack_set.contains_key(&node("m3")));
-    assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, Some(set("0-2-105")));
+    assert_eq!(
+        plan.orders.get(&node("m2")).unwrap().keep_binlog_until,
+        Some(set("0-2-105"))
+    );
 }
 
 /// No other node may be elected in a pause, and this one only if it has everything that the replicas have.
@@ -130,7 +139,7 @@ fn a_replica_that_died_is_told_nothing() {
     let mut scene = Scene::open();
     scene.crash("m2");
     let plan = scene.plan();
-    assert_eq!(plan.orders.get(&node("m2")).unwrap().kept, None);
+    assert_eq!(plan.orders.get(&node("m2")).unwrap().keep_binlog_until, None);
 }
 
 /// Its agent gets no order in time, and truncates the waiting commits. Requiring the earlier binlog end would then

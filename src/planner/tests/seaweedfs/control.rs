@@ -71,11 +71,11 @@ fn the_audit_refuses_each_kind_of_unsafe_step() {
     inputs.restrictions.maintenance.insert("4".to_owned());
     inputs.disks.insert("5".to_owned(), Disk::new(5500, 10_000, 50));
     let holders = |volume| inputs.topology.holders(volume);
-    let unmount = |volume| Step::PutAside {
+    let unmount = |volume| Step::Quarantine {
         volume,
         holders: holders(volume),
-        any_of: vec!["1".to_owned()],
-        valued: Vec::new(),
+        candidate_servers: vec!["1".to_owned()],
+        protected: Vec::new(),
     };
     let replace = Step::Replace {
         volume: 1,

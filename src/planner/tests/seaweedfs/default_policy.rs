@@ -103,7 +103,7 @@ fn single_copies_are_topped_up_early_unless_an_operators_rule_asks_for_them() {
     put(&mut topology, 1, 0, &["1"]);
     let raises = |config| {
         look(&topology, &default_policy(&config, None))
-            .troubles
+            .findings
             .iter()
             .flat_map(|it| &it.steps)
             .count()

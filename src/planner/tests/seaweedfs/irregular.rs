@@ -17,7 +17,7 @@ fn s30_two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_cop
         put(&mut topology, 1, placement, &["1", "2"]);
         let foreign = copy(&mut topology, 1, "2");
         (foreign.collection, foreign.size) = ("other".to_owned(), 7);
-        assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "volumes.duplicate");
+        assert_eq!(look(&topology, &Policies::new()).findings[0].code, "volumes.duplicate");
         assert_eq!(steps(&topology), [""; 0]);
         let (mut compared, later) = (AntiEntropyState::default(), Moment::ZERO.after(Duration::from_hours(2)));
         assert_eq!(compared.due(&topology, Moment::ZERO), []);
@@ -45,7 +45,7 @@ fn a_replication_that_has_no_place_is_not_passed_on() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1"]);
     put(&mut topology, 1, 2, &["2"]);
-    assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "volumes.unsettled");
+    assert_eq!(look(&topology, &Policies::new()).findings[0].code, "volumes.unsettled");
     assert_eq!(steps(&topology), [""; 0]);
 }
 
@@ -69,7 +69,9 @@ fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     assert_eq!(steps(&topology), ["copy volume 1 from 2 to 4 (0.0 MiB)"]);
     put(&mut topology, 1, 10, &["4"]);
     let found = look(&topology, &Policies::new());
-    assert!(matches!(&found.troubles[0].steps[..], [Step::PutAside { any_of, .. }] if *any_of == ["1", "2"]));
+    assert!(
+        matches!(&found.findings[0].steps[..], [Step::Quarantine { candidate_servers, .. }] if *candidate_servers == ["1", "2"])
+    );
 }
 
 /// Returns a function that records a poll at a given second, and returns the volumes whose one-minute grace period has
@@ -80,7 +82,7 @@ fn poller() -> impl FnMut(&Topology, u64) -> Vec<VolumeId> {
         let found = look(topology, &Policies::new());
         let now = Moment::ZERO.after(Duration::from_secs(seconds));
         grace.record(&found, topology, now);
-        let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
         steps
             .filter(|step| grace.left(step, length, now).is_zero())
             .map(Step::volume)
@@ -144,7 +146,7 @@ fn s36_of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers
         }
     }
     let found = look(&topology, &Policies::new());
-    let steps: Vec<&Step> = found.troubles[0].steps.iter().collect();
+    let steps: Vec<&Step> = found.findings[0].steps.iter().collect();
     let order: Vec<_> = steps
         .iter()
         .map(|it| (topology.copies(it.volume()).count(), it.bytes()))

@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::{Strategy, any, proptest};
 use proptest::{prop_assert, prop_assert_eq};
 use quorate_model::seaweedfs::{
-    Apart, Busy, Examination, Place, Placement, Policies, Policy, Step, Topology, Volume, VolumeId, VolumeMap,
-    VolumeServer,
+    FailureDomain, HealthReport, Place, Placement, Policies, Policy, RepairSlots, Step, Topology, Volume, VolumeId,
+    VolumeMap, VolumeServer,
 };
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{AntiEntropyState, FilerReadError, examine, filers, gateways, rules, withheld};
@@ -54,19 +54,19 @@ fn put(topology: &mut Topology, id: VolumeId, placement: u32, at: &[&str]) {
     }
 }
 
-fn look(topology: &Topology, policies: &Policies) -> Examination {
+fn look(topology: &Topology, policies: &Policies) -> HealthReport {
     examine(topology, policies, &AntiEntropyState::default())
 }
 
 /// What a round begins at once, if no rate is set.
 fn together(steps: impl Iterator<Item = Step>) -> Vec<Step> {
-    let begun = Busy::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
+    let begun = RepairSlots::default().begin_all(&mut steps.map(|step| (step, 0)).collect());
     begun.into_iter().map(|(step, _)| step).collect()
 }
 
 fn steps(topology: &Topology) -> Vec<String> {
     let found = look(topology, &Policies::new());
-    let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+    let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
     steps.map(ToString::to_string).collect()
 }
 
@@ -76,7 +76,7 @@ fn a_whole_cluster_has_no_trouble() {
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 10, &["2", "3"]);
     let found = look(&topology, &Policies::new());
-    assert_eq!((found.volumes, found.complete, found.troubles.len()), (2, 2, 0));
+    assert_eq!((found.volumes, found.complete, found.findings.len()), (2, 2, 0));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn without_room_in_the_right_place_nothing_is_copied_and_it_is_said() {
     put(&mut topology, 1, 10, &["1"]);
     let found = look(&topology, &Policies::new());
     let lacking = found
-        .troubles
+        .findings
         .iter()
         .find(|trouble| trouble.code == "volumes.copies")
         .unwrap();
@@ -120,11 +120,11 @@ fn a_server_that_is_back_has_its_old_copy_put_aside() {
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     topology.servers.get_mut("2").unwrap().free = 1;
     let found = look(&topology, &Policies::new());
-    let Step::PutAside { any_of, .. } = &found.troubles[0].steps[0] else {
+    let Step::Quarantine { candidate_servers, .. } = &found.findings[0].steps[0] else {
         panic!("{found:?}")
     };
     // The one with the least room first.
-    assert_eq!(any_of, &["2", "1", "3"]);
+    assert_eq!(candidate_servers, &["2", "1", "3"]);
 }
 
 #[test]
@@ -134,13 +134,13 @@ fn a_loss_that_would_stop_writes_is_told_before() {
     topology.servers.get_mut("2").unwrap().free = 1;
     put(&mut topology, 1, 10, &["1", "2"]);
     let found = look(&topology, &Policies::new());
-    assert_eq!(found.troubles.len(), 1);
-    assert_eq!(found.troubles[0].code, "servers.room");
+    assert_eq!(found.findings.len(), 1);
+    assert_eq!(found.findings[0].code, "servers.room");
     put(&mut topology, 2, 10, &["1", "3"]);
     put(&mut topology, 3, 10, &["2", "3"]);
-    assert_eq!(look(&topology, &Policies::new()).troubles[0].code, "servers.slots");
+    assert_eq!(look(&topology, &Policies::new()).findings[0].code, "servers.slots");
     topology.servers.get_mut("3").unwrap().free = 1;
-    assert!(look(&topology, &Policies::new()).troubles.is_empty());
+    assert!(look(&topology, &Policies::new()).findings.is_empty());
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn policy(copies: usize, minimum: usize) -> Policies {
     let policy = Policy {
         copies,
         minimum,
-        apart: Apart::Servers,
+        apart: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     };
@@ -205,18 +205,18 @@ fn new_data_gets_as_many_copies_as_there_are_servers_for() {
     let wanted = policy(3, 2);
     let mut topology = servers(&[1, 2, 3], 5);
     assert_eq!(rule(&topology, &wanted), "020");
-    assert!(look(&topology, &wanted).troubles.is_empty());
+    assert!(look(&topology, &wanted).findings.is_empty());
     // Two of the three that are left share a rack.
     topology.servers.get_mut("3").unwrap().place.rack = "1".to_owned();
     assert_eq!(rule(&topology, &wanted), "011");
     topology.servers.remove("3");
     assert_eq!(rule(&topology, &wanted), "010");
     let found = look(&topology, &wanted);
-    assert_eq!(found.troubles[0].code, "bucket.fewer_copies");
+    assert_eq!(found.findings[0].code, "bucket.fewer_copies");
     // With one server alone nothing is written, rather than with one copy.
     topology.servers.remove("2");
     assert_eq!(rule(&topology, &wanted), "010");
-    assert_eq!(look(&topology, &wanted).troubles[0].code, "bucket.unwritable");
+    assert_eq!(look(&topology, &wanted).findings[0].code, "bucket.unwritable");
     assert_eq!(rule(&topology, &policy(3, 1)), "000");
 }
 
@@ -238,7 +238,7 @@ fn what_was_written_with_fewer_copies_is_completed_when_servers_are_back() {
     put(&mut topology, 2, 0, &["2"]);
     let raises = |topology: &Topology| {
         let found = look(topology, &wanted);
-        let steps = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+        let steps = found.findings.iter().flat_map(|trouble| &trouble.steps);
         steps.map(ToString::to_string).collect::<Vec<_>>()
     };
     assert!(raises(&topology).is_empty(), "there is nowhere to");
@@ -257,7 +257,7 @@ fn what_was_written_with_fewer_copies_is_completed_when_servers_are_back() {
     );
     // More copies than wanted are left as they are.
     put(&mut topology, 3, 20, &["1", "2", "3"]);
-    assert_eq!(look(&topology, &policy(2, 1)).troubles.len(), 1);
+    assert_eq!(look(&topology, &policy(2, 1)).findings.len(), 1);
 }
 
 fn held(topology: &Topology, silent: &[&str], repaired: &[VolumeId]) -> Vec<VolumeId> {
@@ -296,8 +296,8 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
 #[test]
 fn a_leader_without_servers_has_not_heard_of_them_yet() {
     let found = look(&Topology::default(), &policy(2, 1));
-    assert_eq!(found.troubles.len(), 1);
-    assert_eq!(found.troubles[0].code, "servers.unheard");
+    assert_eq!(found.findings.len(), 1);
+    assert_eq!(found.findings[0].code, "servers.unheard");
 }
 
 fn any_topology() -> impl Strategy<Value = Topology> {
@@ -327,7 +327,7 @@ proptest! {
         for round in 0.. {
             prop_assert!(round < 200, "no end: {topology:?}");
             let found = look(&topology, &Policies::new());
-            let all = found.troubles.iter().flat_map(|trouble| &trouble.steps);
+            let all = found.findings.iter().flat_map(|trouble| &trouble.steps);
             let now: Vec<Step> = together(all.cloned());
             if now.is_empty() {
                 break;
@@ -342,8 +342,8 @@ proptest! {
                         prop_assert!(target.volumes.insert(volume, copy).is_none());
                     }
                     Step::Raise { .. } | Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. } => prop_assert!(false, "{step:?}"),
-                    Step::PutAside { volume, holders, any_of, .. } => {
-                        let server = topology.servers.get_mut(&any_of[0]).unwrap();
+                    Step::Quarantine { volume, holders, candidate_servers, .. } => {
+                        let server = topology.servers.get_mut(&candidate_servers[0]).unwrap();
                         let taken = server.volumes.remove(&volume).unwrap();
                         server.free += 1;
                         let left = topology.copies(volume).count();
@@ -361,7 +361,7 @@ proptest! {
 fn further_copies_are_spread_over_the_slots_that_there_are() {
     let mut topology = servers(&[1, 2, 3, 4], 1);
     (1..=3).for_each(|id| put(&mut topology, id, 10, &["1", "2"]));
-    let found = look(&topology, &policy(3, 2)).troubles;
+    let found = look(&topology, &policy(3, 2)).findings;
     let below = found.iter().find(|it| it.code == "volumes.below_policy").unwrap();
     let targets: Vec<&str> = below.steps.iter().map(|step| step.servers()[2]).collect();
     assert_eq!(targets, ["3", "4"]);
@@ -373,7 +373,7 @@ fn further_copies_are_spread_over_the_slots_that_there_are() {
 fn too_few_slots_for_a_repair_are_told_before_the_loss() {
     let mut topology = servers(&[1, 2, 3, 4], 2);
     let said = |topology: &Topology| -> Vec<String> {
-        let found = look(topology, &Policies::new()).troubles;
+        let found = look(topology, &Policies::new()).findings;
         found.into_iter().map(|trouble| trouble.finding.problem).collect()
     };
     (1..=9).for_each(|id| put(&mut topology, id, 30, &["1", "2", "3", "4"]));
@@ -393,7 +393,7 @@ fn a_full_cluster_is_told_before_somebody_makes_a_bucket() {
     put(&mut topology, 1, 10, &["1", "2"]);
     let codes = |topology: &Topology| -> Vec<String> {
         let found = look(topology, &Policies::new());
-        found.troubles.iter().map(|trouble| trouble.code.clone()).collect()
+        found.findings.iter().map(|trouble| trouble.code.clone()).collect()
     };
     assert_eq!(codes(&topology), ["servers.full"]);
     topology.servers.get_mut("1").unwrap().free = 1;

@@ -20,11 +20,11 @@ fn copies_that_stay_when_another_is_put_aside_are_read_first_and_once() {
             .for_each(|check| scrub.record(check, None, Moment::ZERO));
         urgent
     };
-    let put_aside = |gone: &[&str]| Step::PutAside {
+    let put_aside = |gone: &[&str]| Step::Quarantine {
         volume: 1,
         holders: topology.holders(1),
-        any_of: gone.iter().map(ToString::to_string).collect(),
-        valued: Vec::new(),
+        candidate_servers: gone.iter().map(ToString::to_string).collect(),
+        protected: Vec::new(),
     };
     assert!(read(&mut scrub).is_empty());
     scrub.repaired(&put_aside(&[]));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::Opinion;
+use quorate_model::RepairVote;
 use quorate_model::seaweedfs::{Disk, Fence};
 use quorate_planner::seaweedfs::{HangDetector, disks, exhausted, released};
 
@@ -19,9 +19,9 @@ fn cluster() -> Topology {
     topology
 }
 
-fn misses(server: &str) -> [Opinion<Fence>; 1] {
+fn misses(server: &str) -> [RepairVote<Fence>; 1] {
     let server = server.to_owned();
-    [Opinion {
+    [RepairVote {
         voter: "s2".into(),
         cluster: "store".to_owned(),
         steps: vec![Fence { server }],

@@ -124,7 +124,7 @@ mod tests {
             writable: writable.map(endpoint),
             elected: elected.map(endpoint),
             standby: Vec::new(),
-            nobody_waits: false,
+            lazy_confirmation: false,
             readable: readable.iter().map(|node| endpoint(node)).collect(),
         };
         routes.replace(table, Moment::ZERO);

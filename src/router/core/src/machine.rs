@@ -88,7 +88,7 @@ pub struct Machine {
 /// How often a router that follows this table repeats its report.
 #[must_use]
 pub const fn report_every(table: &RouteTable) -> Duration {
-    if table.nobody_waits {
+    if table.lazy_confirmation {
         UNAWAITED_REPORT_INTERVAL
     } else {
         REPORT_EVERY
@@ -198,7 +198,7 @@ impl Machine {
         };
         // Confirm at once only if a failover waits for it: ten thousand simultaneous reports would delay the
         // supervisor's next table.
-        let awaited = self.table.as_ref().is_none_or(|table| !table.nobody_waits);
+        let awaited = self.table.as_ref().is_none_or(|table| !table.lazy_confirmation);
         let every = self.table.as_ref().map_or(REPORT_EVERY, report_every);
         let due = self.reported.as_ref().is_none_or(|(at, last)| {
             let changed = (last.confirmed, last.index) != (report.confirmed, report.index);

@@ -17,7 +17,7 @@ fn table(epoch: u64, index: u64, writable: Option<&str>) -> RouteTable {
         }),
         elected: None,
         standby: Vec::new(),
-        nobody_waits: false,
+        lazy_confirmation: false,
         readable: Vec::new(),
     }
 }
@@ -95,7 +95,7 @@ fn confirms_only_when_both_drained_and_persisted() {
 fn one_of_very_many_confirms_with_its_next_regular_report() {
     let mut machine = machine();
     let mut many = table(4, 9, None);
-    many.nobody_waits = true;
+    many.lazy_confirmation = true;
     machine.handle(at(0), Event::Table(many));
     machine.handle(at(1), Event::Drained { below: Epoch(4) });
     assert_eq!(machine.handle(at(2), Event::Persisted { epoch: Epoch(4) }), []);

@@ -136,7 +136,7 @@ mod tests {
             writable: None,
             elected: None,
             standby: Vec::new(),
-            nobody_waits: false,
+            lazy_confirmation: false,
             readable: Vec::new(),
         }
     }

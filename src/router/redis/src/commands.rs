@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use fnv::FnvHashMap;
-use quorate_model::redis::{Asks, Command, Joins};
+use quorate_model::redis::{Command, RequestPolicy, ResponsePolicy};
 
 use super::wire::request::Request;
 
@@ -12,16 +12,16 @@ use super::wire::request::Request;
 const NAME_MAX: usize = 32;
 
 /// Routing that `COMMAND` does not report: each node has its own ACL users and its own subscribers.
-const ROUTING_OVERRIDES: [(&[u8], &[u8], Asks, Joins); 9] = [
-    (b"acl", b"setuser", Asks::Nodes, Joins::All),
-    (b"acl", b"deluser", Asks::Nodes, Joins::All),
-    (b"acl", b"save", Asks::Nodes, Joins::All),
-    (b"acl", b"load", Asks::Nodes, Joins::All),
-    (b"pubsub", b"channels", Asks::Shards, Joins::List),
-    (b"pubsub", b"shardchannels", Asks::Shards, Joins::List),
-    (b"pubsub", b"numsub", Asks::Shards, Joins::Sum),
-    (b"pubsub", b"shardnumsub", Asks::Shards, Joins::Sum),
-    (b"pubsub", b"numpat", Asks::Shards, Joins::Sum),
+const ROUTING_OVERRIDES: [(&[u8], &[u8], RequestPolicy, ResponsePolicy); 9] = [
+    (b"acl", b"setuser", RequestPolicy::Nodes, ResponsePolicy::All),
+    (b"acl", b"deluser", RequestPolicy::Nodes, ResponsePolicy::All),
+    (b"acl", b"save", RequestPolicy::Nodes, ResponsePolicy::All),
+    (b"acl", b"load", RequestPolicy::Nodes, ResponsePolicy::All),
+    (b"pubsub", b"channels", RequestPolicy::Shards, ResponsePolicy::List),
+    (b"pubsub", b"shardchannels", RequestPolicy::Shards, ResponsePolicy::List),
+    (b"pubsub", b"numsub", RequestPolicy::Shards, ResponsePolicy::Sum),
+    (b"pubsub", b"shardnumsub", RequestPolicy::Shards, ResponsePolicy::Sum),
+    (b"pubsub", b"numpat", RequestPolicy::Shards, ResponsePolicy::Sum),
 ];
 
 /// All commands of the servers.
@@ -135,13 +135,13 @@ impl Commands {
                 if name == container
                     && let Some(command) = command.subcommands.get_mut(word)
                 {
-                    (command.asks, command.joins) = (asks, joins);
+                    (command.request_policy, command.response_policy) = (asks, joins);
                 }
             }
             // The metadata allows splitting `MSETNX`, but then some keys could be set while the reply says that none
             // was.
             if name == b"msetnx" {
-                command.asks = Asks::Owner;
+                command.request_policy = RequestPolicy::Owner;
             }
             let special = Special::of(&name);
             (name, CommandEntry { command, special })

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{Bytes, BytesMut};
-use quorate_model::redis::Joins;
+use quorate_model::redis::ResponsePolicy;
 use rand::seq::IteratorRandom as _;
 
 use super::budget::Charge;
@@ -14,7 +14,7 @@ use super::wire::frame::{elements_of, integer};
 /// Collects the partial replies to one request.
 #[derive(Debug)]
 pub(crate) struct Gather {
-    joins: Joins,
+    joins: ResponsePolicy,
     /// For each element of the merged list, the part that supplies it. `None` concatenates the parts.
     order: Option<Vec<usize>>,
     parts: Mutex<Parts>,
@@ -34,7 +34,7 @@ impl Gather {
     /// Expects `parts` partial replies to the request `number`.
     pub(crate) fn new(
         parts: usize,
-        joins: Joins,
+        joins: ResponsePolicy,
         order: Option<Vec<usize>>,
         replies: Arc<Replies>,
         number: u64,
@@ -87,21 +87,21 @@ impl Gather {
         let numbers = || parts.iter().filter_map(|part| integer(part));
         let number = match self.joins {
             // A master without a result replies nil. The choice is random, for `RANDOMKEY`.
-            Joins::One => {
+            ResponsePolicy::One => {
                 let some = parts.iter().filter(|part| !part.starts_with(b"-") && !is_nil(part));
                 return some.choose(&mut rand::rng()).cloned().unwrap_or_else(first);
             }
             _ if failed.is_some() => return failed.cloned().unwrap_or_default(),
-            Joins::All | Joins::Special => return first(),
-            Joins::List => return self.list(parts).unwrap_or_else(first),
-            Joins::And | Joins::Or | Joins::Sum if numbers().next().is_none() => {
+            ResponsePolicy::All | ResponsePolicy::Special => return first(),
+            ResponsePolicy::List => return self.list(parts).unwrap_or_else(first),
+            ResponsePolicy::And | ResponsePolicy::Or | ResponsePolicy::Sum if numbers().next().is_none() => {
                 return self.elementwise(parts).unwrap_or_else(first);
             }
-            Joins::And => i64::from(numbers().all(|number| number != 0)),
-            Joins::Or => i64::from(numbers().any(|number| number != 0)),
-            Joins::Least => numbers().min().unwrap_or(0),
-            Joins::Most => numbers().max().unwrap_or(0),
-            Joins::Sum => numbers().fold(0, i64::saturating_add),
+            ResponsePolicy::And => i64::from(numbers().all(|number| number != 0)),
+            ResponsePolicy::Or => i64::from(numbers().any(|number| number != 0)),
+            ResponsePolicy::Min => numbers().min().unwrap_or(0),
+            ResponsePolicy::Max => numbers().max().unwrap_or(0),
+            ResponsePolicy::Sum => numbers().fold(0, i64::saturating_add),
         };
         compose::integer_reply(number)
     }
@@ -140,8 +140,8 @@ impl Gather {
                 continue;
             }
             let number = match self.joins {
-                Joins::Or => i64::from(numbers().any(|number| number != 0)),
-                Joins::Sum => numbers().fold(0, i64::saturating_add),
+                ResponsePolicy::Or => i64::from(numbers().any(|number| number != 0)),
+                ResponsePolicy::Sum => numbers().fold(0, i64::saturating_add),
                 _ => i64::from(numbers().all(|number| number != 0)),
             };
             compose::integer(&mut out, number);
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
     use crate::wire::outgoing::Outgoing;
 
-    fn joined(joins: Joins, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
+    fn joined(joins: ResponsePolicy, order: Option<Vec<usize>>, parts: &[&'static [u8]]) -> Bytes {
         let replies = Replies::unlimited();
         let gather = Gather::new(parts.len(), joins, order, replies.clone(), replies.reserve());
         for (nth, part) in parts.iter().enumerate().rev() {
@@ -176,34 +176,40 @@ mod tests {
     #[test]
     fn values_come_in_the_order_of_their_keys() {
         let parts: [&[u8]; 2] = [b"*2\r\n$1\r\na\r\n$-1\r\n", b"*1\r\n$1\r\nb\r\n"];
-        let reply = joined(Joins::List, Some(vec![0, 1, 0]), &parts);
+        let reply = joined(ResponsePolicy::List, Some(vec![0, 1, 0]), &parts);
         assert_eq!(reply, "*3\r\n$1\r\na\r\n$1\r\nb\r\n$-1\r\n");
-        assert_eq!(joined(Joins::List, None, &parts), "*3\r\n$1\r\na\r\n$-1\r\n$1\r\nb\r\n");
+        assert_eq!(
+            joined(ResponsePolicy::List, None, &parts),
+            "*3\r\n$1\r\na\r\n$-1\r\n$1\r\nb\r\n"
+        );
     }
 
     #[test]
     fn numbers_are_joined_as_the_server_says() {
         let parts: [&[u8]; 3] = [b":2\r\n", b":0\r\n", b":5\r\n"];
         for (joins, expected) in [
-            (Joins::Sum, ":7\r\n"),
-            (Joins::Least, ":0\r\n"),
-            (Joins::Most, ":5\r\n"),
-            (Joins::And, ":0\r\n"),
-            (Joins::Or, ":1\r\n"),
+            (ResponsePolicy::Sum, ":7\r\n"),
+            (ResponsePolicy::Min, ":0\r\n"),
+            (ResponsePolicy::Max, ":5\r\n"),
+            (ResponsePolicy::And, ":0\r\n"),
+            (ResponsePolicy::Or, ":1\r\n"),
         ] {
             assert_eq!(joined(joins, None, &parts), expected);
         }
         let exist: [&[u8]; 2] = [b"*2\r\n:1\r\n:1\r\n", b"*2\r\n:1\r\n:0\r\n"];
-        assert_eq!(joined(Joins::And, None, &exist), "*2\r\n:1\r\n:0\r\n");
+        assert_eq!(joined(ResponsePolicy::And, None, &exist), "*2\r\n:1\r\n:0\r\n");
         let listeners: [&[u8]; 2] = [b"*2\r\n$1\r\na\r\n:1\r\n", b"*2\r\n$1\r\na\r\n:2\r\n"];
-        assert_eq!(joined(Joins::Sum, None, &listeners), "*2\r\n$1\r\na\r\n:3\r\n");
+        assert_eq!(joined(ResponsePolicy::Sum, None, &listeners), "*2\r\n$1\r\na\r\n:3\r\n");
     }
 
     #[test]
     fn an_error_of_one_is_the_reply_unless_one_success_is_enough() {
         let parts: [&[u8]; 2] = [b"+OK\r\n", b"-ERR no\r\n"];
-        assert_eq!(joined(Joins::All, None, &parts), "-ERR no\r\n");
-        assert_eq!(joined(Joins::One, None, &parts), "+OK\r\n");
-        assert_eq!(joined(Joins::One, None, &[b"$-1\r\n", b"$1\r\nk\r\n"]), "$1\r\nk\r\n");
+        assert_eq!(joined(ResponsePolicy::All, None, &parts), "-ERR no\r\n");
+        assert_eq!(joined(ResponsePolicy::One, None, &parts), "+OK\r\n");
+        assert_eq!(
+            joined(ResponsePolicy::One, None, &[b"$-1\r\n", b"$1\r\nk\r\n"]),
+            "$1\r\nk\r\n"
+        );
     }
 }

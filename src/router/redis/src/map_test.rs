@@ -19,7 +19,7 @@ pub(super) fn line(id: &str, epoch: u64, slots: RangeInclusive<u16>) -> NodeLine
         failing: Failing::No,
         handshake: false,
         pinged_unix_ms: 0,
-        heard_unix_ms: 0,
+        pong_unix_ms: 0,
         config_epoch: epoch,
         connected: true,
         slots: set,

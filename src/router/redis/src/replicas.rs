@@ -145,7 +145,10 @@ fn eligible(
         let had = before.get(&master.id)?;
         let has_it = |node: &&Arc<Node>| {
             reported.get(&node.id).is_some_and(|replica| {
-                replica.link_up && !replica.syncing && replica.history == had.history && replica.offset >= had.offset
+                replica.link_up
+                    && !replica.syncing
+                    && replica.replication_id == had.replication_id
+                    && replica.offset >= had.offset
             })
         };
         let eligible: Vec<Arc<Node>> = map.replicas().iter().filter(has_it).cloned().collect();
@@ -161,7 +164,7 @@ mod tests {
 
     fn at(history: &str, offset: u64, link_up: bool) -> Replication {
         Replication {
-            history: history.to_owned(),
+            replication_id: history.to_owned(),
             offset,
             link_up,
             ..Replication::default()

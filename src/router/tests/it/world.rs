@@ -184,7 +184,7 @@ pub(crate) fn table(epoch: u64, index: u64, writable: Option<&Door>, readable: &
         writable: writable.map(Door::endpoint),
         elected: None,
         standby: Vec::new(),
-        nobody_waits: false,
+        lazy_confirmation: false,
         readable: readable.iter().map(|door| door.endpoint()).collect(),
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::backup::{Backup, Change, Report, Worker};
 use quorate_model::cluster::{Note, RecordChange};
-use quorate_model::mariadb::Seen;
+use quorate_model::mariadb::Timestamped;
 
 use super::Context;
 use crate::runner::Agent;
@@ -31,7 +31,7 @@ pub(super) fn is_live(agent: &Agent<Report>, now: Moment) -> bool {
 /// This supervisor's observations of the active worker.
 #[derive(Debug, Default)]
 pub(super) struct Presence {
-    last: Option<Seen<Report>>,
+    last: Option<Timestamped<Report>>,
     /// Counted only while leading: a follower may have been cut off from a healthy worker.
     absent_since: Option<Moment>,
 }
@@ -41,7 +41,7 @@ impl Presence {
         let report = active(cx);
         self.absent_since = (report.is_none() && cx.leads).then_some(self.absent_since.unwrap_or(cx.now));
         if let Some(agent) = report.and_then(|it| cx.agents.get(&it.worker)) {
-            self.last = Some(Seen {
+            self.last = Some(Timestamped {
                 at: agent.at,
                 value: agent.report.clone(),
             });
@@ -54,7 +54,7 @@ impl Presence {
 
     /// The last report, with its age added to the archive lag.
     pub(super) fn last_report(&self, now: Moment) -> Option<Report> {
-        let Seen { at, mut value } = self.last.clone()?;
+        let Timestamped { at, mut value } = self.last.clone()?;
         let age_ms = u64::try_from(now.since(at).as_millis()).unwrap_or(u64::MAX);
         for archive in value.clusters.iter_mut().filter_map(|it| it.archive.as_mut()) {
             archive.lag_ms = archive.lag_ms.saturating_add(age_ms);

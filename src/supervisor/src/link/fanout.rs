@@ -130,7 +130,7 @@ mod tests {
             elected: None,
             readable: Vec::new(),
             standby: Vec::new(),
-            nobody_waits: true,
+            lazy_confirmation: true,
         };
         EncodedRouteTable::new(table).ok()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use quorate_api::link::{FromSupervisor, LinkError, encode};
-use quorate_model::mariadb::{ClusterSpec, RouteTable, Seen, State, VoterView};
+use quorate_model::mariadb::{ClusterSpec, RouteTable, State, Timestamped, VoterView};
 use quorate_model::{ClusterId, Moment, NodeId, SupervisorId, Tier};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -70,7 +70,7 @@ pub(crate) struct ClusterControllers {
     directory: Arc<ArcSwap<Directory>>,
     /// Clusters that have no controller here but are in another supervisor's file, with the supervisor that last
     /// reported each.
-    undeclared: BTreeMap<ClusterId, Seen<SupervisorId>>,
+    undeclared: BTreeMap<ClusterId, Timestamped<SupervisorId>>,
     /// Clusters of this supervisor's file that an operator has removed.
     removed: Vec<ClusterId>,
     engines: Arc<Engines>,
@@ -182,7 +182,7 @@ impl ClusterControllers {
             self.undeclared.retain(|_, seen| now.since(seen.at) < SILENT_AFTER);
             self.undeclared.insert(
                 view.cluster.clone(),
-                Seen {
+                Timestamped {
                     at: now,
                     value: view.voter.clone(),
                 },

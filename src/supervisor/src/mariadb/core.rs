@@ -371,7 +371,7 @@ impl Core {
             ToSupervisor::Inference(report) => self.controllers.tier_mut().inference.receive(Clock.now(), report),
             ToSupervisor::Voter(view) => {
                 // Older supervisors send no view of the tier.
-                if view.understands < RECORD_FORMAT {
+                if view.max_format < RECORD_FORMAT {
                     self.feed_tier(Event::VoterView(view.clone()));
                 }
                 self.controllers.record_peer_view(&view, Clock.now());

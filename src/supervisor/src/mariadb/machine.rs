@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_model::mariadb::{ClusterSpec, Observations, Plan, Policy, Seen, State, VoterView};
+use quorate_model::mariadb::{ClusterSpec, Observations, Plan, Policy, State, Timestamped, VoterView};
 use quorate_model::{Moment, NodeId, RouterId, SupervisorId, UnixMillis};
 use quorate_planner::Violation;
 
@@ -107,7 +107,7 @@ impl Voter for Machine {
         &self.health
     }
 
-    fn peers(&self) -> &BTreeMap<SupervisorId, Seen<VoterView>> {
+    fn peers(&self) -> &BTreeMap<SupervisorId, Timestamped<VoterView>> {
         &self.seen.voters
     }
 

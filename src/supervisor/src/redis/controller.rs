@@ -12,7 +12,7 @@ use quorate_api::rest::RedisStatus;
 use quorate_model::Moment;
 use quorate_model::cluster::{Note, RecordChange};
 use quorate_model::redis::{
-    AgentOrder, AgentReport, Change, Examination, Map, Members, NodeId, Redis, Sights, Step, name_of,
+    AgentOrder, AgentReport, Change, HealthReport, Map, Members, NodeId, Observations, Redis, Step, name_of,
 };
 use quorate_planner::redis::{PollHistory, assess, await_creation, find, switchover_target};
 
@@ -44,8 +44,8 @@ pub struct RedisController {
 /// An examined poll.
 #[derive(Debug)]
 pub(super) struct Polled {
-    pub(super) observations: Arc<Sights>,
-    pub(super) found: Examination,
+    pub(super) observations: Arc<Observations>,
+    pub(super) found: HealthReport,
     /// The last known members, even if too few nodes are reachable now.
     pub(super) members: Members,
     pub(super) at: Moment,
@@ -156,7 +156,7 @@ impl Controller for RedisController {
                 .found
                 .shards
                 .iter()
-                .any(|shard| shard.master == id && shard.answers)
+                .any(|shard| shard.master == id && shard.reachable)
         {
             switchover_target(&latest.observations, &id, None).map_err(|why| Denied::Unfit {
                 why,
@@ -178,7 +178,7 @@ impl Controller for RedisController {
 }
 
 impl RedisController {
-    fn observe(&mut self, cx: &Cx<'_>, mut observations: Sights, generation: u64) {
+    fn observe(&mut self, cx: &Cx<'_>, mut observations: Observations, generation: u64) {
         self.polls.observe(&mut observations, cx.record.policy(), cx.now);
         let found = self.assess(cx, &mut observations);
         let map = committed_map(cx);
@@ -209,7 +209,7 @@ impl RedisController {
         self.steer(cx);
     }
 
-    fn assess(&self, cx: &Cx<'_>, observations: &mut Sights) -> Examination {
+    fn assess(&self, cx: &Cx<'_>, observations: &mut Observations) -> HealthReport {
         let mut eligibility = cx.record.eligibility();
         eligibility.lagging.extend(self.unrecorded.iter().cloned());
         self.polls.offsets.exclude(observations, &eligibility);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::cluster::{JobState, Note, Origin, Record, RecordChange, Shared};
-use quorate_model::redis::{Grace, Opinion, Policy, Redis, Role, Sight, Spec, Step, Task};
+use quorate_model::redis::{Grace, Observation, Policy, Redis, RepairVote, Role, Spec, Step, Task};
 use quorate_model::{Moment, OperationId, Tier, UnixMillis};
 use scene::{Scene, address, id};
 
@@ -25,7 +25,7 @@ struct Supervisor {
     /// Whether proposals are committed.
     commits: bool,
     generation: u64,
-    votes: Vec<Opinion>,
+    votes: Vec<RepairVote>,
     actions: Vec<(ActionId, Action)>,
     cancelled: Vec<ActionId>,
 }
@@ -83,7 +83,7 @@ impl Supervisor {
             match effect {
                 Effect::Propose(change) if self.commits => self.commit(&change),
                 Effect::Vote(steps) => {
-                    self.votes = vec![Opinion {
+                    self.votes = vec![RepairVote {
                         voter: "s2".into(),
                         cluster: "cache".to_owned(),
                         steps,
@@ -161,7 +161,11 @@ impl Supervisor {
 
     /// Replica 4 is frozen while its master takes writes. It is thawed afterwards, before the next poll.
     fn outrun_replica(&mut self, seconds: u64) {
-        let frozen = self.scene.observations.insert(address(4), Sight::Silent).unwrap();
+        let frozen = self
+            .scene
+            .observations
+            .insert(address(4), Observation::Unresponsive)
+            .unwrap();
         for _ in 0..seconds {
             self.scene.view(1, |view| view.replication.offset += 1000);
             self.run(1);
@@ -172,7 +176,7 @@ impl Supervisor {
     fn swap_roles(&mut self) {
         self.scene.follows(1, 4);
         self.scene.view(1, |view| {
-            (view.replication.link_up, view.replication.history) = (true, "history 0".to_owned());
+            (view.replication.link_up, view.replication.replication_id) = (true, "history 0".to_owned());
         });
         self.scene.each(|view| {
             let slots = std::mem::take(&mut view.nodes.get_mut(&id(1)).unwrap().slots);
@@ -287,7 +291,7 @@ fn lag_that_only_a_follower_sees_is_committed() {
     let (mut leader, mut follower) = (Supervisor::new(Policy::Store), Supervisor::new(Policy::Store));
     follower.term = None;
     follower.outrun_replica(3);
-    leader.scene.observations.insert(address(1), Sight::Silent);
+    leader.scene.observations.insert(address(1), Observation::Unresponsive);
     leader.votes = follower.votes;
     leader.run(1);
     assert_eq!(leader.record.state.lagging, [id(4)].into());
@@ -417,7 +421,7 @@ fn only_a_failure_at_a_server_delays_the_retry() {
 fn the_next_leader_resumes_a_job_and_can_cancel_it() {
     let mut it = Supervisor::new(Policy::Store);
     let job = it.start_job(Task::Reshard {
-        shifts: Vec::new(),
+        migrations: Vec::new(),
         anchor: None,
     });
     assert!(matches!(it.actions[..], [(_, Action::Job { resumed: false, .. })]));

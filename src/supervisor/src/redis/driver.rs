@@ -13,7 +13,7 @@ use quorate_api::log_limit::LogLimit;
 use quorate_api::rest::RedisStatus;
 use quorate_model::Moment;
 use quorate_model::cluster::JobId;
-use quorate_model::redis::{NodeId, Published, Sight, Sights, Spec, Step};
+use quorate_model::redis::{NodeId, Observation, Observations, Published, Spec, Step};
 use quorate_planner::redis::{is_at_address, reachable_views};
 use quorate_redis::{Account, Client, Tls};
 use tokio::sync::{mpsc, watch};
@@ -178,10 +178,10 @@ impl RedisDriver {
 
     /// The seed addresses of the next poll. The committed addresses are the fallback when all configured nodes have
     /// been replaced.
-    async fn seeds(&self, client: &Client, polled: &Sights, known: Option<Published>) -> Vec<String> {
+    async fn seeds(&self, client: &Client, polled: &Observations, known: Option<Published>) -> Vec<String> {
         let answering = polled
             .iter()
-            .filter(|(_, observation)| matches!(observation, Sight::Answers(_)))
+            .filter(|(_, observation)| matches!(observation, Observation::Reachable(_)))
             .map(|(address, _)| address);
         let mut seeds: BTreeSet<String> = answering.chain(&self.config.nodes).cloned().collect();
         if let Some(known) = known.filter(|_| reachable_views(polled).all(|view| view.nodes.len() < 2)) {
@@ -194,7 +194,7 @@ impl RedisDriver {
         seeds.into_iter().collect()
     }
 
-    async fn bar(&self, client: &Client, node: NodeId, polled: &Sights) -> bool {
+    async fn bar(&self, client: &Client, node: NodeId, polled: &Observations) -> bool {
         let step = Step::Bar { node, barred: true };
         let Err(error) = Box::pin(client.execute(&step, polled)).await else {
             info!(cluster = self.name, %step, "barred a lagging Redis replica");

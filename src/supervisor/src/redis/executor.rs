@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_api::chain;
-use quorate_model::redis::{Sights, Step, Trouble};
+use quorate_model::redis::{Observations, RedisFinding, Step};
 use quorate_redis::Client;
 use tracing::{info, warn};
 
@@ -15,8 +15,8 @@ use crate::runner::Execution;
 pub(super) async fn repair(
     cluster: &str,
     client: &Client,
-    findings: &[Trouble],
-    observations: &Sights,
+    findings: &[RedisFinding],
+    observations: &Observations,
     execution: &Execution<RedisController>,
 ) -> Vec<Repaired> {
     let mut results = Vec::new();
@@ -56,9 +56,9 @@ pub(super) async fn repair(
 
 async fn execute(
     client: &Client,
-    finding: &Trouble,
+    finding: &RedisFinding,
     step: &Step,
-    observations: &Sights,
+    observations: &Observations,
     execution: &Execution<RedisController>,
 ) -> Result<(), Failure> {
     // Dropping the step closes its connections, which releases the migration lock.

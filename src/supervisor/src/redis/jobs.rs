@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, Note, Record, RecordChange};
-use quorate_model::redis::{Members, NodeId, Policy, Redis, Sight, Task};
+use quorate_model::redis::{Members, NodeId, Observation, Policy, Redis, Task};
 
 use super::controller::{Cx, Effects, Polled};
 use super::operation::{ErrorKind, OperationError, with_addresses};
@@ -102,9 +102,10 @@ impl Jobs {
     }
 
     fn start(&mut self, cx: &Cx<'_>, job: &Job<Task>, latest: &Polled, out: &mut Effects) {
-        let answering = latest.observations.iter().filter(
-            |(_, observation)| matches!(observation, Sight::Answers(view) if view.brief || view.nodes.len() > 1),
-        );
+        let answering = latest
+            .observations
+            .iter()
+            .filter(|(_, observation)| matches!(observation, Observation::Reachable(view) if view.brief || view.nodes.len() > 1));
         let eligibility = cx.record.eligibility();
         let maintenance = eligibility.maintenance.clone();
         let action = out.execute(Action::Job {

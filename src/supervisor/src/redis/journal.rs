@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use quorate_model::cluster::{Note, RecordChange};
-use quorate_model::redis::{Change, Incident, Members, NodeId, SLOTS, Sight, Step, TakeoverCause, Trouble, name_of};
+use quorate_model::redis::{
+    Change, Incident, Members, NodeId, Observation, RedisFinding, SLOTS, Step, TakeoverCause, name_of,
+};
 use quorate_model::{Moment, Severity};
 use quorate_planner::redis::{Offsets, reachable_views};
 
@@ -56,7 +58,7 @@ impl Journal {
                 .address
                 .as_ref()
                 .and_then(|address| polled.observations.get(address));
-            observation == Some(&Sight::Silent) && self.history.had_no_slots(&shard.master)
+            observation == Some(&Observation::Unresponsive) && self.history.had_no_slots(&shard.master)
         });
         self.successor_silent_since = is_silent.then(|| self.successor_silent_since.unwrap_or(cx.now));
         let waits = self
@@ -106,7 +108,7 @@ impl Journal {
     pub(super) fn repaired(
         &mut self,
         cx: &Cx<'_>,
-        finding: &Trouble,
+        finding: &RedisFinding,
         result: &Repaired,
         members: &Members,
         out: &mut Effects,
@@ -210,14 +212,14 @@ pub(super) fn report_outage(cx: &Cx<'_>, polled: &Polled, availability: &Availab
         (false, Some(since)) if cx.now.since(since) >= OUTAGE_MIN => {
             let worst = polled
                 .found
-                .troubles
+                .findings
                 .iter()
                 .map(|it| it.severity)
                 .max()
                 .max(Some(Severity::Warning));
             let causes = polled
                 .found
-                .troubles
+                .findings
                 .iter()
                 .filter(|it| Some(it.severity) == worst)
                 .map(|it| it.problem.clone());

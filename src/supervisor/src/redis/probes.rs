@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
-use quorate_model::redis::{Shard, Sight, Sights};
+use quorate_model::redis::{Observation, Observations, Shard};
 use quorate_redis::{AgentPresence, Client, WriteRefusal};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -79,14 +79,14 @@ impl Probes {
     }
 
     /// Adds the probe results to a poll.
-    pub(super) fn complete(&self, observations: &mut Sights) {
+    pub(super) fn complete(&self, observations: &mut Observations) {
         for (address, observation) in observations {
-            if let Sight::Answers(view) = observation {
-                view.unattended = self.without_agent.contains(address);
+            if let Observation::Reachable(view) = observation {
+                view.without_agent = self.without_agent.contains(address);
                 view.requires_coverage = self.requiring_coverage.contains(address);
                 view.disk_percent = self.disks.get(address).copied();
-                if let Some(refusal) = self.refusals.get(address).filter(|_| view.refuses.is_none()) {
-                    view.refuses = Some(refusal.why.clone());
+                if let Some(refusal) = self.refusals.get(address).filter(|_| view.write_refusal.is_none()) {
+                    view.write_refusal = Some(refusal.why.clone());
                     view.replication.lacks_replicas = refusal.lacks_replicas;
                 }
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::cluster::JobId;
-use quorate_model::redis::{Eligibility, NodeId, Published, Shard, Sights, Step, Task, Trouble};
+use quorate_model::redis::{Eligibility, NodeId, Observations, Published, RedisFinding, Shard, Step, Task};
 
 use super::operation::{OperationError, Preview};
 
@@ -37,7 +37,7 @@ pub enum DriverReport {
     /// The replies of all nodes.
     Polled {
         /// The observation of each address.
-        observations: Sights,
+        observations: Observations,
         /// [`Poll::generation`] when the poll began.
         generation: u64,
     },
@@ -56,23 +56,23 @@ pub enum Action {
     /// Executes the [next steps](Trouble::next_steps) of each finding, in order.
     Repair {
         /// The findings.
-        findings: Vec<Trouble>,
+        findings: Vec<RedisFinding>,
         /// The poll that they are based on.
-        observations: Arc<Sights>,
+        observations: Arc<Observations>,
     },
     /// Bars replicas from Redis's own elections. It needs no leadership.
     Bar {
         /// The replicas.
         nodes: Vec<NodeId>,
         /// The poll in which they answered.
-        observations: Arc<Sights>,
+        observations: Arc<Observations>,
     },
     /// Searches a new master for keys of other masters' slots, and marks those slots for the next poll.
     Search {
         /// The master's shard.
         shard: Shard,
         /// The poll in which it answered.
-        observations: Arc<Sights>,
+        observations: Arc<Observations>,
     },
     /// Runs an operator's job.
     Job {

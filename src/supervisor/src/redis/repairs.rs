@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
-use quorate_model::redis::{Change, Due, NodeId, Step, Trouble, Winner};
+use quorate_model::redis::{Change, NodeId, PendingRepairs, RedisFinding, Step, Winner};
 use quorate_planner::redis::{Hold, Violation, audit, due, plan, reachable_views, urgent_bars};
 
 use super::controller::{Cx, Effects, Polled};
@@ -40,8 +40,8 @@ pub(super) struct Held {
 #[derive(Debug, Default)]
 pub(super) struct Repairs {
     pub(super) held: Vec<Held>,
-    due: Due,
-    running: Option<(ActionId, Vec<Trouble>)>,
+    due: PendingRepairs,
+    running: Option<(ActionId, Vec<RedisFinding>)>,
     is_cancelled: bool,
     generation: u64,
     /// The last batch's repairs, each with the time at which its grace period restarts if the next poll still proposes
@@ -69,7 +69,7 @@ impl Repairs {
     /// Processes a poll. It must be called before `history` records that poll.
     pub(super) fn observe(&mut self, cx: &Cx<'_>, polled: &Polled, history: &History, out: &mut Effects) {
         let found = &polled.found;
-        self.due.note(found, cx.now);
+        self.due.update(found, cx.now);
         if polled.generation == self.generation {
             self.attempted
                 .drain(..)
@@ -104,7 +104,7 @@ impl Repairs {
 
     /// This supervisor's vote: the repairs that are due, and a bar for each `lagging` replica that the leader should record.
     pub(super) fn vote(&self, cx: &Cx<'_>, polled: &Polled, lagging: &BTreeSet<NodeId>) -> Vec<Step> {
-        let repairs = due(&polled.found, &self.due, cx.record.spec.grace, cx.now).flat_map(Trouble::next_steps);
+        let repairs = due(&polled.found, &self.due, cx.record.spec.grace, cx.now).flat_map(RedisFinding::next_steps);
         let bars = lagging.iter().map(|node| Step::Bar {
             node: node.clone(),
             barred: true,
@@ -116,11 +116,11 @@ impl Repairs {
     pub(super) fn act(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) {
         let mut ready = self.ready(cx, polled, out);
         if let Some((id, batch)) = &self.running {
-            let steps = || batch.iter().flat_map(Trouble::next_steps);
+            let steps = || batch.iter().flat_map(RedisFinding::next_steps);
             let is_outranked = steps().any(moves_keys)
                 && ready
                     .iter()
-                    .flat_map(Trouble::steps)
+                    .flat_map(RedisFinding::steps)
                     .any(|step| is_urgent(step) && steps().all(|it| it != step));
             let is_forbidden = batch.iter().any(|it| Hold::by_record(cx.record, it).is_some());
             if (is_outranked || is_forbidden) && !batch.iter().any(is_atomic) && !self.is_cancelled {
@@ -144,7 +144,7 @@ impl Repairs {
         }
     }
 
-    fn ready(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) -> Vec<Trouble> {
+    fn ready(&mut self, cx: &Cx<'_>, polled: &Polled, out: &mut Effects) -> Vec<RedisFinding> {
         let may_act = cx.leads && polled.generation == self.generation && cx.now.since(polled.at) <= POLL_AGE_MAX;
         let mut ready = Vec::new();
         self.held.clear();
@@ -208,7 +208,7 @@ impl Repairs {
         cx: &Cx<'_>,
         id: ActionId,
         outcome: Option<&Outcome>,
-    ) -> Vec<(Trouble, Repaired)> {
+    ) -> Vec<(RedisFinding, Repaired)> {
         let succeeded = matches!(outcome, Some(Outcome::Done(true)));
         if self.barring.take_if(|it| *it == id).is_some() && !succeeded {
             self.bar_after = Some(cx.now.after(BAR_RETRY_AFTER));
@@ -236,7 +236,7 @@ impl Repairs {
     }
 }
 
-fn promotes(finding: &Trouble) -> bool {
+fn promotes(finding: &RedisFinding) -> bool {
     finding.steps().iter().any(|step| step.promoted().is_some())
 }
 
@@ -246,11 +246,11 @@ const fn is_urgent(step: &Step) -> bool {
 
 /// Whether a step moves keys, which can take minutes.
 pub(super) const fn moves_keys(step: &Step) -> bool {
-    matches!(step, Step::Finish { .. } | Step::Return { .. })
+    matches!(step, Step::Finish { .. } | Step::ReturnKeys { .. })
 }
 
 /// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
-pub(super) fn is_atomic(finding: &Trouble) -> bool {
+pub(super) fn is_atomic(finding: &RedisFinding) -> bool {
     finding.next_steps().iter().any(|step| {
         matches!(
             step,

@@ -9,8 +9,8 @@ use quorate_api::rest::{
 };
 use quorate_model::Moment;
 use quorate_model::redis::{
-    AgentReport, Examination, Incident, Member, Members, NodeId, Policy, Role, SLOTS, Shard, Sight, Trouble, View,
-    name_of,
+    AgentReport, HealthReport, Incident, Member, Members, NodeId, Observation, Policy, RedisFinding, Role, SLOTS,
+    Shard, View, name_of,
 };
 use quorate_planner::redis::{Hold, reachable_views};
 
@@ -38,8 +38,8 @@ impl Availability {
     }
 }
 
-fn is_blocked(found: &Examination) -> bool {
-    found.served < usize::from(SLOTS) || found.troubles.iter().any(|it| it.code == "master.refuses")
+fn is_blocked(found: &HealthReport) -> bool {
+    found.served < usize::from(SLOTS) || found.findings.iter().any(|it| it.code == "master.refuses")
 }
 
 pub(super) fn status(
@@ -63,7 +63,7 @@ pub(super) fn status(
         .map(|(id, member)| server(cx, polled, &views, id, member))
         .collect();
     members.sort_by(|one, other| one.name.cmp(&other.name));
-    let findings = found.troubles.iter().map(|it| finding_view(it, &polled.members));
+    let findings = found.findings.iter().map(|it| finding_view(it, &polled.members));
     let unprotected = found
         .shards
         .iter()
@@ -143,7 +143,7 @@ fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
     let master = views
         .get(replica.master()?)
         .map(|it| &it.replication)
-        .filter(|it| it.history == stream.history);
+        .filter(|it| it.replication_id == stream.replication_id);
     master
         .map(|it| it.offset.saturating_sub(stream.offset))
         .or(stream.behind_bytes)
@@ -152,7 +152,9 @@ fn lag_bytes(replica: &View, views: &Views<'_>) -> Option<u64> {
 fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: &Member) -> ServerView {
     let (view, address) = (views.get(id).copied(), member.address.clone().unwrap_or_default());
     let state = match (view, polled.observations.get(&address)) {
-        (Some(view), _) if view.master().is_none() && (!view.ok || view.refuses.is_some()) => NodeStateView::Stuck,
+        (Some(view), _) if view.master().is_none() && (!view.ok || view.write_refusal.is_some()) => {
+            NodeStateView::Stuck
+        }
         (Some(view), _) if view.replication.syncing => NodeStateView::Joining,
         (Some(view), _)
             if view.master().is_some() && (!view.replication.link_up || cx.record.state.lagging.contains(id)) =>
@@ -160,8 +162,8 @@ fn server(cx: &Cx<'_>, polled: &Polled, views: &Views<'_>, id: &NodeId, member: 
             NodeStateView::Lagging
         }
         (Some(_), _) => NodeStateView::Healthy,
-        (None, Some(Sight::Busy { .. } | Sight::Denies { .. })) => NodeStateView::Stuck,
-        (None, Some(Sight::Silent)) => NodeStateView::Silent,
+        (None, Some(Observation::Busy { .. } | Observation::Denied { .. })) => NodeStateView::Stuck,
+        (None, Some(Observation::Unresponsive)) => NodeStateView::Silent,
         (None, _) => NodeStateView::Down,
     };
     let (role, mut detail) = match &member.role {
@@ -261,7 +263,7 @@ fn shard(shard: &Shard) -> RedisShardView {
     }
 }
 
-fn finding_view(finding: &Trouble, members: &Members) -> TroubleView {
+fn finding_view(finding: &RedisFinding, members: &Members) -> TroubleView {
     let repair = finding.describe_repair(members);
     TroubleView {
         code: finding.code.clone(),

@@ -6,7 +6,9 @@ use quorate_api::rest::{
     ClusterSummary, EndpointView, EpochView, EvidenceView, ExplainView, ForecastView, HeldBackView, PauseView,
     ReasonView, RouteView, ViolationView,
 };
-use quorate_model::mariadb::{Endpoint, EpochRecord, Forecast, HeldBack, Hindrance, Pause, Plan, RouteTable, Task};
+use quorate_model::mariadb::{
+    Endpoint, EpochRecord, FailoverBlocker, Forecast, HeldBack, Pause, Plan, RouteTable, Task,
+};
 use quorate_model::{Change, Moment};
 
 use crate::group::Group;
@@ -83,7 +85,7 @@ pub(super) fn explain(machine: &mut Machine, now: Moment, group: Group) -> Expla
         redis: Vec::new(),
         seaweedfs: Vec::new(),
         epoch: machine.state().epoch.0,
-        may_act: machine.may_act(now) && group.blocker != Some(Hindrance::Uncommitted),
+        may_act: machine.may_act(now) && group.blocker != Some(FailoverBlocker::Uncommitted),
         changes: plan.changes.iter().map(change).collect(),
         orders: plan
             .orders
@@ -119,7 +121,7 @@ pub(super) fn explain_supervisors(voter: &impl Voter, now: Moment, group: Group)
         because,
     });
     ExplainView {
-        may_act: voter.may_act(now) && group.blocker != Some(Hindrance::Uncommitted),
+        may_act: voter.may_act(now) && group.blocker != Some(FailoverBlocker::Uncommitted),
         reasons: reason.into_iter().collect(),
         ..ExplainView::default()
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use quorate_model::cluster::{Engine, RECORD_FORMAT, Record, RecordChange, Shared};
-use quorate_model::{Moment, Opinion, SupervisorId, Tier};
+use quorate_model::{Moment, RepairVote, SupervisorId, Tier};
 
 use super::commits::{Author, Commits, Queued};
 use super::operation::{self, Planned};
@@ -310,7 +310,7 @@ impl<C: Controller> Runner<C> {
             Effect::Propose(_) | Effect::Commit(_) | Effect::CommitTo { .. } | Effect::Order { .. } => {}
             Effect::Vote(steps) => {
                 let (voter, cluster) = (authority.settings.me.clone(), commits.name.to_string());
-                return peers.vote(Opinion { voter, cluster, steps });
+                return peers.vote(RepairVote { voter, cluster, steps });
             }
             Effect::Poll(poll) => return Some(Output::Poll(poll)),
             Effect::Execute { id, action } if leads => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use quorate_model::cluster::{Engine, Record, RecordChange, Shared};
-use quorate_model::{Change, ClusterId, Moment, Opinion, SupervisorId, Tier, UnixMillis};
+use quorate_model::{Change, ClusterId, Moment, RepairVote, SupervisorId, Tier, UnixMillis};
 
 use super::Denied;
 
@@ -83,7 +83,7 @@ pub struct Context<'a, C: Controller> {
     /// The controller's proposals that are queued or in flight.
     pub pending: Vec<&'a RecordChange<C::Engine>>,
     /// The other supervisors' votes of the last three seconds.
-    pub votes: &'a [Opinion<C::Vote>],
+    pub votes: &'a [RepairVote<C::Vote>],
     /// How many other supervisors make a majority with this one.
     pub others_needed: usize,
     /// The agents that have reported recently, by node name.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::cluster::{Engine, JobId};
-use quorate_model::{Command, OperationId, Opinion, SupervisorId, Tier, UnixMillis};
+use quorate_model::{Command, OperationId, RepairVote, SupervisorId, Tier, UnixMillis};
 
 use super::{ActionId, Controller, Denied, ProposalOutcome, RequestId};
 
@@ -45,7 +45,7 @@ pub enum Event<C: Controller> {
         spec: Option<<C::Engine as Engine>::Spec>,
     },
     /// Another supervisor votes.
-    Vote(Opinion<C::Vote>),
+    Vote(RepairVote<C::Vote>),
     /// An agent reports.
     Report {
         /// Its node name.
@@ -82,7 +82,7 @@ pub enum Output<C: Controller> {
     /// Propose to Raft, and return [`Event::ProposalDone`].
     Propose(Box<Command>),
     /// Send to the other supervisors.
-    Vote(Opinion<C::Vote>),
+    Vote(RepairVote<C::Vote>),
     /// Pass to the driver.
     Poll(C::Poll),
     /// Start an action, and return [`Event::Finished`].

@@ -17,7 +17,7 @@ impl FormatNegotiation {
     pub(crate) fn due(&mut self, now: Moment, voter: &impl Voter, committed: u32, window: Duration) -> Option<u32> {
         // A silent supervisor may be in the middle of a rollback.
         let others = voter.peers().values().filter(|seen| now.since(seen.at) < SILENT_AFTER);
-        let all: Vec<u32> = others.map(|seen| seen.value.understands).chain([FORMAT]).collect();
+        let all: Vec<u32> = others.map(|seen| seen.value.max_format).chain([FORMAT]).collect();
         let common = all.iter().copied().min()?;
         if all.len() < voter.authority().settings.supervisors || common <= committed {
             self.since = None;

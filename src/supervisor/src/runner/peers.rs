@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::{Moment, Opinion, SupervisorId};
+use quorate_model::{Moment, RepairVote, SupervisorId};
 
 use super::{Agent, Controller, Output};
 
@@ -15,7 +15,7 @@ const AGENT_TTL: Duration = Duration::from_mins(10);
 /// Votes, reports and orders.
 #[derive(Debug)]
 pub(super) struct Peers<C: Controller> {
-    pub(super) votes: Vec<Opinion<C::Vote>>,
+    pub(super) votes: Vec<RepairVote<C::Vote>>,
     voted_at: BTreeMap<SupervisorId, Moment>,
     /// Whether this supervisor's last vote had any steps.
     has_voted: bool,
@@ -45,14 +45,14 @@ impl<C: Controller> Peers<C> {
         self.orders.retain(|node, _| self.agents.contains_key(node));
     }
 
-    pub(super) fn receive_vote(&mut self, now: Moment, vote: Opinion<C::Vote>) {
+    pub(super) fn receive_vote(&mut self, now: Moment, vote: RepairVote<C::Vote>) {
         self.votes.retain(|known| known.voter != vote.voter);
         self.voted_at.insert(vote.voter.clone(), now);
         self.votes.push(vote);
     }
 
     /// An empty vote is sent only once, to withdraw the previous one.
-    pub(super) fn vote(&mut self, vote: Opinion<C::Vote>) -> Option<Output<C>> {
+    pub(super) fn vote(&mut self, vote: RepairVote<C::Vote>) -> Option<Output<C>> {
         let had_voted = std::mem::replace(&mut self.has_voted, !vote.steps.is_empty());
         (had_voted || self.has_voted).then_some(Output::Vote(vote))
     }

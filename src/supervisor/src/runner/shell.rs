@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use quorate_api::clock::Clock;
 use quorate_model::cluster::Engine as _;
-use quorate_model::{Command, Moment, Opinion, Reply};
+use quorate_model::{Command, Moment, RepairVote, Reply};
 use quorate_raft::Node;
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
@@ -37,7 +37,7 @@ const QUEUE_MAX: usize = 64;
 const STACK_BYTES: usize = 8 * 1024 * 1024;
 
 /// This supervisor's latest vote on each cluster, with a sequence number.
-pub(crate) type Votes<S> = BTreeMap<String, (u64, Opinion<S>)>;
+pub(crate) type Votes<S> = BTreeMap<String, (u64, RepairVote<S>)>;
 
 /// Leadership as the core has confirmed it.
 #[derive(Debug, Clone, Copy, Default)]

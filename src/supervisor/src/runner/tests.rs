@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::cluster::{ACTIVE_JOBS_MAX, Engine, JOBS_MAX, JobState, Note, RecordChange};
 use quorate_model::redis::{Policy, Redis, Task};
-use quorate_model::{Command, Moment, Opinion, Reply, Tier, UnixMillis};
+use quorate_model::{Command, Moment, RepairVote, Reply, Tier, UnixMillis};
 use serde_json::json;
 
 use super::*;
@@ -327,7 +327,7 @@ fn votes_expire_and_are_withdrawn_once() {
     let mut rig = Rig::new(3);
     let sent = [vec![], vec![1], vec![1], vec![], vec![]].map(|steps| rig.emit(Effect::Vote(steps)).len());
     assert_eq!(sent, [0, 1, 1, 1, 0]);
-    rig.feed(Event::Vote(Opinion {
+    rig.feed(Event::Vote(RepairVote {
         voter: "s2".into(),
         cluster: "cache".to_owned(),
         steps: vec![1],

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::mariadb::{Hindrance, Seen, VoterView};
+use quorate_model::mariadb::{FailoverBlocker, Timestamped, VoterView};
 use quorate_model::{ClusterId, DiskSpace, FORMAT, Moment, SupervisorId};
 
 use super::Authority;
@@ -42,7 +42,7 @@ pub(crate) trait Voter {
     fn health(&self) -> &Health;
 
     /// The last view of each other supervisor.
-    fn peers(&self) -> &BTreeMap<SupervisorId, Seen<VoterView>>;
+    fn peers(&self) -> &BTreeMap<SupervisorId, Timestamped<VoterView>>;
 
     /// When the proposal in flight was made.
     fn proposed_since(&self) -> Option<Moment>;
@@ -76,7 +76,7 @@ pub(crate) trait Voter {
     }
 
     /// The condition that prevents a failover although this supervisor is acknowledged as the leader.
-    fn failover_blocker(&self, now: Moment) -> Option<Hindrance> {
+    fn failover_blocker(&self, now: Moment) -> Option<FailoverBlocker> {
         if !self.is_acknowledged(now) {
             return None;
         }
@@ -84,7 +84,7 @@ pub(crate) trait Voter {
             .proposed_since()
             .is_some_and(|since| now.since(since) >= COMMITTED_WITHIN)
         {
-            return Some(Hindrance::Uncommitted);
+            return Some(FailoverBlocker::Uncommitted);
         }
         let linked = 1 + self
             .peers()
@@ -92,7 +92,7 @@ pub(crate) trait Voter {
             .filter(|seen| now.since(seen.at) < SILENT_AFTER)
             .count();
         (linked * 2 <= self.authority().settings.supervisors && self.uptime(now) >= SILENT_AFTER)
-            .then_some(Hindrance::Unlinked)
+            .then_some(FailoverBlocker::Unlinked)
     }
 
     /// The last reported disk space of all supervisors.
@@ -127,7 +127,7 @@ pub(crate) trait Voter {
 
     /// Supervisors of an older build than another one, with the newest format that they support.
     fn behind(&self) -> impl Iterator<Item = (&SupervisorId, u32)> {
-        let others = self.peers().iter().map(|(voter, seen)| (voter, seen.value.understands));
+        let others = self.peers().iter().map(|(voter, seen)| (voter, seen.value.max_format));
         let all: Vec<_> = others.chain([(self.me(), FORMAT)]).collect();
         let newest = all.iter().map(|(_, format)| *format).max().unwrap_or_default();
         all.into_iter().filter(move |(_, format)| *format < newest)
@@ -141,14 +141,14 @@ pub(crate) trait Voter {
             cluster: ClusterId::default(),
             silence: BTreeMap::new(),
             disconnected: Vec::new(),
-            unheard: BTreeMap::new(),
+            never_reported: BTreeMap::new(),
             routers: None,
             disk: health.disk,
             disk_hangs: health.disk_hangs,
             outdated: health.outdated.clone(),
-            understands: FORMAT,
-            declares: None,
-            hindrance: self.failover_blocker(now),
+            max_format: FORMAT,
+            spec_digest: None,
+            failover_blocker: self.failover_blocker(now),
             stragglers: health.raft_status.stragglers.clone(),
             has_quorum: health.raft_status.has_quorum,
             lacks_vote: !health.raft_status.has_vote,

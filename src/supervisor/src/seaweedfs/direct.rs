@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_model::seaweedfs::{Disk, Examination, FilerUpdate, Policies, PolicyEdit, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Disk, FilerUpdate, HealthReport, Policies, PolicyEdit, Step, Topology, VolumeId};
 use quorate_model::{Finding, Severity};
 use quorate_planner::seaweedfs::{
     AntiEntropyState, Check, Depth, Estimate, Forecast, Limits, Rejection, Restrictions, RuleAdjustment, Scrub,
@@ -71,7 +71,7 @@ pub struct Inspection {
     /// The responsive servers.
     pub topology: Topology,
     /// The findings.
-    pub found: Examination,
+    pub found: HealthReport,
     /// The cost of all repairs.
     pub estimate: Estimate,
     /// The audited steps that can start, with their rates.
@@ -150,10 +150,10 @@ impl<F: Fn(String)> Direct<F> {
             unchecked.map(Into::into),
             read_error.map(|why| policies_unread(&why).into()),
         ];
-        found.troubles.extend(others.into_iter().flatten());
+        found.findings.extend(others.into_iter().flatten());
         let cached_findings = Box::pin(self.lasting_findings(&topology)).await;
-        found.troubles.extend(cached_findings.into_iter().map(Into::into));
-        found.troubles.sort_by_key(|finding| Reverse(finding.severity));
+        found.findings.extend(cached_findings.into_iter().map(Into::into));
+        found.findings.sort_by_key(|finding| Reverse(finding.severity));
         let situation = Situation {
             topology: &topology,
             disks: &disk_space,
@@ -188,7 +188,7 @@ impl<F: Fn(String)> Direct<F> {
         self.cached_findings.insert(findings).clone()
     }
 
-    fn admit(&self, found: &Examination, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {
+    fn admit(&self, found: &HealthReport, situation: &Situation<'_>) -> (Vec<(Step, u64)>, Estimate) {
         let rate = |step: &Step| {
             situation
                 .limits
@@ -203,7 +203,7 @@ impl<F: Fn(String)> Direct<F> {
                     .is_some()
         };
         let steps: Vec<&Step> = found
-            .troubles
+            .findings
             .iter()
             .flat_map(|finding| &finding.steps)
             .filter(is_wanted)

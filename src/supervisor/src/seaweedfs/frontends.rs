@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::UnixMillis;
-use quorate_model::seaweedfs::{Roster, Trouble};
+use quorate_model::seaweedfs::{Roster, StorageFinding};
 use quorate_planner::seaweedfs::{FilerReadError, FrontendKind, filers, gateways, masters, scripts, single_frontend};
 
 use super::Frontends;
@@ -101,7 +101,7 @@ impl FrontendHealth {
         roster: &Roster,
         read_error: Option<&FilerReadError>,
         view: &ClusterView,
-    ) -> Vec<Trouble> {
+    ) -> Vec<StorageFinding> {
         let last = |front, answers: &ProbeResults, known: &BTreeMap<String, UnixMillis>| {
             single_frontend(front, answers, &known.keys().cloned().collect()).filter(|_| !view.is_partial)
         };

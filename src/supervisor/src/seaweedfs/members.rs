@@ -57,7 +57,7 @@ impl Members {
         let roster = &mut self.roster;
         for (address, server) in &committed.volume_servers {
             let own = roster.volume_servers.entry(address.clone()).or_insert(*server);
-            own.heard = own.heard.max(server.heard);
+            own.last_seen = own.last_seen.max(server.last_seen);
         }
         roster.agents.extend(committed.agents.clone());
         for (own, theirs) in [
@@ -87,11 +87,13 @@ impl Members {
                 address.clone(),
                 KnownServer {
                     grpc: server.grpc,
-                    heard: last_seen,
+                    last_seen,
                 },
             )
         }));
-        known.retain(|address, it| age(it.heard, cx.unix) < KNOWN_FOR || cx.record.maintenance.contains_key(address));
+        known.retain(|address, it| {
+            age(it.last_seen, cx.unix) < KNOWN_FOR || cx.record.maintenance.contains_key(address)
+        });
 
         let is_awaited = listed.is_empty() || cx.now.since(self.list_changed) < REGISTERS_WITHIN;
         let mut missing = Missing::default();
@@ -133,7 +135,7 @@ impl Members {
         };
         let owners: BTreeMap<&String, &String> = linked().map(|(name, agent)| (&agent.report.address, name)).collect();
         agents.retain(|name, it| {
-            age(it.heard, cx.unix) < AGENT_KNOWN_FOR && owners.get(&it.address).is_none_or(|owner| *owner == name)
+            age(it.last_seen, cx.unix) < AGENT_KNOWN_FOR && owners.get(&it.address).is_none_or(|owner| *owner == name)
         });
         for (name, report) in linked().map(|(name, agent)| (name, &agent.report)) {
             let before = agents.remove(name).and_then(|it| it.min_free_bytes);
@@ -142,7 +144,7 @@ impl Members {
                 host: report.host.clone(),
                 is_gateway: report.roles.contains(&ServerRole::Gateway),
                 min_free_bytes: report.disks.iter().map(|disk| disk.min_free_bytes).max().or(before),
-                heard: rounded(cx.unix),
+                last_seen: rounded(cx.unix),
             };
             if agents.len() < AGENTS_MAX {
                 agents.insert(name.clone(), known);

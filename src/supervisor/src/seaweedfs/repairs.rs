@@ -12,7 +12,7 @@ use std::time::Duration;
 use quorate_api::rest::RunningView;
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
-use quorate_model::seaweedfs::{Busy, Change, Removal, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Change, Removal, RepairSlots, Step, Topology, VolumeId};
 use quorate_planner::seaweedfs::{History, RETRY_AFTER};
 
 use super::effects::{Effects, Purpose, is_pending};
@@ -37,7 +37,7 @@ const APPROVALS_MAX: usize = 64;
 pub(super) struct Repairs {
     /// Steps stay here until a survey shows their result.
     started: BTreeMap<VolumeId, Started>,
-    slots: Busy,
+    slots: RepairSlots,
     busy_since: Moment,
     is_due: bool,
     not_before: Moment,
@@ -151,7 +151,7 @@ impl Repairs {
             let finding = view
                 .plan
                 .found
-                .troubles
+                .findings
                 .iter()
                 .find(|candidate| candidate.steps.contains(&step));
             let unequal = || (String::new(), "copies differed after an outage or a move".to_owned());

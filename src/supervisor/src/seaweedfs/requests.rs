@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_api::rest::{PolicyView, StoragePolicyRequest};
 use quorate_model::Bytes;
 use quorate_model::cluster::{Note, RecordChange};
-use quorate_model::seaweedfs::{Apart, Change, DefaultPolicy, Goal, PolicyEdit, Roster, Seaweedfs, Step, Task};
+use quorate_model::seaweedfs::{Change, DefaultPolicy, FailureDomain, Goal, PolicyEdit, Roster, Seaweedfs, Step, Task};
 use quorate_planner::seaweedfs::{
     Compliance, Limits, Rejection, Wait, drain_steps, estimate, forecast, in_force, policy_edit,
 };
@@ -212,9 +212,9 @@ pub fn requested_edit(request: &StoragePolicyRequest) -> Result<PolicyEdit, Reje
         ..
     } = *request;
     let apart = match request.apart.as_deref() {
-        None | Some("servers") => Apart::Servers,
-        Some("racks") => Apart::Racks,
-        Some("centers") => Apart::Centers,
+        None | Some("servers") => FailureDomain::Servers,
+        Some("racks") => FailureDomain::Racks,
+        Some("centers") => FailureDomain::Centers,
         Some(_) => return reject("`apart` has an unknown value", "use servers, racks or centers"),
     };
     let settings = DefaultPolicy {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
 use quorate_model::Finding;
-use quorate_model::seaweedfs::{FilerConfig, Roster, Step, Trouble};
+use quorate_model::seaweedfs::{FilerConfig, Roster, Step, StorageFinding};
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
 
@@ -108,9 +108,11 @@ impl StatusCache {
             .flat_map(|config| policy_gaps(&view.policies, config))
             .chain(frontends.gateway_version.and_then(versions::finding))
             .chain(unsynced(cx));
-        let (notices, gaps): (Vec<Trouble>, Vec<Trouble>) =
-            gaps.map(Trouble::from).partition(|it| it.severity == Severity::Notice);
-        let mut findings: Vec<&Trouble> = plan.found.troubles.iter().chain(&view.findings).chain(&gaps).collect();
+        let (notices, gaps): (Vec<StorageFinding>, Vec<StorageFinding>) = gaps
+            .map(StorageFinding::from)
+            .partition(|it| it.severity == Severity::Notice);
+        let mut findings: Vec<&StorageFinding> =
+            plan.found.findings.iter().chain(&view.findings).chain(&gaps).collect();
         findings.sort_by_key(|finding| Reverse(finding.severity));
         // A new leader knows the buckets' policies before it has read a filer, but neither their rules nor the default policy's target.
         let empty_config = FilerConfig::default();
@@ -273,7 +275,7 @@ fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
     })
 }
 
-fn finding_view(finding: &Trouble) -> TroubleView {
+fn finding_view(finding: &StorageFinding) -> TroubleView {
     let mut lines = summarize_steps(&finding.steps, STEPS_SHOWN);
     lines.extend(Some(finding.remedy.clone()).filter(|remedy| !remedy.is_empty()));
     TroubleView {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::cluster::Shared;
-use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, Topology, Trouble};
+use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, StorageFinding, Topology};
 use quorate_model::{Finding, Moment, Severity};
 use quorate_planner::seaweedfs::{
     History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unregistered_finding,
@@ -31,7 +31,7 @@ pub(super) struct ClusterView {
     pub(super) restrictions: Restrictions,
     pub(super) plan: Plan,
     /// The findings that are not part of the plan.
-    pub(super) findings: Vec<Trouble>,
+    pub(super) findings: Vec<StorageFinding>,
     /// Running servers have not registered with the leading master yet.
     pub(super) is_partial: bool,
     /// The plan is that of a repair job.
@@ -82,10 +82,10 @@ impl ClusterView {
             return;
         };
         let remedy = "wait: this is checked again once all volume servers have registered";
-        let critical = before.troubles.iter().filter(|it| it.severity == Severity::Critical);
+        let critical = before.findings.iter().filter(|it| it.severity == Severity::Critical);
         let found = &mut self.plan.found;
         (found.volumes, found.complete) = (before.volumes, before.complete);
-        found.troubles = critical
+        found.findings = critical
             .map(|it| Finding::new(&it.code, it.severity, it.problem.clone(), remedy.to_owned()).into())
             .collect();
     }
@@ -103,7 +103,7 @@ pub(super) fn audited_plan(history: &mut History, situation: &Situation<'_>) -> 
         );
         let remedy = "this is a defect in Quorate; report it with the output of `quorate explain`".to_owned();
         plan.found
-            .troubles
+            .findings
             .push(Finding::new("repairs.refused", Severity::Warning, problem, remedy).into());
     }
     plan

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_api::link::{FromSupervisor, Hello, PROTOCOL, Peer, ToSupervisor, Welcome, receive, send};
 use quorate_api::tls::{Role, Tls, server_name};
 use quorate_model::mariadb::{
-    Admission, AgentReport, DoorState, Gtid, GtidSet, IoThread, LeaseKind, Order, ProbeFacts, Progress, RouteTable,
+    Admission, AgentReport, Gtid, GtidSet, IoThread, LeaseKind, Order, ProbeFacts, Progress, ProxyState, RouteTable,
     RouterReport, ServerFacts, ServerState, Task,
 };
 use quorate_model::{Epoch, NodeId};
@@ -84,7 +84,7 @@ impl Agents {
         report.boot_nonce += 1;
         report.source_silence = None;
         report.ackable.clear();
-        report.door = DoorState::Closed;
+        report.door = ProxyState::Closed;
         self.changed.notify_waiters();
     }
 
@@ -102,7 +102,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         seq: 0,
         promised: Epoch::ZERO,
         fenced: Epoch::ZERO,
-        door: DoorState::Closed,
+        door: ProxyState::Closed,
         ackable: [].into(),
         admitted: Admission::default(),
         server: ServerState::Running {
@@ -122,7 +122,7 @@ fn pristine(node: &str, server_id: u32) -> AgentReport {
         order_index: 0,
         wants_handover: false,
         findings: Vec::new(),
-        alike: BTreeMap::new(),
+        uniform_settings: BTreeMap::new(),
         version: None,
         data_bytes: 0,
         reclaimable_bytes: 0,
@@ -223,7 +223,7 @@ impl Agent {
             }
             Task::Freeze { .. } => {
                 let position = facts(report).unwrap().binlog_pos.clone();
-                report.door = DoorState::Replicas { epoch };
+                report.door = ProxyState::Replicas { epoch };
                 report.fenced = epoch;
                 report.progress = Progress::Frozen { epoch, position };
             }
@@ -243,7 +243,7 @@ impl Agent {
             Task::Serve { ack_set, routers } => {
                 (report.ackable, report.admitted) = (ack_set.clone(), routers.clone());
                 facts(report).unwrap().read_only = false;
-                report.door = DoorState::Open { epoch };
+                report.door = ProxyState::Open { epoch };
                 report.progress = Progress::Serving { epoch };
             }
         }
@@ -280,7 +280,7 @@ fn cut(report: &mut AgentReport) {
     report.source_silence = None;
     report.ackable.clear();
     report.admitted = Admission::default();
-    report.door = DoorState::Closed;
+    report.door = ProxyState::Closed;
     if let Some(facts) = facts(report) {
         (facts.io, facts.semi_sync_armed, facts.read_only) = (IoThread::No, false, true);
     }
@@ -299,7 +299,7 @@ fn promote(report: &mut AgentReport, epoch: Epoch, ack_set: std::collections::BT
     };
     cut(report);
     report.ackable = ack_set;
-    report.door = DoorState::Replicas { epoch };
+    report.door = ProxyState::Replicas { epoch };
     report.fenced = epoch;
     report.pristine = false;
     let facts = facts(report).unwrap();

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use quorate_api::rest::NodeStateView;
 use quorate_model::cluster::{JobState, RecordChange};
 use quorate_model::seaweedfs::{
-    AgentReport, Apart, DataDisk, Goal, LastSeen, Policy, PolicyEdit, ServerRole, Spec, Step, Task,
+    AgentReport, DataDisk, FailureDomain, Goal, LastSeen, Policy, PolicyEdit, ServerRole, Spec, Step, Task,
 };
 use quorate_model::{DiskSpace, Moment};
 use quorate_supervisor::runner::{Agent, Controller as _, Denied};
@@ -31,7 +31,7 @@ fn edit(bucket: &str, copies: usize) -> PolicyEdit {
     let policy = Some(Policy {
         copies,
         minimum: 2,
-        apart: Apart::Servers,
+        apart: FailureDomain::Servers,
         grace_s: None,
         rate_mib: None,
     });
@@ -118,7 +118,7 @@ fn a_copy_is_unmounted_only_after_the_commit() {
     assert_eq!(it.cluster.steps, []);
     it.quorum.is_stalled = false;
     it.run(5);
-    assert!(matches!(it.cluster.steps[..], [Step::PutAside { .. }]));
+    assert!(matches!(it.cluster.steps[..], [Step::Quarantine { .. }]));
     assert!(it.events("repair_approved") == 1 && it.quorum.record.state.approved.is_empty());
 }
 
@@ -133,7 +133,7 @@ fn known_corruption_is_repaired_before_the_next_leader_unmounts_a_copy() {
     it.cluster.put(1, &["c"]);
     it.run(8);
     assert!(
-        matches!(it.cluster.steps[..], [Step::Restore { .. }, Step::PutAside { .. }]),
+        matches!(it.cluster.steps[..], [Step::Restore { .. }, Step::Quarantine { .. }]),
         "{:?}",
         it.cluster.steps
     );

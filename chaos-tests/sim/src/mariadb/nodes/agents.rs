@@ -4,7 +4,7 @@ mod effects;
 mod rebuild;
 
 use quorate_agent::machine::{Durable, Event, Identity, Machine, ProxyPolicy, Settings};
-use quorate_model::mariadb::DoorState;
+use quorate_model::mariadb::ProxyState;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::SimEvent;
@@ -223,7 +223,7 @@ impl World {
     /// Whether this node's proxy is open for `epoch` and has a valid lease.
     pub(crate) fn proxy_serves(&self, at: usize, epoch: u64) -> bool {
         let node = &self.nodes[at];
-        let open = matches!(node.agent.proxy.state, DoorState::Open { epoch: of } if of.0 == epoch);
+        let open = matches!(node.agent.proxy.state, ProxyState::Open { epoch: of } if of.0 == epoch);
         let leased = self.sabotage == Some(Sabotage::ProxyIgnoresLease)
             || node
                 .agent

@@ -1,6 +1,6 @@
 //! Clients behind the routers. Each writes unique values or reads, over one connection with one request at a time.
 
-use quorate_model::mariadb::DoorState;
+use quorate_model::mariadb::ProxyState;
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::{ClientReply, SimEvent};
@@ -282,8 +282,8 @@ impl World {
     pub(crate) fn recheck_clients_at(&mut self, node: usize) {
         let proxy = &self.nodes[node].agent.proxy;
         let open = match proxy.state {
-            DoorState::Open { epoch } => Some(epoch.0),
-            DoorState::Closed | DoorState::Replicas { .. } | DoorState::ReadOnly { .. } => None,
+            ProxyState::Open { epoch } => Some(epoch.0),
+            ProxyState::Closed | ProxyState::Replicas { .. } | ProxyState::ReadOnly { .. } => None,
         };
         let admitted = proxy.admitted.clone();
         for at in 0..self.clients.len() {

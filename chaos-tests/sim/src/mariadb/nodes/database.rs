@@ -272,7 +272,7 @@ impl Server {
             io: self.io,
             applier: self.applier,
             replication_error: self.error.clone(),
-            strayed: disk
+            local_change: disk
                 .has_unlogged_commit
                 .then(|| "has a commit that was cut off its binlog".to_owned()),
             ..ServerFacts::default()

@@ -1,6 +1,6 @@
 //! The effect of each repair step, with the checks that `quorate-redis` makes at the servers.
 
-use quorate_model::redis::{Nodes, Sights, SlotSet, Step, Winner, inherit};
+use quorate_model::redis::{Nodes, Observations, SlotSet, Step, Winner, inherit};
 use quorate_planner::redis::replicas_of;
 
 use super::{Model, PIECES, ProcessState, first_slot, id, node as index, piece};
@@ -12,7 +12,7 @@ fn pieces(slots: &SlotSet) -> impl Iterator<Item = usize> {
 impl Model {
     /// Executes a step that was planned from the poll `planned`, as a client that `reaches` some nodes. Returns whether
     /// it succeeded, or `None` for a step that no fault of this model should make necessary.
-    pub fn execute(&mut self, step: &Step, planned: &Sights, reaches: impl Fn(usize) -> bool) -> Option<bool> {
+    pub fn execute(&mut self, step: &Step, planned: &Observations, reaches: impl Fn(usize) -> bool) -> Option<bool> {
         let answering: Vec<usize> = self
             .nodes()
             .filter(|node| self.process_state(*node) == ProcessState::Up && reaches(*node))
@@ -23,15 +23,15 @@ impl Model {
             | Step::Reassign { node, .. }
             | Step::Bar { node, .. }
             | Step::Replicate { node, .. }
-            | Step::Settle { node, .. }
+            | Step::SetStable { node, .. }
             | Step::Claim { node, .. }
             | Step::Forget { on: node, .. }
             | Step::Meet { on: node, .. } => (index(node), index(node)),
             Step::HandOver { node: to, from }
             | Step::Reopen { from, to, .. }
             | Step::Finish { from, to, .. }
-            | Step::Return { from, to, .. } => (index(to), index(from)),
-            Step::Withdraw { .. } | Step::Reset { .. } | Step::Functions { .. } => return None,
+            | Step::ReturnKeys { from, to, .. } => (index(to), index(from)),
+            Step::Withdraw { .. } | Step::Reset { .. } | Step::CopyFunctions { .. } => return None,
         };
         if !answering.contains(&node) || !answering.contains(&other) {
             return Some(false);
@@ -43,7 +43,7 @@ impl Model {
                 return Some(is_fit && is_unchanged && self.promote(node, index(from), &answering));
             }
             Step::HandOver { .. } => return Some(self.replicate(node) && self.promote(node, other, &answering)),
-            Step::Reopen { .. } | Step::Finish { .. } | Step::Return { .. } => {
+            Step::Reopen { .. } | Step::Finish { .. } | Step::ReturnKeys { .. } => {
                 return Some(self.repair_migration(step, other, node));
             }
             Step::Reassign { slots, .. } | Step::Claim { slots, .. } if self.is_running_master(node) => {
@@ -54,7 +54,7 @@ impl Model {
             Step::Replicate { master, .. } if self.servers[node].pieces_of(node).is_empty() => {
                 self.servers[node].follow(index(master), self.now_ms);
             }
-            Step::Settle { slot, .. } => {
+            Step::SetStable { slot, .. } => {
                 self.servers[node].importing.remove(&piece(*slot));
                 self.servers[node].migrating.remove(&piece(*slot));
             }
@@ -67,7 +67,7 @@ impl Model {
 
     /// Whether, since the poll, the master has not returned, no sibling was promoted, and the candidate was not barred
     /// for an offset gap.
-    fn is_unchanged(&self, node: usize, from: usize, planned: &Sights, answering: &[usize]) -> bool {
+    fn is_unchanged(&self, node: usize, from: usize, planned: &Observations, answering: &[usize]) -> bool {
         let server = &self.servers[node];
         replicas_of(&id(from), planned).all(|view| match index(&view.id) {
             same if same == node => {
@@ -120,7 +120,7 @@ impl Model {
                 self.assign_at_target(piece(slot), to);
                 self.assign_at_others(piece(slot), to);
             }
-            Step::Return { slot, .. } if both_lead && self.set_importing(from, piece(slot), to) => {
+            Step::ReturnKeys { slot, .. } if both_lead && self.set_importing(from, piece(slot), to) => {
                 self.move_key(piece(slot), from, to, Winner::Receiver);
                 self.servers[from].importing.remove(&piece(slot));
             }

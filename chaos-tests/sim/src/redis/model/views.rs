@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{NodeLine, Replication, Role, Sight, Sights, SlotSet, View};
+use quorate_model::redis::{NodeLine, Observation, Observations, Replication, Role, SlotSet, View};
 
 use super::{Model, PIECES, PeerRecord, ProcessState, address, first_slot, id};
 
 impl Model {
     /// Polls all nodes, for a client that `reaches` some of them.
-    pub fn poll(&self, reaches: impl Fn(usize) -> bool) -> Sights {
+    pub fn poll(&self, reaches: impl Fn(usize) -> bool) -> Observations {
         let observation = |node: usize| match self.process_state(node) {
-            ProcessState::Up if reaches(node) => Sight::Answers(Box::new(self.view(node))),
-            ProcessState::Frozen if reaches(node) => Sight::Silent,
-            ProcessState::Down if reaches(node) => Sight::Refuses,
-            _ => Sight::Unreachable {
+            ProcessState::Up if reaches(node) => Observation::Reachable(Box::new(self.view(node))),
+            ProcessState::Frozen if reaches(node) => Observation::Unresponsive,
+            ProcessState::Down if reaches(node) => Observation::ConnectionRefused,
+            _ => Observation::Unreachable {
                 why: "timed out".to_owned(),
             },
         };
@@ -59,7 +59,7 @@ impl Model {
             failing: self.failing(observer, node),
             handshake: false,
             pinged_unix_ms: 0,
-            heard_unix_ms: known.last_ping_ms,
+            pong_unix_ms: known.last_ping_ms,
             config_epoch: known.epoch,
             connected: myself || self.process_state(node) != ProcessState::Down,
             slots,
@@ -81,7 +81,7 @@ impl Model {
             link_up: server.link_up,
             down_ms: server.link_broke_ms.map(|broke| self.now_ms - broke),
             offset: server.offset,
-            history: server.history.to_string(),
+            replication_id: server.history.to_string(),
             unacknowledged_s: online
                 .map(|(replica, it)| (address(replica), (self.now_ms - it.acked_ms) / 1000))
                 .collect(),
@@ -96,7 +96,7 @@ impl Model {
         let server = &self.servers[node];
         View {
             id: id(node),
-            run: node.to_string(),
+            run_id: node.to_string(),
             nodes: self.nodes().map(|other| (id(other), self.line(node, other))).collect(),
             ok: true,
             current_epoch: server.current_epoch,
@@ -106,10 +106,10 @@ impl Model {
             version: "7.0.15".to_owned(),
             valkey: false,
             moving: self.migration.is_some() && server.has_open_slot(),
-            refuses: None,
+            write_refusal: None,
             brief: false,
             disk_fails: false,
-            unattended: false,
+            without_agent: false,
             requires_coverage: false,
             users: None,
             disk_percent: None,

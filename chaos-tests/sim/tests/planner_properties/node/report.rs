@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, DoorState, Gtid, IoThread, LeaseKind, ProbeFacts, Progress, RebuildProgress, RebuildStep, ServerFacts,
-    ServerState, Task,
+    AgentReport, Gtid, IoThread, LeaseKind, ProbeFacts, Progress, ProxyState, RebuildProgress, RebuildStep,
+    ServerFacts, ServerState, Task,
 };
 
 use super::copy::COPY_PARTS;
@@ -25,9 +25,9 @@ impl Node {
             promised: self.promised,
             fenced: primary.map_or(self.promised, |primary| self.promised.min(primary.epoch)),
             door: match primary {
-                Some(primary) if self.proxy_open() => DoorState::Open { epoch: primary.epoch },
-                Some(primary) => DoorState::Replicas { epoch: primary.epoch },
-                None => DoorState::Closed,
+                Some(primary) if self.proxy_open() => ProxyState::Open { epoch: primary.epoch },
+                Some(primary) => ProxyState::Replicas { epoch: primary.epoch },
+                None => ProxyState::Closed,
             },
             ackable: primary.map(|primary| primary.ackable.clone()).unwrap_or_default(),
             admitted: primary.map(|primary| primary.admitted.clone()).unwrap_or_default(),
@@ -48,7 +48,7 @@ impl Node {
             order_index: 0,
             wants_handover: self.wants_handover,
             findings: Vec::new(),
-            alike: BTreeMap::new(),
+            uniform_settings: BTreeMap::new(),
             version: None,
             data_bytes: 0,
             reclaimable_bytes: 0,
@@ -60,7 +60,7 @@ impl Node {
                 copied: u64::from(*parts),
                 total: u64::from(COPY_PARTS),
                 elapsed: Duration::from_secs(1),
-                trouble: None,
+                error: None,
             }),
         }
     }

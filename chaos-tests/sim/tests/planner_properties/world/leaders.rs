@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::mariadb::{
-    AgentReport, Observations, Order, Phase, Plan, Progress, Seen, ServerState, State, Task, VoterView,
+    AgentReport, Observations, Order, Phase, Plan, Progress, ServerState, State, Task, Timestamped, VoterView,
 };
 use quorate_model::{Cause, Change, Command, NodeId, Reply};
 use quorate_planner::{audit, plan, switchover_precheck};
@@ -129,23 +129,26 @@ impl World {
                     .map(|(node, seen)| (node.clone(), self.now.since(seen.at)))
                     .collect(),
                 disconnected: Vec::new(),
-                unheard: BTreeMap::new(),
+                never_reported: BTreeMap::new(),
                 disk: None,
                 routers: None,
                 disk_hangs: false,
-                hindrance: None,
+                failover_blocker: None,
                 has_quorum: false,
                 lacks_vote: false,
                 stragglers: Vec::new(),
                 outdated: None,
-                understands: 0,
-                declares: None,
+                max_format: 0,
+                spec_digest: None,
                 cluster: "lab".into(),
             })
             .collect();
         for (leader, view) in self.leaders.iter_mut().rev().zip(views) {
             let at = self.now;
-            leader.seen.voters.insert(view.voter.clone(), Seen { at, value: view });
+            leader
+                .seen
+                .voters
+                .insert(view.voter.clone(), Timestamped { at, value: view });
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use quorate_model::mariadb::{RouterReport, Seen};
+use quorate_model::mariadb::{RouterReport, Timestamped};
 use quorate_model::{NodeId, RouterId};
 use quorate_sim::invariants::{Discard, Revocation, Row, Write};
 
@@ -189,7 +189,7 @@ impl World {
             let Some(report) = leader.inbox.get_mut(&name).and_then(VecDeque::pop_front) else {
                 return;
             };
-            leader.seen.hear(now, report);
+            leader.seen.record_report(now, report);
         }
     }
 
@@ -210,7 +210,7 @@ impl World {
         let at = self.now;
         for leader in &mut self.leaders {
             let value = report.clone();
-            leader.seen.routers.insert(router.clone(), Seen { at, value });
+            leader.seen.routers.insert(router.clone(), Timestamped { at, value });
         }
     }
 

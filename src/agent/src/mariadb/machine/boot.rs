@@ -1,8 +1,8 @@
 //! Starts and kills the server, runs steps on it, and applies their results and the server's observations.
 //!
-//! Inputs: process events, the dead server's final binlog position, and the order's `kept` position. Rule: a server
+//! Inputs: process events, the dead server's final binlog position, and the order's `keep_binlog_until` position. Rule: a server
 //! starts only after its binlog was examined and the new boot number is on disk. A former primary keeps its binlog up
-//! to `kept`; if no order supplies that in time, MariaDB truncates the transactions that it had not committed.
+//! to `keep_binlog_until`; if no order supplies that in time, MariaDB truncates the transactions that it had not committed.
 //! Invariants: every start is behind the boot gate (I11 in docs/protocol.md), and a server is stopped only with SIGKILL
 //! (I13).
 
@@ -79,22 +79,22 @@ impl Machine {
         }
     }
 
-    /// When a former primary starts even without a `kept` position from the supervisors.
+    /// When a former primary starts even without a `keep_binlog_until` position from the supervisors.
     fn kept_deadline(&self) -> Moment {
         let Server::Down(down) = &self.server else {
             return self.now;
         };
-        let is_undecided = |order: &Order| order.task == Task::Revoke && order.kept.is_none();
+        let is_undecided = |order: &Order| order.task == Task::Revoke && order.keep_binlog_until.is_none();
         match down.was_primary && self.final_binlog.is_some() && self.order.as_ref().is_some_and(is_undecided) {
             true => down.kept_deadline.after(UNDECIDED_EXTRA_WAIT),
             false => down.kept_deadline,
         }
     }
 
-    /// How much of the binlog to keep. `None` unless both its final position and the order's `kept` position are known.
+    /// How much of the binlog to keep. `None` unless both its final position and the order's `keep_binlog_until` position are known.
     fn binlog_to_keep(&self) -> Option<BinlogRecovery> {
         let end = self.final_binlog.as_ref()?;
-        let kept = self.order.as_ref()?.kept.as_ref()?;
+        let kept = self.order.as_ref()?.keep_binlog_until.as_ref()?;
         Some(if kept.covers(end) {
             BinlogRecovery::Kept
         } else {
@@ -227,9 +227,9 @@ impl Machine {
         {
             // A successful salvage can also end with this error, at the partial event that a full disk leaves. It is no
             // reason for a rebuild.
-            if (is_salvaging || now < self.salvaged_by) && up.facts.unappliable.is_none() {
+            if (is_salvaging || now < self.salvaged_by) && up.facts.apply_failure.is_none() {
                 facts
-                    .unappliable
+                    .apply_failure
                     .take_if(|error| error_number(error) == Some(RELAY_LOG_UNREADABLE));
             }
             if up.facts.received != facts.received {

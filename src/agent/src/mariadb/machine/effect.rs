@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::mariadb::{Admission, AgentReport, DoorState, GtidSet};
+use quorate_model::mariadb::{Admission, AgentReport, GtidSet, ProxyState};
 use quorate_model::{Epoch, Incarnation, NodeId, OperationId};
 
 use super::Durable;
@@ -91,7 +91,7 @@ pub enum BinlogRecovery {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProxyPolicy {
     /// The kinds of connection that are admitted, and their epoch.
-    pub state: DoorState,
+    pub state: ProxyState,
     /// Refuses direct clients, because only the route table shows whether this node is fit for reads.
     pub routers_only: bool,
     /// The replicas whose acknowledgements are forwarded.
@@ -105,7 +105,7 @@ impl ProxyPolicy {
     #[must_use]
     pub const fn closed() -> Self {
         Self {
-            state: DoorState::Closed,
+            state: ProxyState::Closed,
             routers_only: false,
             ackable: BTreeSet::new(),
             admitted: Admission::Named(BTreeSet::new()),
@@ -209,6 +209,6 @@ impl RebuildJob {
     /// recognised as done, even after a restart of the agent.
     #[must_use]
     pub fn incarnation(&self, node: &NodeId) -> Incarnation {
-        quorate_model::mariadb::made_by(&self.operation, node)
+        quorate_model::mariadb::rebuilt_incarnation(&self.operation, node)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{ServerFacts, room_for_copy, room_to_keep};
+use quorate_model::mariadb::{ServerFacts, recommended_free_space, space_for_copy};
 use quorate_model::{Bytes, Finding, Moment, Severity};
 
 use super::server::Role;
@@ -95,12 +95,12 @@ impl Machine {
 
     fn rebuild_space(&self) -> Option<Finding> {
         let free = self.probes.space?.free.saturating_add(self.reclaimable_bytes);
-        (self.data_bytes > 0 && free < room_to_keep(self.data_bytes)).then(|| Finding {
+        (self.data_bytes > 0 && free < recommended_free_space(self.data_bytes)).then(|| Finding {
             code: "disk.rebuild".to_owned(),
             severity: Severity::Warning,
             problem: format!(
                 "a rebuild of this node needs {}, and {} is free",
-                Bytes(room_for_copy(self.data_bytes)),
+                Bytes(space_for_copy(self.data_bytes)),
                 Bytes(free)
             ),
             lost_guarantee: "recovery: once a copy no longer fits, this node cannot be rebuilt".to_owned(),

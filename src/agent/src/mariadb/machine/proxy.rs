@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::mariadb::{Admission, DoorState, LeaseKind, Task};
+use quorate_model::mariadb::{Admission, LeaseKind, ProxyState, Task};
 use quorate_model::{Moment, NodeId};
 
 use super::server::Role;
@@ -46,7 +46,7 @@ impl Machine {
     /// report without the node then has a binlog position that bounds everything it acknowledged. This takes two
     /// observations, because the first may have started before the cut.
     fn note_leaving(&mut self, next: &ProxyPolicy) {
-        let stays = matches!(next.state, DoorState::Replicas { .. } | DoorState::Open { .. });
+        let stays = matches!(next.state, ProxyState::Replicas { .. } | ProxyState::Open { .. });
         let leaving: BTreeSet<_> = self.proxy.ackable.difference(&next.ackable).cloned().collect();
         if !stays {
             self.leaving = None;
@@ -77,11 +77,11 @@ impl Machine {
     #[must_use]
     pub fn clients_until(&self) -> Moment {
         match self.proxy.state {
-            DoorState::Open { epoch } => {
+            ProxyState::Open { epoch } => {
                 let lease = self.lease.until().filter(|_| self.lease.holds(epoch, self.now));
                 lease.max(self.requester.until()).unwrap_or(Moment::ZERO)
             }
-            DoorState::Closed | DoorState::Replicas { .. } | DoorState::ReadOnly { .. } => Moment::ZERO,
+            ProxyState::Closed | ProxyState::Replicas { .. } | ProxyState::ReadOnly { .. } => Moment::ZERO,
         }
     }
 
@@ -103,9 +103,9 @@ impl Machine {
                 let serving = self.serving_epoch() == Some(epoch) && epoch == top;
                 let leased = self.authority(epoch) != LeaseKind::None;
                 let state = if serving && leased {
-                    DoorState::Open { epoch }
+                    ProxyState::Open { epoch }
                 } else {
-                    DoorState::Replicas { epoch }
+                    ProxyState::Replicas { epoch }
                 };
                 let admitted = match task {
                     Some(Task::Serve { routers, .. }) if serving => routers.clone(),
@@ -123,11 +123,11 @@ impl Machine {
                 attached: Some(_),
                 ..
             }) if *epoch == top => ProxyPolicy {
-                state: DoorState::ReadOnly { epoch: *epoch },
+                state: ProxyState::ReadOnly { epoch: *epoch },
                 ..ProxyPolicy::closed()
             },
             Some(Role::Quiet) if self.waits_for_election() => ProxyPolicy {
-                state: DoorState::ReadOnly { epoch: top },
+                state: ProxyState::ReadOnly { epoch: top },
                 routers_only: true,
                 ..ProxyPolicy::closed()
             },

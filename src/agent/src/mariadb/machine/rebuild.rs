@@ -50,7 +50,7 @@ impl Machine {
             copied: 0,
             total: 0,
             elapsed: Duration::ZERO,
-            trouble: None,
+            error: None,
         };
         self.out.push(Effect::Rebuild(Some(job.clone())));
         self.rebuild = Some(Rebuilding {
@@ -118,7 +118,7 @@ impl Machine {
     pub(super) fn rebuild_stage(&self, epoch: Epoch) -> Option<Progress> {
         let progress = self.rebuild_progress()?;
         let source = &progress.source;
-        let doing = match (progress.step, progress.trouble) {
+        let doing = match (progress.step, progress.error) {
             (RebuildStep::Waiting, Some(why)) => return Some(Progress::Stuck { epoch, why: why.into() }),
             (RebuildStep::Waiting, None) => format!("about to copy the data of {source}"),
             (RebuildStep::Copying, _) => format!("copying the data of {source}"),

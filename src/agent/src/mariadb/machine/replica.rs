@@ -69,7 +69,7 @@ impl Machine {
                 // Give up a relay log that cannot be applied if the source has all of it. Otherwise, if every replica
                 // were in this state, none could acknowledge the epoch row.
                 let discard_relay_log = self.up().is_some_and(|up| {
-                    up.facts.unappliable.is_some() && !up.facts.applier && source_holds.covers(&up.facts.received)
+                    up.facts.apply_failure.is_some() && !up.facts.applier && source_holds.covers(&up.facts.received)
                 });
                 let expendable = if discard_relay_log {
                     source_holds
@@ -155,7 +155,7 @@ impl Machine {
         let facts = &up.facts;
         if up.at < since.after(ATTACH_GRACE) || (facts.applier && facts.io != IoThread::No) {
             let healthy = facts.applier && facts.io == IoThread::Yes;
-            let not_acknowledging = healthy && facts.confirms_nothing && up.at >= since.after(REATTACH_AFTER);
+            let not_acknowledging = healthy && facts.semi_sync_replica_off && up.at >= since.after(REATTACH_AFTER);
             if healthy {
                 (self.stuck_reason, self.applier_stopped_at) = (None, None);
             }

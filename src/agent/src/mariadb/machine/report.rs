@@ -96,7 +96,7 @@ impl Machine {
             wants_handover: self.stop_deadline.is_some(),
             findings: self.all_findings(),
             version: self.version,
-            alike: self.shared_settings.clone(),
+            uniform_settings: self.shared_settings.clone(),
             data_bytes: self.data_bytes,
             reclaimable_bytes: self.reclaimable_bytes,
             // The shell fills this in; the state machine does not use it.
@@ -234,8 +234,8 @@ fn stable_fields(report: &AgentReport) -> AgentReport {
                     io: facts.io,
                     applier: facts.applier,
                     replication_error: facts.replication_error.clone(),
-                    strayed: facts.strayed.clone(),
-                    unappliable: facts.unappliable.clone(),
+                    local_change: facts.local_change.clone(),
+                    apply_failure: facts.apply_failure.clone(),
                     ..ServerFacts::default()
                 },
                 age: Duration::ZERO,

@@ -240,7 +240,7 @@ mod tests {
 
     use quorate_api::link::LoginAs;
     use quorate_mariadb::Layout;
-    use quorate_model::mariadb::{Admission, DoorState};
+    use quorate_model::mariadb::{Admission, ProxyState};
     use quorate_model::{Epoch, Finding, Moment, Severity};
     use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
     use tokio::io::AsyncReadExt as _;
@@ -295,7 +295,7 @@ mod tests {
         let gate = Gate::new(1, Arc::default());
         let epoch = Epoch(1);
         gate.apply(ProxyPolicy {
-            state: DoorState::Open { epoch },
+            state: ProxyState::Open { epoch },
             ..ProxyPolicy::closed()
         });
         gate.serve_until(Moment::from_micros(u64::MAX));
@@ -319,7 +319,7 @@ mod tests {
         let gate = Gate::new(1, Arc::default());
         let epoch = Epoch(1);
         gate.apply(ProxyPolicy {
-            state: DoorState::Open { epoch },
+            state: ProxyState::Open { epoch },
             admitted: Admission::Any,
             ..ProxyPolicy::closed()
         });

@@ -15,7 +15,7 @@ use quorate_api::clock::Clock;
 use quorate_api::dials::Dials;
 use quorate_api::link::{FailsafeAsk, RefusalCode};
 use quorate_api::log_limit::LogLimit;
-use quorate_model::mariadb::DoorState;
+use quorate_model::mariadb::ProxyState;
 use quorate_model::{Epoch, Finding, Moment, NodeId, RouterId, Severity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
@@ -175,7 +175,7 @@ impl Gate {
         }
         verdict.map_err(|(code, why)| Refusal { code, epoch, why })?;
         let client = matches!(kind, ConnectionKind::Client { .. });
-        if client && inner.stuck && matches!(inner.proxy.state, DoorState::ReadOnly { .. }) {
+        if client && inner.stuck && matches!(inner.proxy.state, ProxyState::ReadOnly { .. }) {
             return Err(Refusal {
                 code: RefusalCode::Stalled,
                 epoch,
@@ -199,7 +199,7 @@ impl Gate {
         let can_ack = matches!(&kind, ConnectionKind::Replica { node, .. } if inner.proxy.ackable.contains(node));
         let (acks, can_ack) = watch::channel(can_ack);
         let cancel = CancellationToken::new();
-        let leased = client && matches!(inner.proxy.state, DoorState::Open { .. });
+        let leased = client && matches!(inner.proxy.state, ProxyState::Open { .. });
         let pass = ConnectionPermit {
             gate: self.clone(),
             id,
@@ -291,13 +291,13 @@ impl Gate {
     pub(super) fn is_primary(&self) -> bool {
         matches!(
             self.lock().proxy.state,
-            DoorState::Open { .. } | DoorState::Replicas { .. }
+            ProxyState::Open { .. } | ProxyState::Replicas { .. }
         )
     }
 
     /// Whether this node is the open primary of `epoch`.
     pub(super) fn is_open(&self, epoch: Epoch) -> bool {
-        self.lock().proxy.state == DoorState::Open { epoch }
+        self.lock().proxy.state == ProxyState::Open { epoch }
     }
 
     pub(super) fn epoch(&self) -> Epoch {
@@ -352,8 +352,8 @@ impl Drop for ConnectionPermit {
 
 const fn epoch_of(proxy: &ProxyPolicy) -> Epoch {
     match proxy.state {
-        DoorState::Closed => Epoch::ZERO,
-        DoorState::Replicas { epoch } | DoorState::Open { epoch } | DoorState::ReadOnly { epoch } => epoch,
+        ProxyState::Closed => Epoch::ZERO,
+        ProxyState::Replicas { epoch } | ProxyState::Open { epoch } | ProxyState::ReadOnly { epoch } => epoch,
     }
 }
 
@@ -366,7 +366,7 @@ fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode
             format!("this node's proxy port is {what}; `quorate status` shows the primary"),
         ))
     };
-    if proxy.state == DoorState::Closed {
+    if proxy.state == ProxyState::Closed {
         return not_open("closed");
     }
     if theirs < epoch {
@@ -380,7 +380,7 @@ fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode
     }
     match (&proxy.state, kind) {
         (
-            DoorState::Open { .. },
+            ProxyState::Open { .. },
             ConnectionKind::Client {
                 router: Some(router), ..
             },
@@ -395,13 +395,13 @@ fn admits(proxy: &ProxyPolicy, kind: &ConnectionKind) -> Result<(), (RefusalCode
             }
         }
         (_, ConnectionKind::Client { router: None, .. }) if proxy.routers_only => not_open("open for routers only"),
-        (DoorState::Open { .. } | DoorState::ReadOnly { .. }, ConnectionKind::Client { router: None, .. })
-        | (DoorState::ReadOnly { .. }, ConnectionKind::Client { write: false, .. })
+        (ProxyState::Open { .. } | ProxyState::ReadOnly { .. }, ConnectionKind::Client { router: None, .. })
+        | (ProxyState::ReadOnly { .. }, ConnectionKind::Client { write: false, .. })
         | (
-            DoorState::Replicas { .. } | DoorState::Open { .. },
+            ProxyState::Replicas { .. } | ProxyState::Open { .. },
             ConnectionKind::Replica { .. } | ConnectionKind::Agent { .. },
         ) => Ok(()),
-        (DoorState::ReadOnly { .. }, ConnectionKind::Client { .. }) => not_open("open for reading only"),
+        (ProxyState::ReadOnly { .. }, ConnectionKind::Client { .. }) => not_open("open for reading only"),
         (_, ConnectionKind::Client { .. }) => not_open("not open for clients"),
         (_, ConnectionKind::Replica { .. } | ConnectionKind::Agent { .. }) => not_open("not that of a primary"),
     }

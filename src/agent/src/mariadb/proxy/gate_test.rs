@@ -2,7 +2,7 @@ use super::*;
 
 fn open(epoch: u64, ackable: &[&str]) -> ProxyPolicy {
     ProxyPolicy {
-        state: DoorState::Open { epoch: Epoch(epoch) },
+        state: ProxyState::Open { epoch: Epoch(epoch) },
         ackable: ackable.iter().map(|node| NodeId::from(*node)).collect(),
         admitted: ["r1".into()].into(),
         routers_only: false,
@@ -52,7 +52,7 @@ fn closing_for_clients_cuts_them_and_keeps_replicas() {
     let inside = gate.admit(client("r1", 2), None).unwrap();
     let feed = gate.admit(replica("m2", 2), None).unwrap();
     gate.apply(ProxyPolicy {
-        state: DoorState::Replicas { epoch: Epoch(2) },
+        state: ProxyState::Replicas { epoch: Epoch(2) },
         ..open(2, &["m2"])
     });
     assert!(inside.cancel.is_cancelled() && !feed.cancel.is_cancelled());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_api::link::Purpose;
 use quorate_mariadb::Layout;
 use quorate_mariadb::backup::{BackupError, Tools, Unpack};
-use quorate_model::mariadb::{GtidSet, room_for_copy};
+use quorate_model::mariadb::{GtidSet, space_for_copy};
 use quorate_model::{Epoch, NodeId};
 use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -141,7 +141,7 @@ fn unexpected(source: &NodeId, message: Message) -> RebuildError {
 fn prepare_copy_dir(home: &Path, total: u64) -> Result<std::path::PathBuf, RebuildError> {
     let work = work_dir(home);
     clear(&work).map_err(RebuildError::files(&work))?;
-    let needed = room_for_copy(total);
+    let needed = space_for_copy(total);
     let free = free_up_space(home, needed).map_err(RebuildError::files(home))?;
     if free < needed {
         return Err(RebuildError::NoSpace {

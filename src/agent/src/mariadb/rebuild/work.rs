@@ -352,7 +352,7 @@ impl ProgressReporter {
             copied: self.counts.copied.load(Ordering::Relaxed),
             total: self.counts.total.load(Ordering::Relaxed),
             elapsed: self.began.elapsed(),
-            trouble: self.last_error.clone(),
+            error: self.last_error.clone(),
         };
         let _agent_is_stopping = self.events.send(Event::RebuildProgressed(progress)).await;
     }

@@ -11,7 +11,7 @@ use quorate_mariadb::Layout;
 use quorate_mariadb::archive::{first_unarchived, purge_before};
 use quorate_mariadb::parse::index::log_files;
 use quorate_model::DiskSpace;
-use quorate_model::mariadb::room_for_binlogs;
+use quorate_model::mariadb::space_for_binlogs;
 use rustix::fs::{FallocateFlags, fallocate};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -92,7 +92,7 @@ fn first_kept(layout: &Layout) -> io::Result<Option<PathBuf>> {
 fn surplus(sizes: &[u64], unarchived: Option<usize>, disk: DiskSpace) -> usize {
     let (mut total, mut free) = (sizes.iter().sum::<u64>(), disk.free);
     let should_purge = |(place, size): &(usize, &u64)| {
-        let is_surplus = total > room_for_binlogs(disk.size) && unarchived.is_none_or(|first| *place < first);
+        let is_surplus = total > space_for_binlogs(disk.size) && unarchived.is_none_or(|first| *place < first);
         let is_urgent = free < disk.size / 100 * FREE_PERCENT_MIN;
         (total, free) = (total - **size, free + **size);
         (is_surplus || is_urgent) && total > disk.size / 100 * KEPT_PERCENT_MIN

@@ -56,7 +56,8 @@ impl ElectionBar {
     /// Returns whether to set or lift the bar; none leaves it. `master` is its master's position at the previous poll.
     pub fn next(&mut self, rules: Rules<'_>, own: &View, master: Option<&Replication>) -> Option<bool> {
         let stream = &own.replication;
-        let has_reached = |master: &Replication| master.history == stream.history && master.offset <= stream.offset;
+        let has_reached =
+            |master: &Replication| master.replication_id == stream.replication_id && master.offset <= stream.offset;
         let has_caught_up = stream.is_in_sync() && stream.awaited_bytes == 0 && master.is_some_and(has_reached);
         self.caught_up = if has_caught_up {
             self.caught_up.saturating_add(1)

@@ -8,7 +8,7 @@
 
 use quorate_model::UnixMillis;
 use quorate_model::agent::Hold;
-use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Policy, Role, Sights, Step, View};
+use quorate_model::redis::{AgentOrder, Eligibility, NodeId, NodeLine, Observations, Policy, Role, Step, View};
 use quorate_planner::redis::{
     AofExtent, FrozenAction, Gate, Offsets, frozen_action, gate, has_stalled_replica, is_replaced, replicas_of,
     successor,
@@ -39,7 +39,7 @@ pub fn owns_slots(own: &NodeLine) -> bool {
 impl Rules<'_> {
     /// Decides after the exit of the master `own`. `observations` are those of the other nodes.
     #[must_use]
-    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Sights) -> AfterExit {
+    pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Observations) -> AfterExit {
         let why = match gate(own, false, &self.with_exclusions(observations)) {
             Gate::Open { .. } => return AfterExit::Nothing,
             Gate::Closed { why } => why,
@@ -61,7 +61,7 @@ impl Rules<'_> {
 
     /// Decides while the master `own` is frozen. `observations` are those of the other nodes.
     #[must_use]
-    pub fn while_frozen(self, own: &NodeLine, files: &Files, observations: &Sights) -> WhileFrozen {
+    pub fn while_frozen(self, own: &NodeLine, files: &Files, observations: &Observations) -> WhileFrozen {
         let kill = |why| WhileFrozen::Kill { why };
         match (frozen_action(&own.id, &self.with_exclusions(observations)), self.hold()) {
             (FrozenAction::Wait, _) => WhileFrozen::Wait,
@@ -82,7 +82,7 @@ impl Rules<'_> {
 
     /// Decides whether the former master `own` may start. `has_replicas`: whether its `nodes.conf` lists any node without slots.
     #[must_use]
-    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, observations: &Sights) -> Start {
+    pub fn start(self, own: &NodeId, has_replicas: bool, files: &Files, observations: &Observations) -> Start {
         let observations = &self.with_exclusions(observations);
         // Without replicas there is no copy to protect, and empty masters would wait for each other.
         let why = match gate(own, files.has_all_data || !has_replicas, observations) {
@@ -103,7 +103,7 @@ impl Rules<'_> {
     }
 
     /// A start as the master overwrites the replicas. One that has more than the AOF is the better copy, even if it is ineligible.
-    fn protect_replicas(self, own: &NodeId, files: &Files, observations: &Sights) -> Option<Start> {
+    fn protect_replicas(self, own: &NodeId, files: &Files, observations: &Observations) -> Option<Start> {
         if self.order.policy == Policy::Cache
             || files.is_complete
             || matches!(gate(own, false, observations), Gate::Open { .. })
@@ -133,15 +133,21 @@ impl Rules<'_> {
 
     /// Decides whether an empty server at the address of the lost `master` may serve full synchronizations.
     #[must_use]
-    pub fn after_disk_loss(self, master: &NodeId, observations: &Sights) -> Start {
+    pub fn after_disk_loss(self, master: &NodeId, observations: &Observations) -> Start {
         self.start(master, true, &Files::default(), observations)
     }
 
     /// The takeover after a failed [`Restart`]. `replication_id` is the master's replication ID at the crash.
     #[must_use]
-    pub fn fall_back(self, own: &NodeId, fallback: &NodeId, history: &str, observations: &Sights) -> Option<Step> {
+    pub fn fall_back(
+        self,
+        own: &NodeId,
+        fallback: &NodeId,
+        history: &str,
+        observations: &Observations,
+    ) -> Option<Step> {
         let is_unchanged =
-            replicas_of(own, observations).any(|it| it.id == *fallback && it.replication.history == history);
+            replicas_of(own, observations).any(|it| it.id == *fallback && it.replication.replication_id == history);
         (is_unchanged && self.hold_on(fallback).is_none()).then(|| Step::TakeOver {
             node: fallback.clone(),
             from: own.clone(),
@@ -150,13 +156,13 @@ impl Rules<'_> {
 
     /// The handover before a planned stop. `observations` are those of the whole cluster.
     #[must_use]
-    pub fn hand_over(self, own: &NodeId, observations: &Sights) -> Option<Step> {
+    pub fn hand_over(self, own: &NodeId, observations: &Observations) -> Option<Step> {
         successor(own, &self.with_exclusions(observations))
     }
 
     /// The handover of a master whose disk is nearly full.
     #[must_use]
-    pub fn hand_over_full_disk(self, own: &NodeId, observations: &Sights) -> Option<Step> {
+    pub fn hand_over_full_disk(self, own: &NodeId, observations: &Observations) -> Option<Step> {
         self.hand_over(own, observations).filter(|_| self.hold().is_none())
     }
 
@@ -169,7 +175,7 @@ impl Rules<'_> {
 
     /// The bytes that a restart of `own` would save.
     #[must_use]
-    pub fn gap(self, own: &NodeId, files: &Files, observations: &Sights) -> Option<u64> {
+    pub fn gap(self, own: &NodeId, files: &Files, observations: &Observations) -> Option<u64> {
         self.restartable(files)?.recoverable(own, observations)
     }
 
@@ -187,7 +193,7 @@ impl Rules<'_> {
         self.order.hold(self.now)
     }
 
-    fn restart(self, takeover: &Step, files: &Files, observations: &Sights) -> Option<Restart> {
+    fn restart(self, takeover: &Step, files: &Files, observations: &Observations) -> Option<Restart> {
         let Step::TakeOver { node, from } = takeover else {
             return None;
         };
@@ -197,7 +203,7 @@ impl Rules<'_> {
         })
     }
 
-    fn with_exclusions(self, observations: &Sights) -> Sights {
+    fn with_exclusions(self, observations: &Observations) -> Observations {
         let maintenance = self
             .order
             .maintenance
@@ -218,6 +224,6 @@ fn covers(files: &Files, replica: &View) -> Option<bool> {
     let aof = files
         .aof
         .as_ref()
-        .filter(|aof| files.has_all_data && aof.replication_id == replica.replication.history)?;
+        .filter(|aof| files.has_all_data && aof.replication_id == replica.replication.replication_id)?;
     Some(aof.covered >= replica.replication.offset)
 }

@@ -3,7 +3,7 @@
 use quorate_model::agent::Hold;
 use quorate_model::mariadb::Pause;
 use quorate_model::redis::{
-    AgentOrder, Failing, NodeId, NodeLine, Policy, Replication, Role, Sight, Sights, SlotSet, Step, View,
+    AgentOrder, Failing, NodeId, NodeLine, Observation, Observations, Policy, Replication, Role, SlotSet, Step, View,
 };
 use quorate_model::{Moment, UnixMillis};
 use quorate_planner::redis::{AofExtent, Offsets};
@@ -34,7 +34,7 @@ fn line(name: &str, speaker: &str) -> NodeLine {
         },
         failing: Failing::No,
         handshake: false,
-        heard_unix_ms: 0,
+        pong_unix_ms: 0,
         pinged_unix_ms: 0,
         config_epoch: 1,
         connected: true,
@@ -53,7 +53,7 @@ fn view(name: &str, offset: u64, link_up: bool) -> View {
         link_up,
         down_ms: (!link_up).then_some(0),
         offset,
-        history: "h".to_owned(),
+        replication_id: "h".to_owned(),
         ..Replication::default()
     };
     let view = json!({
@@ -63,10 +63,10 @@ fn view(name: &str, offset: u64, link_up: bool) -> View {
     serde_json::from_value(view).unwrap()
 }
 
-fn observations(views: impl IntoIterator<Item = View>) -> Sights {
+fn observations(views: impl IntoIterator<Item = View>) -> Observations {
     views
         .into_iter()
-        .map(|view| (format!("{}:1", view.id), Sight::Answers(Box::new(view))))
+        .map(|view| (format!("{}:1", view.id), Observation::Reachable(Box::new(view))))
         .collect()
 }
 
@@ -91,7 +91,7 @@ struct Scene {
     offsets: Offsets,
     now: UnixMillis,
     files: Files,
-    observations: Sights,
+    observations: Observations,
 }
 
 impl Scene {

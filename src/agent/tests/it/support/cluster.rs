@@ -235,7 +235,7 @@ impl Cluster {
         self.serve(node, epoch, ack_set).await;
         self.supervisor.lease(node, epoch);
         let open = |report: &AgentReport| {
-            matches!(report.door, quorate_model::mariadb::DoorState::Open { epoch: of } if of.0 == epoch).then_some(())
+            matches!(report.door, quorate_model::mariadb::ProxyState::Open { epoch: of } if of.0 == epoch).then_some(())
         };
         let what = format!("{node}: Serve ordered → door open, epoch {epoch}");
         timed(&what, self.supervisor.until(node, "open", open)).await;

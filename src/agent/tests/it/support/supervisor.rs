@@ -91,7 +91,7 @@ impl FakeSupervisor {
             epoch: Epoch(epoch),
             index,
             unprotected: false,
-            kept: None,
+            keep_binlog_until: None,
             task,
         };
         change(&mut order);

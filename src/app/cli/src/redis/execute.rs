@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::Context as _;
 use quorate_api::rest::{EngineView, OperationReply, RedisFixRequest};
 use quorate_deploy::redis_cluster::problem;
-use quorate_model::redis::Examination;
+use quorate_model::redis::HealthReport;
 use quorate_output::{Console, Exit, Progress};
 use quorate_supervisor::redis::operation::{Host, Operation, Session, not_converging, prepare, repair, run};
 use serde_json::Value;
@@ -116,7 +116,7 @@ fn show_plan(console: Console, operation: &Operation, lines: &[String], details:
     Ok(Exit::Ok)
 }
 
-fn show_result(console: Console, operation: &Operation, found: &Examination) -> anyhow::Result<Exit> {
+fn show_result(console: Console, operation: &Operation, found: &HealthReport) -> anyhow::Result<Exit> {
     show(console, found)?;
     Ok(if matches!(operation, Operation::Fix(_) | Operation::Rollback(_)) {
         exit(found)

@@ -1,11 +1,11 @@
 //! Prints a health report as tables or JSON, and derives the exit code from it.
 
 use quorate_model::Severity;
-use quorate_model::redis::{Examination, Repair, SLOTS, Step, Trouble};
+use quorate_model::redis::{HealthReport, RedisFinding, Repair, SLOTS, Step};
 use quorate_output::{Console, Exit, Tone, table};
 
-pub(super) fn exit(found: &Examination) -> Exit {
-    let worst = found.troubles.iter().map(|trouble| trouble.severity).max();
+pub(super) fn exit(found: &HealthReport) -> Exit {
+    let worst = found.findings.iter().map(|trouble| trouble.severity).max();
     match worst {
         None | Some(Severity::Notice) if found.served < SLOTS.into() => Exit::Degraded,
         None | Some(Severity::Notice) => Exit::Ok,
@@ -15,16 +15,16 @@ pub(super) fn exit(found: &Examination) -> Exit {
 
 /// The exit code after a completed operation. Only critical findings count, because warnings may predate the operation
 /// or result from it.
-pub(super) fn done(found: &Examination) -> Exit {
-    let critical = |trouble: &Trouble| trouble.severity == Severity::Critical;
-    if found.troubles.iter().any(critical) {
+pub(super) fn done(found: &HealthReport) -> Exit {
+    let critical = |trouble: &RedisFinding| trouble.severity == Severity::Critical;
+    if found.findings.iter().any(critical) {
         Exit::Degraded
     } else {
         Exit::Ok
     }
 }
 
-pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> {
+pub(super) fn show(console: Console, found: &HealthReport) -> anyhow::Result<()> {
     if console.json {
         return console.document(found);
     }
@@ -33,7 +33,7 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
         let address = shard.address.clone().unwrap_or_else(|| shard.master.to_string());
         vec![
             (address, Tone::Strong),
-            match (shard.serves, shard.answers) {
+            match (shard.serves, shard.reachable) {
                 (true, _) => ("serves".to_owned(), Tone::Good),
                 (false, true) => ("refuses clients".to_owned(), Tone::Bad),
                 (false, false) => ("does not answer".to_owned(), Tone::Bad),
@@ -54,21 +54,21 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
         &["master", "state", "slots", "replicas"],
         shards.collect(),
     ));
-    if found.troubles.is_empty() && found.served < SLOTS.into() {
+    if found.findings.is_empty() && found.served < SLOTS.into() {
         console.line(format_args!(
             "all nodes agree, but only {} of {SLOTS} slots are served: check again in a few seconds",
             found.served
         ));
         return Ok(());
     }
-    if found.troubles.is_empty() {
+    if found.findings.is_empty() {
         console.line(format_args!(
             "nothing was found: all nodes agree, and {} slots are served",
             found.served
         ));
         return Ok(());
     }
-    let troubles = found.troubles.iter().map(row).collect();
+    let troubles = found.findings.iter().map(row).collect();
     console.line(table(console, &["severity", "problem", "repair"], troubles));
     if found.steps().next().is_some() {
         let policy = if found.steps().any(Step::loses_data) {
@@ -83,7 +83,7 @@ pub(super) fn show(console: Console, found: &Examination) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn row(trouble: &Trouble) -> Vec<(String, Tone)> {
+fn row(trouble: &RedisFinding) -> Vec<(String, Tone)> {
     let severity = match trouble.severity {
         Severity::Notice => ("notice", Tone::Plain),
         Severity::Warning => ("warning", Tone::Middling),
@@ -92,7 +92,7 @@ fn row(trouble: &Trouble) -> Vec<(String, Tone)> {
     let repair = match &trouble.repair {
         Repair::Steps(steps) => shortened(steps),
         Repair::Wait { why } => format!("wait for {why}"),
-        Repair::Person { remedy } => remedy.clone(),
+        Repair::Operator { remedy } => remedy.clone(),
     };
     vec![
         (severity.0.to_owned(), severity.1),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use quorate_model::Severity;
-use quorate_model::seaweedfs::Trouble;
+use quorate_model::seaweedfs::StorageFinding;
 use quorate_output::{Console, Exit};
 use quorate_supervisor::seaweedfs::{DirectOptions, Inspection};
 use serde_json::json;
@@ -67,12 +67,12 @@ pub(super) async fn inspect(console: Console, target: &Target, options: DirectOp
 pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit> {
     let (servers, found) = (seen.topology.servers.len(), &seen.found);
     let is_degraded = found
-        .troubles
+        .findings
         .iter()
         .any(|trouble| trouble.severity >= Severity::Warning);
     let exit = if is_degraded { Exit::Degraded } else { Exit::Ok };
     if console.json {
-        let trouble = |trouble: &Trouble| {
+        let trouble = |trouble: &StorageFinding| {
             json!({
                 "code": trouble.code,
                 "severity": trouble.severity,
@@ -85,7 +85,7 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
             "servers": servers,
             "volumes": found.volumes,
             "complete": found.complete,
-            "troubles": found.troubles.iter().map(trouble).collect::<Vec<_>>(),
+            "troubles": found.findings.iter().map(trouble).collect::<Vec<_>>(),
             "repair_s": seen.estimate.seconds,
         }))?;
         return Ok(exit);
@@ -94,7 +94,7 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
         "{servers} volume servers; {} of {} volumes have all their copies",
         found.complete, found.volumes
     ));
-    for trouble in &found.troubles {
+    for trouble in &found.findings {
         console.line(format_args!("{} ({})", trouble.problem, trouble.code));
         for step in trouble.steps.iter().take(SHOWN_MAX) {
             console.line(format_args!("  {step}"));

@@ -66,19 +66,20 @@ impl State {
             return Err(Refusal::NoChange);
         }
         self.nodes.insert(node.clone(), record);
-        let waits = !self.ack_set.is_empty();
+        let has_ack_set = !self.ack_set.is_empty();
         if let Some(rebuild) = self.rebuilds.get_mut(node)
             && rebuild.incarnation != *incarnation
         {
             // A replaced, empty disk is not the rebuild's result. The rebuild stays, so the operator's `unprotected`
             // option still applies.
-            if rebuild.unprotected && waits && *incarnation != rebuild.makes(node) {
+            if rebuild.unprotected && has_ack_set && *incarnation != rebuild.new_incarnation(node) {
                 rebuild.incarnation = incarnation.clone();
             } else {
                 self.rebuilds.remove(node);
             }
         }
-        self.spared.retain(|spared, of| spared != node || of == incarnation);
+        self.cancelled_rebuilds
+            .retain(|spared, of| spared != node || of == incarnation);
         Ok(("node_registered", format!("{node} has data directory {incarnation}")))
     }
 
@@ -102,11 +103,11 @@ impl State {
                 why: format!("{node} has another data directory by now"),
             });
         }
-        let asked = (source, *unprotected, *accept_loss);
+        let requested = (source, *unprotected, *accept_loss);
         if self
             .rebuilds
             .get(node)
-            .is_some_and(|present| (&present.source, present.unprotected, present.accept_loss) == asked)
+            .is_some_and(|present| (&present.source, present.unprotected, present.accept_loss) == requested)
         {
             return Err(Refusal::NoChange);
         }
@@ -123,7 +124,7 @@ impl State {
         self.rebuilds.insert(node.clone(), rebuild);
         // Before the first epoch, only a seed is ever copied.
         self.seeded |= self.phase == Phase::Forming;
-        self.spared.remove(node);
+        self.cancelled_rebuilds.remove(node);
         let from = source
             .as_ref()
             .map_or_else(String::new, |source| format!(" from {source}"));
@@ -147,7 +148,7 @@ impl State {
             return Err(Refusal::NoChange);
         };
         if command.by != PLANNER {
-            self.spared.insert(node.clone(), rebuild.incarnation);
+            self.cancelled_rebuilds.insert(node.clone(), rebuild.incarnation);
         }
         Ok(("rebuild_cancelled", format!("rebuild of {node} called off: {why}")))
     }

@@ -46,7 +46,11 @@ pub(crate) fn check_join(view: &View<'_>, primary: &NodeId, report: &AgentReport
     let Some(theirs) = facts(report).filter(|facts| view.errant(facts).is_empty()) else {
         return Err("a history without errant transactions".to_owned());
     };
-    if let Some(local_change) = theirs.strayed.as_ref().filter(|_| !is_only_acknowledger(view, node)) {
+    if let Some(local_change) = theirs
+        .local_change
+        .as_ref()
+        .filter(|_| !is_only_acknowledger(view, node))
+    {
         return Err(format!("its rebuild: only this node {local_change}"));
     }
     if let Some(why) = outdated(view, node) {
@@ -77,7 +81,7 @@ pub(crate) fn propose(
 
 /// Whether the replica's stream is active, and has not been idle within the last `replica_patience`.
 fn is_stream_steady(view: &View<'_>, node: &NodeId) -> bool {
-    let last_idle_at = view.seen.wavered.get(node);
+    let last_idle_at = view.seen.last_idle_at.get(node);
     let was_recently_idle = last_idle_at.is_some_and(|at| view.now.since(*at) <= view.policy().replica_patience);
-    !was_recently_idle && !view.seen.quiet.contains_key(node)
+    !was_recently_idle && !view.seen.idle_since.contains_key(node)
 }

@@ -242,7 +242,7 @@ fn ack_set_changed(
         "the ack set would change while paused".to_owned()
     });
     findings.require(
-        !ack_set.is_empty() || state.degrades() || all_replaced(case),
+        !ack_set.is_empty() || state.allows_unprotected() || all_replaced(case),
         "I3",
         || "the last member would leave the ack set".to_owned(),
     );
@@ -311,7 +311,7 @@ fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarna
         format!("{node} would leave the ack set while the primary is ordered to count it")
     });
     // No client has written in an epoch that never opened, and the position that its primary must hold is committed.
-    if case.state.phase == Phase::Elected && rest.is_empty() && case.state.degrades() {
+    if case.state.phase == Phase::Elected && rest.is_empty() && case.state.allows_unprotected() {
         return;
     }
     let primary = case.state.primary.as_ref().and_then(|primary| report(case, primary));
@@ -337,7 +337,7 @@ fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarna
                 && matches!(&report.server, ServerState::Running { facts, .. } if facts.received.covers(&end.binlog_pos))
         })
     });
-    let is_unprotected = rest.is_empty() && case.state.degrades();
+    let is_unprotected = rest.is_empty() && case.state.allows_unprotected();
     findings.require(held || is_unprotected || all_replaced(case), "I5", || {
         format!("{node} would leave the ack set though it may hold the only copy of an acknowledged write")
     });
@@ -364,8 +364,8 @@ fn routers_admitted(case: &AuditInput<'_>, routers: &Admission, findings: &mut V
         .as_ref()
         .filter(|_| case.state.phase == Phase::Open)
         .and_then(|primary| report(case, primary))
-        .is_some_and(|report| report.admitted.is_within(routers));
-    findings.require(is_enforced || case.state.routers.is_within(routers), "I9", || {
+        .is_some_and(|report| report.admitted.is_subset_of(routers));
+    findings.require(is_enforced || case.state.routers.is_subset_of(routers), "I9", || {
         format!("only {routers} would be waited for while an agent may admit others")
     });
 }

@@ -71,11 +71,11 @@ fn task(case: &AuditInput<'_>, node: &NodeId, task: &Task, findings: &mut Violat
                 "I3",
                 || format!("{node} would count acknowledgements from outside the agreed ack set"),
             );
-            findings.require(routers.is_within(&state.routers), "I9", || {
+            findings.require(routers.is_subset_of(&state.routers), "I9", || {
                 format!("{node} would admit a router that need not confirm epochs")
             });
             findings.require(
-                !ack_set.is_empty() || state.degrades() || all_replaced(case),
+                !ack_set.is_empty() || state.allows_unprotected() || all_replaced(case),
                 "I6",
                 || format!("{node} would serve with no replica to acknowledge"),
             );

@@ -77,8 +77,9 @@ fn is_automatic_in_maintenance(case: &AuditInput<'_>, node: &NodeId) -> bool {
 /// Whether the primary has a change that no other node has. It was then elected as a last resort.
 fn primary_has_local_change(case: &AuditInput<'_>) -> bool {
     let primary = case.state.primary.as_ref().and_then(|primary| report(case, primary));
-    primary
-        .is_some_and(|primary| matches!(&primary.server, ServerState::Running { facts, .. } if facts.strayed.is_some()))
+    primary.is_some_and(
+        |primary| matches!(&primary.server, ServerState::Running { facts, .. } if facts.local_change.is_some()),
+    )
 }
 
 fn sound(case: &AuditInput<'_>, report: &AgentReport) -> bool {
@@ -88,7 +89,7 @@ fn sound(case: &AuditInput<'_>, report: &AgentReport) -> bool {
     let follows = matches!(&report.progress, Progress::Following { epoch, .. } if *epoch == case.state.epoch);
     let errant = case.state.timeline.errant(&facts.binlog_state);
     let received = case.state.timeline.errant(&facts.received);
-    let same_data = facts.strayed.is_none() && facts.unappliable.is_none();
+    let same_data = facts.local_change.is_none() && facts.apply_failure.is_none();
     follows && same_data && facts.io == IoThread::Yes && facts.applier && errant.is_empty() && received.is_empty()
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: the elected node has every acknowledged write, unless an operator accepted the loss (I4, I5 and I14 in
 //! docs/protocol.md).
 
-use quorate_model::mariadb::{AgentReport, DoorState, GtidSet, Progress, ServerFacts, ServerState};
+use quorate_model::mariadb::{AgentReport, GtidSet, Progress, ProxyState, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};
 
 use super::findings::{AuditInput, Violations, report};
@@ -200,7 +200,7 @@ fn aborted_switchover_bound<'a>(
     match &report.progress {
         Progress::Frozen { epoch, position } if *epoch == case.state.epoch => Some(position),
         Progress::Stuck { epoch, .. } if *epoch == case.state.epoch => {
-            let is_closed_to_clients = !matches!(report.door, DoorState::Open { .. });
+            let is_closed_to_clients = !matches!(report.door, ProxyState::Open { .. });
             let is_replicated = case.state.ack_set.keys().any(|member| {
                 self::report(case, member)
                     .and_then(running)

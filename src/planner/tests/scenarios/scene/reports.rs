@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    Admission, AgentReport, DoorState, IoThread, LeaseKind, ProbeFacts, Progress, ServerFacts, ServerState,
+    Admission, AgentReport, IoThread, LeaseKind, ProbeFacts, Progress, ProxyState, ServerFacts, ServerState,
 };
 use quorate_model::{Epoch, Incarnation, RouterId};
 
@@ -28,7 +28,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
         seq: 1,
         promised: Epoch(epoch),
         fenced: Epoch(epoch),
-        door: DoorState::Closed,
+        door: ProxyState::Closed,
         ackable: BTreeSet::new(),
         admitted: Admission::default(),
         server: ServerState::Running {
@@ -53,7 +53,7 @@ fn report(name: &str, epoch: u64, progress: Progress, position: &str) -> AgentRe
         order_index: 0,
         wants_handover: false,
         findings: Vec::new(),
-        alike: BTreeMap::new(),
+        uniform_settings: BTreeMap::new(),
         version: None,
         data_bytes: 0,
         reclaimable_bytes: 0,
@@ -88,7 +88,7 @@ pub(crate) fn following(name: &str, epoch: u64, source: &str, position: &str) ->
 
 pub(crate) fn serving(name: &str, epoch: u64, position: &str, ackable: &[&str]) -> AgentReport {
     let mut report = report(name, epoch, Progress::Serving { epoch: Epoch(epoch) }, position);
-    report.door = DoorState::Open { epoch: Epoch(epoch) };
+    report.door = ProxyState::Open { epoch: Epoch(epoch) };
     report.ackable = ackable.iter().map(|name| node(name)).collect();
     report.admitted = Admission::Named([RouterId::new("r1")].into());
     report.lease = LeaseKind::Supervisors;
@@ -105,7 +105,7 @@ pub(crate) fn ready(name: &str, epoch: u64, barrier: &str, ackable: &[&str]) -> 
         epoch: Epoch(epoch),
         barrier: barrier.parse().unwrap(),
     };
-    report.door = DoorState::Replicas { epoch: Epoch(epoch) };
+    report.door = ProxyState::Replicas { epoch: Epoch(epoch) };
     report.lease = LeaseKind::None;
     report
 }

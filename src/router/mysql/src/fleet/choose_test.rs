@@ -24,7 +24,7 @@ fn fleet(primary: Option<&str>, replicas: &[&str]) -> Arc<Fleet> {
         writable: primary.map(endpoint),
         elected: None,
         standby: Vec::new(),
-        nobody_waits: false,
+        lazy_confirmation: false,
         readable: replicas.iter().map(|node| endpoint(node)).collect(),
     });
     fleet

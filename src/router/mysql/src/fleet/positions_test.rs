@@ -18,7 +18,7 @@ fn table(epoch: u64, writable: Option<&str>, readable: &[&str]) -> RouteTable {
         writable: writable.map(endpoint),
         elected: None,
         standby: Vec::new(),
-        nobody_waits: false,
+        lazy_confirmation: false,
         readable: readable.iter().map(|node| endpoint(node)).collect(),
     }
 }

@@ -214,7 +214,7 @@ mod tests {
             writable: Some(endpoint("m1")),
             elected: None,
             standby: Vec::new(),
-            nobody_waits: false,
+            lazy_confirmation: false,
             readable: vec![endpoint("m2")],
         });
         let (columns, rows) = routes(&fleet, |_| 8, &Reads::default(), NOW);

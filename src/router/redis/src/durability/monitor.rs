@@ -111,7 +111,7 @@ impl<'a> Monitor<'a> {
         stream.source.is_none().then_some(Self {
             cluster,
             barrier,
-            history: stream.history,
+            history: stream.replication_id,
             run,
             roster: roster(&nodes?),
             roster_at: Clock.now(),
@@ -242,7 +242,7 @@ async fn sample(cluster: &Cluster, address: &str, history: &str, with_nodes: boo
 }
 
 fn leads(stream: &Replication, history: &str) -> bool {
-    stream.source.is_none() && stream.history == history
+    stream.source.is_none() && stream.replication_id == history
 }
 
 fn is_refused(error: &NodeQueryError) -> bool {

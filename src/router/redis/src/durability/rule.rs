@@ -51,7 +51,7 @@ pub enum Blocker {
     CandidateCutOff,
 }
 
-/// The offset that every possible successor has, in the stream with the replication ID `history`.
+/// The offset that every possible successor has, in the stream with the replication ID `replication_id`.
 #[must_use]
 pub fn replicated_offset(history: &str, replicas: &[Replica]) -> Verdict {
     if let Some(offset) = replicas.iter().filter_map(|it| promoted_at(history, it)).min() {
@@ -60,7 +60,7 @@ pub fn replicated_offset(history: &str, replicas: &[Replica]) -> Verdict {
     let (mut offset, mut blocker) = (u64::MAX, Some(Blocker::NoEligibleReplica));
     for replica in replicas {
         match &replica.state {
-            ReplicaState::Answers(stream) if stream.is_in_sync() && stream.history == history => {
+            ReplicaState::Answers(stream) if stream.is_in_sync() && stream.replication_id == history => {
                 // A barred replica is waited for too, because it may be readmitted at any moment.
                 offset = offset.min(stream.offset);
                 if !stream.barred && blocker.is_some() {
@@ -105,7 +105,7 @@ mod tests {
         let mut stream = Replication {
             source: Some("master:6379".to_owned()),
             link_up: true,
-            history: "h".to_owned(),
+            replication_id: "h".to_owned(),
             offset,
             ..Replication::default()
         };
@@ -138,7 +138,7 @@ mod tests {
             (cut_off(|it| it.down_ms = None), none, Through(9)),
             (cut_off(|_| {}), cut, cut),
             (remote(ReplicaState::Silent), cut, cut),
-            (at(99, |it| it.history = "other".to_owned()), cut, cut),
+            (at(99, |it| it.replication_id = "other".to_owned()), cut, cut),
             (cut_off(|it| (it.source, it.down_ms) = (None, None)), cut, cut),
             (promoted, Promoted(4), Promoted(4)),
         ] {

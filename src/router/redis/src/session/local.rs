@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use quorate_model::Moment;
-use quorate_model::redis::Asks;
+use quorate_model::redis::RequestPolicy;
 
 use super::{Dispatch, Session};
 use crate::commands::{CommandEntry, Special, with_lowercase};
@@ -21,7 +21,7 @@ impl Session {
         idle: bool,
         now: Moment,
     ) -> Dispatch {
-        if known.is_some_and(|known| !known.command(&request).takes(request.len())) {
+        if known.is_some_and(|known| !known.command(&request).accepts_arity(request.len())) {
             self.transaction.abort();
             self.replies.push_reply(wrong_number(&request));
             return Dispatch::Done(request);
@@ -208,6 +208,6 @@ pub(super) fn wrong_number(request: &Request) -> Bytes {
 }
 
 /// Whether a command goes to all masters or all nodes.
-pub(super) const fn is_for_all(asks: Asks) -> bool {
-    matches!(asks, Asks::Shards | Asks::Nodes)
+pub(super) const fn is_for_all(asks: RequestPolicy) -> bool {
+    matches!(asks, RequestPolicy::Shards | RequestPolicy::Nodes)
 }

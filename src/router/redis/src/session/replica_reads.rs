@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use quorate_model::redis::{Command, Find};
+use quorate_model::redis::{Command, FindKeys};
 
 use super::Session;
 use crate::ticket::Destination;
@@ -38,7 +38,7 @@ impl Session {
                 || command
                     .keys
                     .iter()
-                    .any(|spec| matches!(spec.find, Find::Counted { .. }))
+                    .any(|spec| matches!(spec.find, FindKeys::Counted { .. }))
             {
                 return Destination::Slot(slot);
             }

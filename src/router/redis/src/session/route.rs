@@ -8,7 +8,7 @@
 use std::collections::HashMap;
 
 use quorate_model::Moment;
-use quorate_model::redis::{Asks, Command, Joins};
+use quorate_model::redis::{Command, RequestPolicy, ResponsePolicy};
 
 use super::acl::changes_users;
 use super::local::wrong_number;
@@ -97,7 +97,9 @@ impl Session {
         if let Some(special) = known.special {
             return self.special(special, Some(known), request, idle, now);
         }
-        if (command.blocks && may_block(&request)) || (command.asks == Asks::Nodes && changes_users(&request)) {
+        if (command.blocks && may_block(&request))
+            || (command.request_policy == RequestPolicy::Nodes && changes_users(&request))
+        {
             // The session writes nothing while the command blocks, so flush earlier replies first.
             return if idle && self.is_flushed() {
                 Dispatch::SlowPath(request)
@@ -118,8 +120,10 @@ impl Session {
         let first = slots.next();
         let together = first.is_none_or(|first| slots.all(|slot| slot == first));
         let (retry, writes) = (repeatable(command, request), may_write(command, request));
-        match (first, command.asks) {
-            (None, Asks::Shards | Asks::Nodes) if command.takes(request.len()) && command.joins != Joins::Special => {
+        match (first, command.request_policy) {
+            (None, RequestPolicy::Shards | RequestPolicy::Nodes)
+                if command.accepts_arity(request.len()) && command.response_policy != ResponsePolicy::Special =>
+            {
                 self.broadcast(command, request, now);
             }
             (None, _) => self.send_one(request, &Route::new(self.any_master(), retry, writes), now),
@@ -127,7 +131,7 @@ impl Session {
                 let route = Route::new(self.place(command, slot, keys.len()), retry, writes);
                 self.send_one(request, &route, now);
             }
-            (Some(_), Asks::Owners) => self.split(command, request, &keys, retry, now),
+            (Some(_), RequestPolicy::MultiShard) => self.split(command, request, &keys, retry, now),
             (Some(_), _) => self.replies.push_reply(error(CROSSSLOT)),
         }
         self.keys = keys;
@@ -216,8 +220,8 @@ impl Session {
         let routes: Vec<Route> = routes.collect();
         let number = self.replies.reserve();
         // Only lists of values have an order.
-        let order = (rules.joins == Joins::List).then_some(order);
-        let gather = Gather::new(parts.len(), rules.joins, order, self.replies.clone(), number);
+        let order = (rules.response_policy == ResponsePolicy::List).then_some(order);
+        let gather = Gather::new(parts.len(), rules.response_policy, order, self.replies.clone(), number);
         let miss = self.track_deadline(number, request, None, now);
         for (part, ((_, words), route)) in parts.iter().zip(routes).enumerate() {
             let to = Recipient::Part {
@@ -249,12 +253,21 @@ impl Session {
         }
         let number = self.replies.reserve();
         let miss = self.track_deadline(number, request, None, now);
-        let gather = Gather::new(shards.len(), command.joins, None, self.replies.clone(), number);
+        let gather = Gather::new(
+            shards.len(),
+            command.response_policy,
+            None,
+            self.replies.clone(),
+            number,
+        );
         let parts = shards.into_iter().enumerate().map(|(part, slot)| {
             let gather = gather.clone();
             (Destination::Slot(slot), Recipient::Part { gather, part })
         });
-        let replicas = map.replicas().iter().filter(|_| command.asks == Asks::Nodes);
+        let replicas = map
+            .replicas()
+            .iter()
+            .filter(|_| command.request_policy == RequestPolicy::Nodes);
         let replicas = replicas.map(|node| (Destination::Node(node.clone()), Recipient::Discard));
         for (place, to) in parts.chain(replicas) {
             let mut ticket = self.ticket(request.bytes.clone(), &Route::new(place, retry, writes), now, to);
@@ -292,8 +305,8 @@ impl Session {
     /// `RANDOMKEY`: queries all masters and picks one of the returned keys.
     pub(super) fn random_key(&mut self, known: &CommandEntry, request: &Request, now: Moment) {
         let any = Command {
-            asks: Asks::Shards,
-            joins: Joins::One,
+            request_policy: RequestPolicy::Shards,
+            response_policy: ResponsePolicy::One,
             ..known.command.clone()
         };
         self.broadcast(&any, request, now);

@@ -140,7 +140,7 @@ impl Session {
 
     fn refused_in_transaction(&mut self, known: &CommandEntry, request: &Request) -> Option<Bytes> {
         let command = known.command(request);
-        if !command.takes(request.len()) {
+        if !command.accepts_arity(request.len()) {
             return Some(wrong_number(request));
         }
         // A Valkey may have further databases, and the connection is shared.
@@ -161,7 +161,7 @@ impl Session {
         let size = self.transaction.size();
         // Commands such as `FUNCTION LOAD` must reach every master.
         let is_plain = known.special.is_none() || request.arg_is(0, "function");
-        if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.asks)) {
+        if !possible || (is_plain && self.keys.is_empty() && is_for_all(command.request_policy)) {
             let name = String::from_utf8_lossy(request.name()).to_uppercase();
             return Some(error(&format!(
                 "ERR {name} concerns several servers; it cannot be part of a transaction"

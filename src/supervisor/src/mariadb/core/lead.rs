@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::mariadb::Hindrance;
+use quorate_model::mariadb::FailoverBlocker;
 use quorate_model::{ClusterId, Moment, Reply, SupervisorId, Tier};
 use quorate_raft::{Leadership, Node, Role};
 use tokio::sync::mpsc;
@@ -159,8 +159,8 @@ impl Core {
     fn next_if_isolated(&mut self) -> Option<(u64, String)> {
         let now = Clock.now();
         let is_isolated =
-            |it: &Machine| it.connected_agents(now) == 0 && it.failover_blocker(now) == Some(Hindrance::Unlinked);
-        let is_unlinked = self.controllers.tier().failover_blocker(now) == Some(Hindrance::Unlinked);
+            |it: &Machine| it.connected_agents(now) == 0 && it.failover_blocker(now) == Some(FailoverBlocker::Unlinked);
+        let is_unlinked = self.controllers.tier().failover_blocker(now) == Some(FailoverBlocker::Unlinked);
         if !is_unlinked || !self.controllers.machines().all(|machine| is_isolated(machine)) {
             return None;
         }

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_model::mariadb::{Progress, RouterReport, Seen, VoterView};
+use quorate_model::mariadb::{Progress, RouterReport, Timestamped, VoterView};
 use quorate_model::{Moment, NodeId, SupervisorId};
 
 use super::Machine;
@@ -102,7 +102,7 @@ impl Machine {
         let there = present.flat_map(|(voter, view)| {
             let never = view
                 .value
-                .unheard
+                .never_reported
                 .iter()
                 .filter(|(_, waited)| **waited > PARTITIONED_AFTER);
             let silences = view.value.silence.iter().chain(never);
@@ -130,7 +130,7 @@ impl Machine {
     /// then unreliable.
     pub(crate) fn is_partitioned_from(&self, node: &NodeId, now: Moment) -> bool {
         let is_recent = |silence: Duration| silence < CONNECTED_WITHIN;
-        let is_connected_there = |view: &Seen<VoterView>| {
+        let is_connected_there = |view: &Timestamped<VoterView>| {
             let silence = view.value.silence.get(node);
             silence.is_some_and(|silence| is_recent(silence.saturating_add(now.since(view.at))))
         };

@@ -38,7 +38,7 @@ impl Machine {
             ));
         }
         let voters = self.seen.voters.iter();
-        let differing = voters.filter(|(_, seen)| seen.value.declares != self.settings.spec_digest);
+        let differing = voters.filter(|(_, seen)| seen.value.spec_digest != self.settings.spec_digest);
         differs(
             EngineKind::Mariadb,
             &self.settings.spec.name,
@@ -54,7 +54,7 @@ impl Machine {
     /// Whether a majority of the supervisors has the same declaration. This keeps leaders with different files from
     /// undoing each other's.
     fn has_majority(&self) -> bool {
-        let others = self.seen.voters.values().map(|seen| &seen.value.declares);
+        let others = self.seen.voters.values().map(|seen| &seen.value.spec_digest);
         let own = &self.settings.spec_digest;
         majority([own].into_iter().chain(others), self.settings.supervisors) == Some(own)
     }

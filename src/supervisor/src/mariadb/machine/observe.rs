@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    Admission, AgentReport, Link, Phase, Progress, RebuildStep, RouterReport, Seen, ServerState, State, VoterView,
+    Admission, AgentReport, Link, Phase, Progress, RebuildStep, RouterReport, ServerState, State, Timestamped,
+    VoterView,
 };
 use quorate_model::{Cause, Moment, NodeId, OperationId};
 
@@ -109,9 +110,9 @@ impl Machine {
             && let Progress::Stuck { epoch, why } = &report.progress
             && *epoch == self.state.epoch
         {
-            self.seen.failed(&report, *epoch, why);
+            self.seen.record_promotion_failure(&report, *epoch, why);
         }
-        self.seen.hear(now, report);
+        self.seen.record_report(now, report);
         // In an open epoch, positions change with every report, and planning on them can wait for the next tick.
         if news || self.state.phase != Phase::Open {
             self.decide(now, effects);
@@ -130,7 +131,7 @@ impl Machine {
             Admission::Named(names) => self.state.phase != Phase::Open || !names.contains(&router),
             Admission::Any => false,
         };
-        let before = self.seen.hear_router(now, report);
+        let before = self.seen.record_router_report(now, report);
         if matters && before.is_none_or(|before| before.value.confirmed != confirmed) {
             self.decide(now, effects);
         }
@@ -144,7 +145,7 @@ impl Machine {
         // A supervisor that has just started has not measured its disk yet.
         view.disk = view.disk.or_else(|| self.seen.voters.get(&voter)?.value.disk);
         let disconnected = view.disconnected.clone();
-        let before = self.seen.voters.insert(voter, Seen { at: now, value: view });
+        let before = self.seen.voters.insert(voter, Timestamped { at: now, value: view });
         if before.map_or(!disconnected.is_empty(), |before| {
             before.value.disconnected != disconnected
         }) {
@@ -186,7 +187,7 @@ impl Machine {
 
     /// Whether no agent is even half-way to being suspected.
     fn is_calm(&self, now: Moment) -> bool {
-        let is_recent = |seen: &Seen<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
+        let is_recent = |seen: &Timestamped<AgentReport>| now.since(seen.at) < self.policy().silence_floor / 2;
         self.seen.agents.values().all(is_recent)
             && self.seen.links.values().all(|link| link.connected)
             && self.never_reported(now).is_empty()
@@ -221,9 +222,9 @@ impl Machine {
                 .filter(|(_, link)| !link.connected)
                 .map(|(node, _)| node.clone())
                 .collect(),
-            unheard: never_reported,
+            never_reported,
             routers: Some(self.connected_routers(now, RouterReport::AGE_MAX)),
-            declares: self.settings.spec_digest.clone(),
+            spec_digest: self.settings.spec_digest.clone(),
             ..self.own_view(now)
         }));
     }

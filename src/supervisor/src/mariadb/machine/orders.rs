@@ -127,7 +127,7 @@ impl Machine {
                 Some(Change::AckSetChanged { ack_set: proposed, .. }),
             ) => ack_set.retain(|node| proposed.contains_key(node)),
             (Task::Serve { routers, .. }, Some(Change::RoutersAdmitted { routers: proposed })) => {
-                *routers = routers.and(proposed);
+                *routers = routers.intersection(proposed);
             }
             _ => {}
         }
@@ -137,7 +137,8 @@ impl Machine {
 
 /// Whether two orders are equal, apart from their index.
 fn same(one: &Order, other: &Order) -> bool {
-    (one.epoch, one.unprotected, &one.kept, &one.task) == (other.epoch, other.unprotected, &other.kept, &other.task)
+    (one.epoch, one.unprotected, &one.keep_binlog_until, &one.task)
+        == (other.epoch, other.unprotected, &other.keep_binlog_until, &other.task)
 }
 
 /// Whether a report shows that an order was executed.

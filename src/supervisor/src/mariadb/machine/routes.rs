@@ -31,7 +31,7 @@ impl Published {
     /// Whether `table` routes differently from this one, and must be published now.
     fn is_superseded(&mut self, table: &RouteTable, now: Moment) -> bool {
         let last = &self.table;
-        if table.nobody_waits && last.writable.is_some() && table.writable.is_none() {
+        if table.lazy_confirmation && last.writable.is_some() && table.writable.is_none() {
             return now.since(*self.closed.get_or_insert(now)) >= CLOSED_AFTER;
         }
         let write_route = |table: &RouteTable| {
@@ -39,13 +39,13 @@ impl Published {
                 table.epoch,
                 table.writable.clone(),
                 table.elected.clone(),
-                table.nobody_waits,
+                table.lazy_confirmation,
             )
         };
         if write_route(last) != write_route(table) || last.cluster != table.cluster {
             return true;
         }
-        let may_wait = table.nobody_waits && now.since(self.at) < READERS_EVERY;
+        let may_wait = table.lazy_confirmation && now.since(self.at) < READERS_EVERY;
         (last.readable != table.readable || last.standby != table.standby) && !may_wait
     }
 }

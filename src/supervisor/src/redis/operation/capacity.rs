@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use indicatif::HumanBytes;
-use quorate_model::redis::{NodeId, Shift, Sights};
+use quorate_model::redis::{NodeId, Observations, SlotMigration};
 use quorate_planner::redis::migration_capacity;
 use quorate_redis::{Client, Footprint, StepError};
 use serde::Serialize;
@@ -15,15 +15,15 @@ use super::{ErrorKind, OperationError, Session};
 #[derive(Serialize)]
 pub(super) struct Measured<'a> {
     #[serde(flatten)]
-    migration: &'a Shift,
+    migration: &'a SlotMigration,
     keys: u64,
     bytes: u64,
 }
 
 pub(super) async fn measure<'a>(
     client: &Client,
-    migration: &'a Shift,
-    observations: &Sights,
+    migration: &'a SlotMigration,
+    observations: &Observations,
 ) -> Result<Measured<'a>, StepError> {
     let slots: Vec<u16> = migration.slots.iter().collect();
     let Footprint { keys, bytes } = Box::pin(client.footprint(&migration.from, &slots, observations)).await?;
@@ -45,8 +45,8 @@ impl fmt::Display for Measured<'_> {
 /// Returns the refusal if a target would run out of memory. One that evicts keys only gets a warning, because a cache is normally full.
 pub(super) async fn refusal(
     session: &Session<'_>,
-    migrations: &[Shift],
-    observations: &Sights,
+    migrations: &[SlotMigration],
+    observations: &Observations,
     warnings: &mut Vec<String>,
 ) -> Result<Option<OperationError>, StepError> {
     let client = session.client;

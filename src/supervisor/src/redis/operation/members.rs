@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::redis::{Admission, Examination, NodeId, Policy, Sight, Sights, Step, View};
+use quorate_model::redis::{Admission, HealthReport, NodeId, Observation, Observations, Policy, Step, View};
 use quorate_planner::redis::{
     follow, is_at_address, non_member_keys, plan_join, plan_removal, reachable_views, rebalance, replaced_by, vacate,
 };
@@ -19,9 +19,9 @@ const JOIN_POLLS_MAX: usize = 100;
 /// The most polls of a new replica that has not started its first synchronization, ten seconds in total.
 const SYNC_POLLS_MAX: u32 = 50;
 
-pub(super) fn server_at<'a>(observations: &'a Sights, address: &str) -> Result<&'a View, OperationError> {
+pub(super) fn server_at<'a>(observations: &'a Observations, address: &str) -> Result<&'a View, OperationError> {
     match observations.get(address) {
-        Some(Sight::Answers(view)) => Ok(view),
+        Some(Observation::Reachable(view)) => Ok(view),
         Some(other) => Err(OperationError::refused(format!("{address}: {other}"))),
         None => Err(OperationError::refused(format!(
             "the server at {address} announces another address"
@@ -29,7 +29,7 @@ pub(super) fn server_at<'a>(observations: &'a Sights, address: &str) -> Result<&
     }
 }
 
-pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Examination, OperationError> {
+pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<HealthReport, OperationError> {
     let address = &new.address;
     session.seeds.insert(address.clone());
     let (mut observations, _) = session.check(Policy::Store).await?;
@@ -64,14 +64,14 @@ pub(super) async fn add(session: &mut Session<'_>, new: &Admission) -> Result<Ex
 }
 
 /// Whether slots must be migrated before `node` leaves. A dead node has nothing that could move.
-pub(super) fn needs_vacating(observations: &Sights, node: &NodeId) -> bool {
+pub(super) fn needs_vacating(observations: &Observations, node: &NodeId) -> bool {
     vacate(observations, node).map_or_else(
         |_| reachable_views(observations).any(|view| view.id == *node),
         |migrations| !migrations.is_empty(),
     )
 }
 
-pub(super) fn last_replica_warning(found: &Examination, node: &NodeId) -> Option<String> {
+pub(super) fn last_replica_warning(found: &HealthReport, node: &NodeId) -> Option<String> {
     let shard = found
         .shards
         .iter()
@@ -86,7 +86,7 @@ pub(super) async fn remove(
     session: &mut Session<'_>,
     node: &NodeId,
     replicas: &[NodeId],
-) -> Result<Examination, OperationError> {
+) -> Result<HealthReport, OperationError> {
     let (mut observations, mut found) = session.check(Policy::Store).await?;
     session.seeds = observations.keys().cloned().collect();
     if needs_vacating(&observations, node) {
@@ -115,15 +115,15 @@ pub(super) async fn remove(
     finish(session).await
 }
 
-async fn finish(session: &mut Session<'_>) -> Result<Examination, OperationError> {
+async fn finish(session: &mut Session<'_>) -> Result<HealthReport, OperationError> {
     session.pause(SETTLING).await?;
     Ok(repair(session, Policy::Store).await?.0)
 }
 
 /// Gives a new server the ACL users of a master, before any client is sent there. An account without `ACL` may still add servers.
-async fn copy_users(session: &Session<'_>, new: &str, observations: &Sights) {
+async fn copy_users(session: &Session<'_>, new: &str, observations: &Observations) {
     let client = session.client;
-    let has_slots = |observation: &Sight| matches!(observation, Sight::Answers(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
+    let has_slots = |observation: &Observation| matches!(observation, Observation::Reachable(view) if view.own().is_some_and(|own| !own.slots.is_empty()));
     let Some((master, _)) = observations.iter().find(|(_, observation)| has_slots(observation)) else {
         return;
     };
@@ -151,7 +151,7 @@ async fn copy_users(session: &Session<'_>, new: &str, observations: &Sights) {
 }
 
 /// Waits until a node serves clients, and it and all other members know each other.
-async fn await_membership(session: &Session<'_>, node: &NodeId) -> Result<Sights, OperationError> {
+async fn await_membership(session: &Session<'_>, node: &NodeId) -> Result<Observations, OperationError> {
     for _ in 0..JOIN_POLLS_MAX {
         let observations = session.poll().await;
         if is_known(&observations, node) {
@@ -167,10 +167,10 @@ async fn await_membership(session: &Session<'_>, node: &NodeId) -> Result<Sights
 }
 
 /// Servers that know no other node are ignored: they were removed, or will join later.
-fn is_known(observations: &Sights, node: &NodeId) -> bool {
+fn is_known(observations: &Observations, node: &NodeId) -> bool {
     let members = || {
         observations.values().filter_map(|observation| match observation {
-            Sight::Answers(view) if view.nodes.len() > 1 => Some(view),
+            Observation::Reachable(view) if view.nodes.len() > 1 => Some(view),
             _ => None,
         })
     };
@@ -185,7 +185,7 @@ async fn await_initial_sync(session: &Session<'_>, node: &NodeId) -> Result<(), 
     loop {
         let observations = session.poll().await;
         let view = observations.values().find_map(|observation| match observation {
-            Sight::Answers(view) if view.id == *node => Some(&view.replication),
+            Observation::Reachable(view) if view.id == *node => Some(&view.replication),
             _ => None,
         });
         match view {

@@ -1,7 +1,7 @@
 //! Migrates slots while clients are served. It plans again after each round, because masters may fail meanwhile.
 
 use quorate_api::chain;
-use quorate_model::redis::{Examination, Policy, Shift, Sights};
+use quorate_model::redis::{HealthReport, Observations, Policy, SlotMigration};
 use quorate_redis::StepError;
 
 use super::rescue::{self, AtRisk};
@@ -12,13 +12,13 @@ use super::{ErrorKind, OperationError, Session, capacity, not_converging, repair
 const BATCH: usize = 16;
 
 /// Returns the remaining migrations, or the reason that none may start.
-type Remaining<'a> = &'a (dyn Fn(&Sights) -> Result<Vec<Shift>, String> + Sync);
+type Remaining<'a> = &'a (dyn Fn(&Observations) -> Result<Vec<SlotMigration>, String> + Sync);
 
 /// Migrates until nothing remains.
 pub(super) async fn migrate(
     session: &mut Session<'_>,
     remaining: Remaining<'_>,
-) -> Result<Examination, OperationError> {
+) -> Result<HealthReport, OperationError> {
     let mut at_risk = AtRisk::default();
     let ended = Box::pin(rounds(session, remaining, &mut at_risk)).await;
     let accounted = rescue::account_for(session, at_risk).await;
@@ -29,7 +29,7 @@ async fn rounds(
     session: &mut Session<'_>,
     remaining: Remaining<'_>,
     at_risk: &mut AtRisk,
-) -> Result<Examination, OperationError> {
+) -> Result<HealthReport, OperationError> {
     let (mut may_be_open, mut has_begun) = (session.is_resumed(), session.is_resumed());
     for _ in 0..ROUNDS_MAX {
         let (observations, found) = session.check(Policy::Store).await?;
@@ -69,8 +69,8 @@ async fn rounds(
 /// If a node fails, the rest is left to the next round. A cancellation waits for the open slots.
 async fn round(
     session: &Session<'_>,
-    migrations: &[Shift],
-    observations: &Sights,
+    migrations: &[SlotMigration],
+    observations: &Observations,
     at_risk: &mut AtRisk,
 ) -> Result<(), OperationError> {
     let total: usize = migrations.iter().map(|migration| migration.slots.len()).sum();

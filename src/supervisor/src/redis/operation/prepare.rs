@@ -9,7 +9,7 @@ use quorate_api::rest::{
 };
 use quorate_dns::Freshness;
 use quorate_model::redis::{
-    Admission, Examination, Members, NodeId, Policy, Shift, Sights, SlotSet, Step, Task, name_of,
+    Admission, HealthReport, Members, NodeId, Observations, Policy, SlotMigration, SlotSet, Step, Task, name_of,
 };
 use quorate_planner::redis::{self as planner, SlotSelection, reachable_views};
 use serde::Serialize;
@@ -125,8 +125,8 @@ pub(crate) fn with_addresses(shown: &impl ToString, members: &Members) -> String
 /// The poll that a request is planned on.
 struct Snapshot<'a> {
     session: &'a Session<'a>,
-    observations: Sights,
-    found: Examination,
+    observations: Observations,
+    found: HealthReport,
     /// Whether to count the keys of every migration, which can take seconds.
     measures: bool,
 }
@@ -147,7 +147,7 @@ impl Snapshot<'_> {
         let members = self.found.members.clone().unwrap_or_default();
         let findings = self
             .found
-            .troubles
+            .findings
             .iter()
             .map(|it| format!("{}: {}", it.problem, it.describe_repair(&members)));
         let mut lines: Vec<String> = findings.collect();
@@ -187,7 +187,7 @@ impl Snapshot<'_> {
             .and_then(|shard| shard.slots.iter().next());
         self.migrations(
             Task::Reshard {
-                shifts: migrations.clone(),
+                migrations: migrations.clone(),
                 anchor,
             },
             &migrations,
@@ -279,10 +279,10 @@ impl Snapshot<'_> {
 
     async fn rollback(&self, request: &RedisRollbackRequest) -> Result<Preview, OperationError> {
         let migrations = planner::open_migrations(&self.observations);
-        let back: Vec<Shift> = migrations
+        let back: Vec<SlotMigration> = migrations
             .iter()
             .cloned()
-            .map(|Shift { from, to, slots }| Shift {
+            .map(|SlotMigration { from, to, slots }| SlotMigration {
                 from: to,
                 to: from,
                 slots,
@@ -290,7 +290,7 @@ impl Snapshot<'_> {
             .collect();
         self.migrations(
             Task::Rollback {
-                shifts: migrations,
+                migrations,
                 offline: request.offline,
             },
             &back,
@@ -310,7 +310,7 @@ impl Snapshot<'_> {
         }
     }
 
-    async fn migrations(&self, task: Task, migrations: &[Shift]) -> Result<Preview, OperationError> {
+    async fn migrations(&self, task: Task, migrations: &[SlotMigration]) -> Result<Preview, OperationError> {
         let mut preview = Preview {
             task,
             lines: migrations.iter().map(ToString::to_string).collect(),
@@ -338,7 +338,7 @@ impl Snapshot<'_> {
         Ok(preview)
     }
 
-    async fn measure(&self, migrations: &[Shift], preview: &mut Preview) -> Result<(), OperationError> {
+    async fn measure(&self, migrations: &[SlotMigration], preview: &mut Preview) -> Result<(), OperationError> {
         if self.measures {
             let mut measured = Vec::new();
             for migration in migrations {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_api::chain;
-use quorate_model::redis::{Examination, Policy, Repair, Sights, Step, Trouble};
+use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Step};
 
 use super::session::{ROUNDS_MAX, SETTLING};
 use super::{ErrorKind, OperationError, Session};
@@ -30,7 +30,7 @@ pub fn not_converging() -> OperationError {
 ///
 /// # Errors
 /// If no node answers, another tool is migrating slots, or the session is stopped.
-pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Examination, bool), OperationError> {
+pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(HealthReport, bool), OperationError> {
     let (mut rounds, mut polls) = (0, 0);
     let (mut open, mut foreign_polls) = (BTreeSet::new(), 0);
     while rounds < ROUNDS_MAX {
@@ -40,7 +40,7 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Examin
             Some(polled) => polled,
             None => session.check(policy).await?,
         };
-        let own: Vec<&Trouble> = found.troubles.iter().filter(|it| is_own(session, it)).collect();
+        let own: Vec<&RedisFinding> = found.findings.iter().filter(|it| is_own(session, it)).collect();
         let open_now = open_slots(&found);
         if !open_now.is_subset(&open) {
             // A running migration has other slots open at the next poll.
@@ -70,16 +70,16 @@ pub async fn repair(session: &mut Session<'_>, policy: Policy) -> Result<(Examin
     Ok((session.check(Policy::Store).await?.1, false))
 }
 
-fn is_own(session: &Session<'_>, finding: &Trouble) -> bool {
+fn is_own(session: &Session<'_>, finding: &RedisFinding) -> bool {
     let is_left_to_controller = session.supervision.is_some() && finding.steps().iter().any(Step::is_failover);
     !finding.steps().is_empty() && !is_left_to_controller
 }
 
 async fn execute(
     session: &Session<'_>,
-    finding: &Trouble,
-    found: &Examination,
-    observations: &Sights,
+    finding: &RedisFinding,
+    found: &HealthReport,
+    observations: &Observations,
 ) -> Result<(), OperationError> {
     session.checkpoint().await?;
     session.host.note(finding.problem.clone());
@@ -95,25 +95,25 @@ async fn execute(
     Ok(())
 }
 
-fn open_slots(found: &Examination) -> BTreeSet<u16> {
+fn open_slots(found: &HealthReport) -> BTreeSet<u16> {
     let steps = found
-        .troubles
+        .findings
         .iter()
         .filter(|it| it.code == "slot.open")
-        .flat_map(Trouble::steps);
+        .flat_map(RedisFinding::steps);
     let slot = |step: &Step| match step {
-        Step::Finish { slot, .. } | Step::Return { slot, .. } | Step::Settle { slot, .. } => Some(*slot),
+        Step::Finish { slot, .. } | Step::ReturnKeys { slot, .. } | Step::SetStable { slot, .. } => Some(*slot),
         _ => None,
     };
     steps.filter_map(slot).collect()
 }
 
-fn polls_worthwhile(found: &Examination, has_repaired: bool) -> usize {
+fn polls_worthwhile(found: &HealthReport, has_repaired: bool) -> usize {
     if found.steps().next().is_some() {
         FAILOVER_POLLS
-    } else if found.troubles.iter().any(|it| matches!(it.repair, Repair::Wait { .. })) {
+    } else if found.findings.iter().any(|it| matches!(it.repair, Repair::Wait { .. })) {
         TRANSIENT_POLLS
-    } else if has_repaired && !found.troubles.is_empty() {
+    } else if has_repaired && !found.findings.is_empty() {
         POLLS_AFTER_REPAIR
     } else {
         0

@@ -1,7 +1,7 @@
 //! Brings a cluster to the state that a task describes.
 
 use quorate_api::chain;
-use quorate_model::redis::{Examination, NodeId, Policy, Shift, Sights, Step, Task};
+use quorate_model::redis::{HealthReport, NodeId, Observations, Policy, SlotMigration, Step, Task};
 use quorate_planner::redis::{open_migrations, resume, resume_rebalance, switchover_target};
 use quorate_redis::{Client, StepError};
 
@@ -13,7 +13,7 @@ use super::{OperationError, Session, members, not_converging, repair};
 ///
 /// # Errors
 /// If it is refused, fails or is stopped.
-pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, OperationError> {
+pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<HealthReport, OperationError> {
     if session.is_resumed() {
         // A former leader that is frozen or partitioned still holds the migration lock.
         let observations = session.poll().await;
@@ -28,10 +28,9 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, 
             let repaired = Box::pin(repair(session, *policy)).await;
             repaired.and_then(|(found, is_done)| is_done.then_some(found).ok_or_else(not_converging))
         }
-        Task::Reshard {
-            shifts: migrations,
-            anchor,
-        } => migrate(session, &|observations| resume(observations, *anchor, migrations)).await,
+        Task::Reshard { migrations, anchor } => {
+            migrate(session, &|observations| resume(observations, *anchor, migrations)).await
+        }
         Task::Rebalance { weights, masters } => {
             migrate(session, &|observations| {
                 resume_rebalance(observations, weights, masters)
@@ -40,16 +39,13 @@ pub async fn run(session: &mut Session<'_>, task: &Task) -> Result<Examination, 
         }
         Task::Add(new) => Box::pin(members::add(session, new)).await,
         Task::Remove { node, replicas } => Box::pin(members::remove(session, node, replicas)).await,
-        Task::Rollback {
-            shifts: migrations,
-            offline,
-        } => Box::pin(rollback(session, migrations, *offline)).await,
+        Task::Rollback { migrations, offline } => Box::pin(rollback(session, migrations, *offline)).await,
     };
     session.report_conflicts();
     ended
 }
 
-async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result<Examination, OperationError> {
+async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result<HealthReport, OperationError> {
     let (observations, found) = session.check(Policy::Store).await?;
     if found.shards.iter().any(|shard| shard.master == *to) {
         return Ok(found);
@@ -68,7 +64,11 @@ async fn switchover(session: &Session<'_>, from: &NodeId, to: &NodeId) -> Result
     Ok(session.check(Policy::Store).await?.1)
 }
 
-async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -> Result<Examination, OperationError> {
+async fn rollback(
+    session: &mut Session<'_>,
+    planned: &[SlotMigration],
+    offline: bool,
+) -> Result<HealthReport, OperationError> {
     let (observations, _) = session.check(Policy::Store).await?;
     // An interrupted rollback is an open migration in the opposite direction. That one must be finished, not reverted.
     let mut open = open_migrations(&observations);
@@ -110,7 +110,12 @@ async fn rollback(session: &mut Session<'_>, planned: &[Shift], offline: bool) -
     Ok(session.check(Policy::Store).await?.1)
 }
 
-async fn revert(client: &Client, migration: &Shift, offline: bool, observations: &Sights) -> Result<(), StepError> {
+async fn revert(
+    client: &Client,
+    migration: &SlotMigration,
+    offline: bool,
+    observations: &Observations,
+) -> Result<(), StepError> {
     let slots: Vec<u16> = migration.slots.iter().collect();
     let mut mover = client.mover(&migration.from, &migration.to, observations).await?;
     match mover.roll_back(&slots).await {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use quorate_api::chain;
-use quorate_model::redis::{Eligibility, Examination, Policy, Sights, Step};
+use quorate_model::redis::{Eligibility, HealthReport, Observations, Policy, Step};
 use quorate_planner::redis::{Offsets, examine_declared, reachable_views, respect_maintenance};
 use quorate_redis::Client;
 use tokio::time::sleep;
@@ -84,7 +84,7 @@ impl<'a> Session<'a> {
     ///
     /// # Errors
     /// If no node answers.
-    pub async fn check(&self, policy: Policy) -> Result<(Sights, Examination), OperationError> {
+    pub async fn check(&self, policy: Policy) -> Result<(Observations, HealthReport), OperationError> {
         self.examine(Box::pin(self.client.poll_with_retries(&self.addresses())).await, policy)
     }
 
@@ -92,15 +92,15 @@ impl<'a> Session<'a> {
         self.seeds.iter().cloned().collect()
     }
 
-    pub(super) async fn poll(&self) -> Sights {
+    pub(super) async fn poll(&self) -> Observations {
         Box::pin(self.client.poll(&self.addresses())).await
     }
 
     pub(super) fn examine(
         &self,
-        mut observations: Sights,
+        mut observations: Observations,
         policy: Policy,
-    ) -> Result<(Sights, Examination), OperationError> {
+    ) -> Result<(Observations, HealthReport), OperationError> {
         if reachable_views(&observations).next().is_none() {
             let errors: Vec<String> = observations
                 .iter()
@@ -150,7 +150,7 @@ impl<'a> Session<'a> {
     }
 
     /// Executes steps that belong together, until one fails.
-    pub(super) async fn execute(&self, steps: &[Step], observations: &Sights) -> Result<(), OperationError> {
+    pub(super) async fn execute(&self, steps: &[Step], observations: &Observations) -> Result<(), OperationError> {
         self.checkpoint().await?;
         for step in steps {
             Box::pin(self.client.execute(step, observations))

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, PauseView, SeverityView};
-use quorate_model::mariadb::{Plan, differing};
+use quorate_model::mariadb::{Plan, drift_findings};
 use quorate_model::{ClusterId, Finding, Moment, NodeId, SupervisorId};
 
 use super::{forecast, millis, overview, status};
@@ -336,9 +336,9 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     let settings: Vec<_> = plan
         .nodes
         .keys()
-        .filter_map(|node| Some((node, &seen.report(node)?.alike)))
+        .filter_map(|node| Some((node, &seen.report(node)?.uniform_settings)))
         .collect();
-    findings.extend(differing(&settings).iter().map(finding));
+    findings.extend(drift_findings(&settings).iter().map(finding));
     findings
 }
 

@@ -147,7 +147,7 @@ fn rebuild(machine: &Machine, node: &NodeId, rebuild: &Rebuild) -> RebuildView {
         total: progress.map_or(0, |progress| progress.total),
         rate: progress.map_or(0, RebuildProgress::rate),
         remaining_ms: progress.and_then(RebuildProgress::remaining).map(millis),
-        trouble: progress.and_then(|progress| progress.trouble.clone()),
+        trouble: progress.and_then(|progress| progress.error.clone()),
     }
 }
 

@@ -60,7 +60,11 @@ impl Cluster {
             Action::Repair(step, ..) => {
                 match &step {
                     Step::Copy { volume, to, .. } => self.put(*volume, &[to]),
-                    Step::PutAside { volume, any_of, .. } => drop(self.server(&any_of[0]).volumes.remove(volume)),
+                    Step::Quarantine {
+                        volume,
+                        candidate_servers,
+                        ..
+                    } => drop(self.server(&candidate_servers[0]).volumes.remove(volume)),
                     Step::Restore { .. } => self.corrupt.clear(),
                     _ => return Outcome::Repaired(step, Ok(false)),
                 }

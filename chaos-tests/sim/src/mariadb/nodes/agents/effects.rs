@@ -2,7 +2,7 @@
 
 use quorate_agent::machine::{Effect, Event, ProxyPolicy};
 use quorate_model::Epoch;
-use quorate_model::mariadb::{AgentReport, DoorState, ServerState};
+use quorate_model::mariadb::{AgentReport, ProxyState, ServerState};
 
 use crate::mariadb::event::{SimEvent, Upward};
 use crate::mariadb::links::Dialler;
@@ -105,8 +105,8 @@ impl World {
         });
         let before = std::mem::replace(&mut self.nodes[at].agent.proxy, proxy);
         if self.sabotage == Some(Sabotage::ProxyIgnoresLease)
-            && let DoorState::Open { epoch } = before.state
-            && self.nodes[at].agent.proxy.state == (DoorState::Replicas { epoch })
+            && let ProxyState::Open { epoch } = before.state
+            && self.nodes[at].agent.proxy.state == (ProxyState::Replicas { epoch })
         {
             self.nodes[at].agent.proxy.state = before.state;
         }

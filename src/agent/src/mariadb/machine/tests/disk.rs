@@ -144,7 +144,7 @@ fn the_torn_end_of_a_relay_log_is_no_lasting_error_unless_it_outlasts_the_salvag
     for (ms, is_told) in [(300, false), (1_000, true)] {
         rig.tick(ms);
         let facts = ServerFacts {
-            unappliable: Some("Relay log read failure (error 1594)".to_owned()),
+            apply_failure: Some("Relay log read failure (error 1594)".to_owned()),
             ..rig.facts.clone()
         };
         let boot = rig.report.boot_nonce;
@@ -153,6 +153,6 @@ fn the_torn_end_of_a_relay_log_is_no_lasting_error_unless_it_outlasts_the_salvag
         let ServerState::Running { facts, .. } = &rig.report.server else {
             panic!("{:?}", rig.report);
         };
-        assert_eq!(facts.unappliable.is_some(), is_told);
+        assert_eq!(facts.apply_failure.is_some(), is_told);
     }
 }

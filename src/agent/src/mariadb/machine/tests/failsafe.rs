@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{DoorState, LeaseKind, Progress, Task};
+use quorate_model::mariadb::{LeaseKind, Progress, ProxyState, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Durable, Effect, Event};
@@ -47,11 +47,11 @@ fn one_member_keeps_the_door_open_while_the_supervisors_are_silent() {
         ttl: TTL,
     });
     rig.tick(1399);
-    assert_eq!(rig.door.state, DoorState::Open { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(1) });
     assert_eq!(rig.report.lease, LeaseKind::Failsafe);
     assert!(rig.now < sent.after(TTL));
     rig.tick(1);
-    assert_eq!(rig.door.state, DoorState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_promise_of_a_node_outside_the_ack_set_is_worth_nothing() {
     });
     rig.serve(1, &["m2"]);
     rig.tick(1000);
-    assert_eq!(rig.door.state, DoorState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_fenced_primary_gives_back_what_it_holds_after_the_door_is_closed() {
     let closed = rig
         .log
         .iter()
-        .position(|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == DoorState::Closed));
+        .position(|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Closed));
     assert!(closed.unwrap() < released.unwrap());
 }
 

@@ -1,4 +1,4 @@
-use quorate_model::mariadb::{DoorState, LeaseKind};
+use quorate_model::mariadb::{LeaseKind, ProxyState};
 use quorate_model::{Epoch, Moment};
 
 use super::rig::Rig;
@@ -8,16 +8,16 @@ use crate::mariadb::machine::{Effect, Event};
 fn clients_are_served_from_the_sending_of_the_report_on_for_the_ttl() {
     let mut rig = Rig::serving(1);
     let sent = rig.now;
-    assert_eq!(rig.door.state, DoorState::Open { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(1) });
     assert_eq!(rig.report.lease, LeaseKind::Supervisors);
     rig.tick(1499);
-    assert_eq!(rig.door.state, DoorState::Open { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(1) });
     assert_eq!(
         rig.machine.clients_until(),
         Moment::from_micros(sent.as_micros() + 1_500_000)
     );
     rig.tick(1);
-    assert_eq!(rig.door.state, DoorState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
     assert_eq!(rig.report.lease, LeaseKind::None);
     assert_eq!(rig.machine.clients_until(), Moment::ZERO);
 }
@@ -29,7 +29,7 @@ fn a_lease_of_another_epoch_or_for_an_unknown_report_is_worth_nothing() {
     rig.lease(1, 1500);
     rig.report.seq += 1000;
     rig.lease(2, 1500);
-    assert_eq!(rig.door.state, DoorState::Replicas { epoch: Epoch(2) });
+    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(2) });
 }
 
 #[test]

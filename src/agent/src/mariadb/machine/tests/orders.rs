@@ -48,7 +48,7 @@ fn an_order_of_an_older_state_of_the_same_epoch_is_refused() {
         epoch: Epoch(2),
         index,
         unprotected: false,
-        kept: None,
+        keep_binlog_until: None,
         task: Task::Revoke,
     }));
     assert!(matches!(rig.report.progress, Progress::Following { .. }));

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{DoorState, Progress, ServerFacts, ServerState, Task};
+use quorate_model::mariadb::{Progress, ProxyState, ServerFacts, ServerState, Task};
 
 use super::rig::{Rig, promote, set};
 use crate::mariadb::machine::{BinlogRecovery, Durable, Effect, Event, Probe, StepResult};
@@ -28,7 +28,7 @@ fn promotion_drains_arms_admits_replicas_and_writes_the_epoch_row_in_that_order(
     let led = at(&|effect| matches!(effect, Effect::Persist(durable) if durable.led == Epoch(2)));
     let arm = at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}") == "Arm"));
     let door = at(
-        &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == DoorState::Replicas { epoch: Epoch(2) }),
+        &|effect| matches!(effect, Effect::ProxyPolicy(door) if door.state == ProxyState::Replicas { epoch: Epoch(2) }),
     );
     let row =
         at(&|effect| matches!(effect, Effect::Step { step, .. } if format!("{step:?}").starts_with("WriteEpoch")));
@@ -73,7 +73,7 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
             epoch: Epoch(2),
             index: 99,
             unprotected: false,
-            kept: None,
+            keep_binlog_until: None,
             task: Task::Revoke,
         }),
     );
@@ -81,7 +81,7 @@ fn the_fence_is_confirmed_only_when_the_server_is_reaped() {
         panic!("no promise in {effects:?}");
     };
     assert!(
-        matches!(&effects[0], Effect::ProxyPolicy(door) if door.state == DoorState::Closed),
+        matches!(&effects[0], Effect::ProxyPolicy(door) if door.state == ProxyState::Closed),
         "clients out before anything"
     );
     let effects = rig.machine.handle(rig.now, Event::Persisted(*durable));
@@ -115,7 +115,7 @@ fn a_restarted_server_does_not_resume_its_epoch() {
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
     rig.promote(1);
     assert!(matches!(&rig.report.progress, Progress::Stuck { why, .. } if why.contains("new epoch")));
-    assert_eq!(rig.door.state, DoorState::Closed);
+    assert_eq!(rig.door.state, ProxyState::Closed);
     rig.promote(2);
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
 }
@@ -142,7 +142,7 @@ fn a_server_that_led_waits_a_moment_to_be_told_how_much_of_its_binlog_stays() {
         ("0-1-105", BinlogRecovery::KeptUpTo(set("0-1-105"))),
     ] {
         let mut rig = killed();
-        rig.order_as(2, Task::Revoke, |order| order.kept = Some(set(received)));
+        rig.order_as(2, Task::Revoke, |order| order.keep_binlog_until = Some(set(received)));
         assert_eq!(start(&rig), Some(binlog));
         assert_eq!(rig.report.final_binlog, Some(set(received)), "its end from now on");
     }
@@ -159,7 +159,7 @@ fn a_start_that_failed_is_repeated_with_the_same_cut() {
     let mut rig = Rig::serving(1);
     rig.facts.binlog_pos = set("0-1-107");
     rig.died(1, "killed by signal 9");
-    let told = |rig: &mut Rig| rig.order_as(2, Task::Revoke, |order| order.kept = Some(set("0-1-105")));
+    let told = |rig: &mut Rig| rig.order_as(2, Task::Revoke, |order| order.keep_binlog_until = Some(set("0-1-105")));
     rig.hold_start = true;
     told(&mut rig);
     rig.died(2, "exit code 1");
@@ -178,7 +178,7 @@ fn serve_without_promotion_is_refused() {
     rig.serve(1, &["m2"]);
     rig.lease(1, 1500);
     assert!(matches!(rig.report.progress, Progress::Stuck { .. }));
-    assert_eq!(rig.door.state, DoorState::Closed);
+    assert_eq!(rig.door.state, ProxyState::Closed);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn freeze_keeps_replicas_and_puts_clients_out() {
     let mut rig = Rig::serving(1);
     rig.facts.binlog_pos = set("0-1-77");
     rig.order(2, freeze());
-    assert_eq!(rig.door.state, DoorState::Replicas { epoch: Epoch(1) });
+    assert_eq!(rig.door.state, ProxyState::Replicas { epoch: Epoch(1) });
     assert_eq!(
         rig.report.progress,
         Progress::Frozen {
@@ -198,7 +198,7 @@ fn freeze_keeps_replicas_and_puts_clients_out() {
     rig.tick(100);
     assert_eq!(
         rig.door.state,
-        DoorState::Replicas { epoch: Epoch(1) },
+        ProxyState::Replicas { epoch: Epoch(1) },
         "the promise bars the old epoch"
     );
 }
@@ -213,7 +213,7 @@ fn an_aborted_handover_thaws_and_opens_under_the_new_epoch() {
     assert!(matches!(rig.report.progress, Progress::Ready { epoch: Epoch(2), .. }));
     rig.serve(2, &["m2"]);
     rig.lease(2, 1500);
-    assert_eq!(rig.door.state, DoorState::Open { epoch: Epoch(2) });
+    assert_eq!(rig.door.state, ProxyState::Open { epoch: Epoch(2) });
 }
 
 #[test]
@@ -431,7 +431,7 @@ fn a_primary_without_protection_that_leads_on_protects_commits_before_its_epoch_
         epoch: Epoch(1),
         index,
         unprotected: true,
-        kept: None,
+        keep_binlog_until: None,
         task: serve,
     }));
     assert_eq!(rig.steps(), ["Protect"]);

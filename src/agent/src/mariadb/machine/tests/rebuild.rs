@@ -134,7 +134,7 @@ fn what_a_rebuild_waits_for_is_said() {
         copied: 0,
         total: 5,
         elapsed: Duration::ZERO,
-        trouble: Some("no room".to_owned()),
+        error: Some("no room".to_owned()),
     };
     rig.event(Event::RebuildProgressed(progress.clone()));
     assert_eq!(rig.report.rebuild, Some(progress));

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{DoorState, IoThread, Progress, ServerState, StuckCode, Task};
+use quorate_model::mariadb::{IoThread, Progress, ProxyState, ServerState, StuckCode, Task};
 
 use super::rig::{Rig, set};
 use crate::mariadb::machine::{Effect, Event, StepResult};
@@ -18,7 +18,7 @@ fn a_replica_applies_what_it_received_before_it_attaches() {
     rig.log.clear();
     rig.follow(3, "m2");
     assert_eq!(rig.steps(), ["Salvage", "Attach"]);
-    assert_eq!(rig.door.state, DoorState::ReadOnly { epoch: Epoch(3) });
+    assert_eq!(rig.door.state, ProxyState::ReadOnly { epoch: Epoch(3) });
     assert_eq!(rig.relay.as_ref().unwrap().address, "m2:1");
 }
 
@@ -41,7 +41,7 @@ fn revoke_cuts_the_relay_first_then_stops_then_tells() {
     assert!(cut < stop);
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
     assert_eq!(rig.report.fenced, Epoch(2));
-    assert_eq!(rig.door.state, DoorState::Closed);
+    assert_eq!(rig.door.state, ProxyState::Closed);
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
         rig.facts.received = set(received);
         rig.facts.applied = set("0-1-40");
         rig.facts.applier = false;
-        rig.facts.unappliable = Some("Table 'a.b' doesn't exist (error 1146)".to_owned());
+        rig.facts.apply_failure = Some("Table 'a.b' doesn't exist (error 1146)".to_owned());
         rig.hold_steps = vec!["Salvage", "Drain"];
         rig.event(Event::Facts {
             boot: 1,
@@ -278,11 +278,11 @@ fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
     let mut rig = Rig::booted();
     rig.order(1, Task::Revoke);
     rig.tick(1000);
-    assert_eq!(rig.door.state, DoorState::Closed, "it never replicated");
+    assert_eq!(rig.door.state, ProxyState::Closed, "it never replicated");
     rig.follow(1, "m2");
     rig.order(2, Task::Revoke);
     rig.tick(1000);
-    assert_eq!(rig.door.state, DoorState::ReadOnly { epoch: Epoch(2) });
+    assert_eq!(rig.door.state, ProxyState::ReadOnly { epoch: Epoch(2) });
     assert!(rig.door.routers_only && rig.relay.is_none());
     assert_eq!(rig.report.progress, Progress::Revoked { epoch: Epoch(2) });
     rig.log.clear();
@@ -291,5 +291,5 @@ fn a_revoked_replica_serves_routers_until_the_failover_goes_on() {
         .log
         .iter()
         .find(|effect| matches!(effect, Effect::ProxyPolicy(_) | Effect::Step { .. }));
-    assert!(matches!(first, Some(Effect::ProxyPolicy(door)) if door.state == DoorState::Closed));
+    assert!(matches!(first, Some(Effect::ProxyPolicy(door)) if door.state == ProxyState::Closed));
 }

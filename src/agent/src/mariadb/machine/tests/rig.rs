@@ -194,7 +194,7 @@ impl Rig {
             epoch: Epoch(epoch),
             index: self.index,
             unprotected: false,
-            kept: None,
+            keep_binlog_until: None,
             task,
         };
         change(&mut order);

@@ -88,7 +88,7 @@ impl Door {
             writable: Some(self.endpoint()),
             elected: None,
             standby: Vec::new(),
-            nobody_waits: false,
+            lazy_confirmation: false,
             readable: Vec::new(),
         }
     }

@@ -158,7 +158,7 @@ impl Router {
                 writable: None,
                 elected: None,
                 standby: Vec::new(),
-                nobody_waits: false,
+                lazy_confirmation: false,
                 readable: Vec::new(),
             });
         if let Some(table) = table.take() {

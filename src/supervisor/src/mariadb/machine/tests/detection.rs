@@ -111,8 +111,11 @@ fn a_restarted_follower_says_whom_it_could_have_heard_of_and_did_not() {
     });
     let view = last.unwrap();
     assert!(!view.silence.contains_key(&"m1".into()));
-    assert!(view.unheard[&"m1".into()] >= Duration::from_millis(2_800), "{view:?}");
-    assert_eq!(view.unheard.len(), 1, "{view:?}");
+    assert!(
+        view.never_reported[&"m1".into()] >= Duration::from_millis(2_800),
+        "{view:?}"
+    );
+    assert_eq!(view.never_reported.len(), 1, "{view:?}");
 }
 
 #[test]

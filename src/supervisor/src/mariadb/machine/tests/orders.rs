@@ -138,7 +138,7 @@ fn a_changed_table_has_a_higher_revision() {
 fn for_very_many_routers_only_a_new_primary_is_urgent() {
     let mut rig = Rig::leading();
     let mut many = rig.machine.routes().unwrap().clone();
-    many.nobody_waits = true;
+    many.lazy_confirmation = true;
     let first = publish(&mut rig, many).unwrap();
     let (one, other) = (reading_from("m8", &first), reading_from("m9", &first));
     rig.wait(Duration::from_millis(100));

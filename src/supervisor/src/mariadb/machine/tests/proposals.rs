@@ -36,17 +36,17 @@ fn a_declaration_counts_once_most_supervisors_have_it() {
             cluster: "lab".into(),
             silence: [].into(),
             disconnected: Vec::new(),
-            unheard: [].into(),
+            never_reported: [].into(),
             disk: None,
             routers: None,
             disk_hangs: false,
-            hindrance: None,
+            failover_blocker: None,
             has_quorum: false,
             lacks_vote: false,
             stragglers: Vec::new(),
             outdated: None,
-            understands: 0,
-            declares: Some(others.to_owned()),
+            max_format: 0,
+            spec_digest: Some(others.to_owned()),
         };
         let mut effects = rig.feed(Event::VoterView(view));
         effects.extend(rig.run(Duration::from_millis(200), &["m1", "m2", "m3"]));

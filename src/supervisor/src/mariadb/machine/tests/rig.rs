@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    Admission, AgentReport, ClusterSpec, DoorState, Gtid, GtidSet, IoThread, LeaseKind, NodeSpec, Policy, ProbeFacts,
-    Progress, ServerFacts, ServerState, State, VoterView,
+    Admission, AgentReport, ClusterSpec, Gtid, GtidSet, IoThread, LeaseKind, NodeSpec, Policy, ProbeFacts, Progress,
+    ProxyState, ServerFacts, ServerState, State, VoterView,
 };
 use quorate_model::{Cause, Change, Command, Epoch, Moment, NodeId, UnixMillis};
 
@@ -193,17 +193,17 @@ impl Rig {
     /// Delivers another voter's view, in which `m1` has been silent for `silence`.
     pub(super) fn view(&mut self, voter: &str, silence: Duration) -> Vec<Effect> {
         self.feed(Event::VoterView(VoterView {
-            unheard: BTreeMap::new(),
+            never_reported: BTreeMap::new(),
             disk: None,
             routers: None,
             disk_hangs: false,
-            hindrance: None,
+            failover_blocker: None,
             has_quorum: false,
             lacks_vote: false,
             stragglers: Vec::new(),
             outdated: None,
-            understands: 0,
-            declares: None,
+            max_format: 0,
+            spec_digest: None,
             cluster: "lab".into(),
             voter: voter.into(),
             silence: [("m1".into(), silence)].into(),
@@ -238,9 +238,9 @@ impl Rig {
             promised: epoch,
             fenced: epoch,
             door: if leads {
-                DoorState::Open { epoch }
+                ProxyState::Open { epoch }
             } else {
-                DoorState::ReadOnly { epoch }
+                ProxyState::ReadOnly { epoch }
             },
             ackable: if leads { members.into() } else { [].into() },
             admitted: Admission::default(),
@@ -265,7 +265,7 @@ impl Rig {
             order_index: 0,
             wants_handover: false,
             findings: Vec::new(),
-            alike: BTreeMap::new(),
+            uniform_settings: BTreeMap::new(),
             version: None,
             data_bytes: 0,
             reclaimable_bytes: 0,
@@ -280,7 +280,7 @@ impl Rig {
             exit: Some("killed by signal 9".into()),
         };
         report.progress = Progress::Idle;
-        report.door = DoorState::Closed;
+        report.door = ProxyState::Closed;
         report
     }
 }

@@ -13,13 +13,13 @@ const RETRY_GAP: Duration = Duration::from_secs(5);
 
 /// A fault that persists across reports. It ends when the node's applied position changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ailment {
+pub struct PersistentFault {
     /// When the fault was first reported.
     pub since: Moment,
     /// When a report last showed it.
     pub last: Moment,
     /// The kind of fault.
-    pub kind: Ailing,
+    pub kind: FaultKind,
     /// The node's applied position during the fault.
     pub applied: GtidSet,
 }
@@ -27,7 +27,7 @@ pub struct Ailment {
 /// The kinds of persistent fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
-pub enum Ailing {
+pub enum FaultKind {
     /// A replication thread stopped with an error.
     Replication {
         /// The server's error message and number.
@@ -49,9 +49,9 @@ pub enum Ailing {
     },
 }
 
-impl Ailment {
+impl PersistentFault {
     /// Returns the node's fault after `report`, given the previous one.
-    pub(crate) fn after(before: Option<Self>, at: Moment, report: &AgentReport) -> Option<Self> {
+    pub(crate) fn update(before: Option<Self>, at: Moment, report: &AgentReport) -> Option<Self> {
         let position = facts(report).map(|facts| &facts.applied);
         // No server starts on a full disk, so these failures do not indicate bad data. Counting starts once space is
         // free.
@@ -60,10 +60,10 @@ impl Ailment {
         }
         let moved = |before: &Self| position.is_some_and(|position| *position != before.applied);
         let before = before.filter(|before| !moved(before));
-        let Some(kind) = Ailing::of(report, before.as_ref()) else {
+        let Some(kind) = FaultKind::from_report(report, before.as_ref()) else {
             return before.filter(|before| match before.kind {
-                Ailing::Starting { .. } => position.is_none(),
-                Ailing::Replication { .. } | Ailing::Stuck { .. } => at.since(before.last) <= RETRY_GAP,
+                FaultKind::Starting { .. } => position.is_none(),
+                FaultKind::Replication { .. } | FaultKind::Stuck { .. } => at.since(before.last) <= RETRY_GAP,
             });
         };
         let same = before.filter(|before| std::mem::discriminant(&before.kind) == std::mem::discriminant(&kind));
@@ -76,9 +76,9 @@ impl Ailment {
     }
 }
 
-impl Ailing {
+impl FaultKind {
     /// The fault that this report shows. `before` supplies the count of failed starts.
-    fn of(report: &AgentReport, before: Option<&Ailment>) -> Option<Self> {
+    fn from_report(report: &AgentReport, before: Option<&PersistentFault>) -> Option<Self> {
         match &report.server {
             ServerState::Running { facts, .. } => {
                 let replicates = facts.applier && facts.io == IoThread::Yes;

@@ -19,51 +19,51 @@ enum Queue {
     /// Additional copies for a policy, without a rate limit.
     Raises,
     /// All steps that are limited to this many bytes per second.
-    Budget(u64),
+    RateLimited(u64),
 }
 
 /// The capacity that a step uses on each of its servers.
 #[derive(Debug, Clone, Copy)]
-struct Share {
+struct StepCost {
     queue: Queue,
-    parts: usize,
+    units: usize,
 }
 
-impl Share {
+impl StepCost {
     /// Two unlimited copies may share a server: a single one leaves the disk idle during the transfer, and the network
     /// idle during the sync.
     const fn of(step: &Step, rate: u64) -> Self {
-        let (queue, parts) = match (step, rate) {
-            (Step::PutAside { .. }, _) => (Queue::Repairs, 1),
-            (_, 1..) => (Queue::Budget(rate), CAPACITY),
+        let (queue, units) = match (step, rate) {
+            (Step::Quarantine { .. }, _) => (Queue::Repairs, 1),
+            (_, 1..) => (Queue::RateLimited(rate), CAPACITY),
             (Step::Copy { .. }, 0) => (Queue::Repairs, CAPACITY / 2),
             (Step::Raise { .. }, 0) => (Queue::Raises, CAPACITY),
             (Step::Reconcile { .. } | Step::Replace { .. } | Step::Restore { .. }, 0) => (Queue::Repairs, CAPACITY),
         };
-        Self { queue, parts }
+        Self { queue, units }
     }
 }
 
 /// The load that running repair steps put on each server.
 #[derive(Debug, Clone, Default)]
-pub struct Busy {
+pub struct RepairSlots {
     load: BTreeMap<(String, Queue), usize>,
     /// Volumes with a started step, and its cost. A second step for one of them would have been planned without the
     /// result of the first.
-    volumes: BTreeMap<VolumeId, Share>,
+    volumes: BTreeMap<VolumeId, StepCost>,
 }
 
-impl Busy {
+impl RepairSlots {
     /// Starts a step, unless one of its servers is busy, or its volume has had a step and is not yet
     /// [released](Self::release). `rate` is the step's limit in bytes per second; 0: no limit.
     pub fn begin(&mut self, step: &Step, rate: u64) -> bool {
-        let (share, servers) = (Share::of(step, rate), step.servers());
-        if !servers.iter().all(|server| self.has_time(server, share)) || self.volumes.contains_key(&step.volume()) {
+        let (cost, servers) = (StepCost::of(step, rate), step.servers());
+        if !servers.iter().all(|server| self.has_capacity(server, cost)) || self.volumes.contains_key(&step.volume()) {
             return false;
         }
-        self.volumes.insert(step.volume(), share);
+        self.volumes.insert(step.volume(), cost);
         for server in servers {
-            *self.load.entry((server.to_owned(), share.queue)).or_default() += share.parts;
+            *self.load.entry((server.to_owned(), cost.queue)).or_default() += cost.units;
         }
         true
     }
@@ -75,31 +75,31 @@ impl Busy {
     pub fn begin_all(&mut self, steps: &mut Vec<(Step, u64)>) -> Vec<(Step, u64)> {
         let mut awaited = BTreeSet::new();
         let begins = |(step, rate): &mut (Step, u64)| {
-            let (share, servers) = (Share::of(step, *rate), step.servers());
-            let at = |server: &str| (server.to_owned(), share.queue);
+            let (cost, servers) = (StepCost::of(step, *rate), step.servers());
+            let at = |server: &str| (server.to_owned(), cost.queue);
             if self.volumes.contains_key(&step.volume()) || servers.iter().any(|it| awaited.contains(&at(it))) {
                 return false;
             }
-            let too_busy = servers.into_iter().filter(|server| !self.has_time(server, share));
+            let too_busy = servers.into_iter().filter(|server| !self.has_capacity(server, cost));
             awaited.extend(too_busy.map(at));
             self.begin(step, *rate)
         };
         steps.extract_if(.., begins).collect()
     }
 
-    fn has_time(&self, server: &str, share: Share) -> bool {
-        let load = self.load.get(&(server.to_owned(), share.queue));
-        load.copied().unwrap_or_default() + share.parts <= CAPACITY
+    fn has_capacity(&self, server: &str, cost: StepCost) -> bool {
+        let load = self.load.get(&(server.to_owned(), cost.queue));
+        load.copied().unwrap_or_default() + cost.units <= CAPACITY
     }
 
     /// Releases the server capacity of a finished step.
     pub fn end(&mut self, step: &Step) {
-        let Some(share) = self.volumes.get(&step.volume()) else {
+        let Some(cost) = self.volumes.get(&step.volume()) else {
             return;
         };
         for server in step.servers() {
-            if let Some(load) = self.load.get_mut(&(server.to_owned(), share.queue)) {
-                *load = load.saturating_sub(share.parts);
+            if let Some(load) = self.load.get_mut(&(server.to_owned(), cost.queue)) {
+                *load = load.saturating_sub(cost.units);
             }
         }
     }
@@ -123,13 +123,13 @@ mod tests {
     fn a_server_has_one_copy_with_a_budget_or_two_without() {
         for (rate, expected) in [(1, 1), (0, 2)] {
             let mut copies = (0..3).map(|volume| copy(volume, rate)).collect();
-            assert_eq!(Busy::default().begin_all(&mut copies).len(), expected);
+            assert_eq!(RepairSlots::default().begin_all(&mut copies).len(), expected);
         }
     }
 
     #[test]
     fn copies_do_not_overtake_a_step_that_needs_the_whole_server() {
-        let mut busy = Busy::default();
+        let mut busy = RepairSlots::default();
         let running = busy.begin_all(&mut vec![copy(1, 0)]);
         let holders = vec!["a".to_owned(), "b".to_owned()];
         let whole = (Step::Reconcile { volume: 2, holders }, 0);
@@ -142,7 +142,7 @@ mod tests {
     /// Volumes with a single copy waited for minutes behind one of a bucket with `--rate 1`.
     #[test]
     fn a_slow_copy_holds_up_only_those_of_its_budget() {
-        let mut busy = Busy::default();
+        let mut busy = RepairSlots::default();
         assert!(busy.begin(&copy(1, 1).0, 1));
         let mut waiting = vec![copy(2, 1), copy(3, 50), copy(4, 0)];
         assert_eq!(busy.begin_all(&mut waiting), [copy(3, 50), copy(4, 0)]);
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn a_volume_gets_another_step_only_from_a_look_after_its_last() {
         let holders = vec!["a".to_owned(), "b".to_owned()];
-        let (mut busy, step) = (Busy::default(), Step::Reconcile { volume: 1, holders });
+        let (mut busy, step) = (RepairSlots::default(), Step::Reconcile { volume: 1, holders });
         for _ in 0..2 {
             assert!(busy.begin(&step, 0));
             busy.end(&step);

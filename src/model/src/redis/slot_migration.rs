@@ -8,7 +8,7 @@ use super::{NodeId, SlotSet};
 
 /// A migration of slots and their keys from one master to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shift {
+pub struct SlotMigration {
     /// The source master.
     pub from: NodeId,
     /// The target master.
@@ -17,7 +17,7 @@ pub struct Shift {
     pub slots: SlotSet,
 }
 
-impl fmt::Display for Shift {
+impl fmt::Display for SlotMigration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { from, to, slots } = self;
         write!(f, "{} slots go from {from} to {to}: {slots}", slots.len())

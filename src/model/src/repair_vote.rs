@@ -6,7 +6,7 @@ use crate::SupervisorId;
 
 /// The repair steps `S` that one supervisor proposes now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opinion<S> {
+pub struct RepairVote<S> {
     /// The voting supervisor.
     pub voter: SupervisorId,
     /// The cluster's name in the supervisors' configuration.

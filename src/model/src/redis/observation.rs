@@ -8,28 +8,32 @@ use serde::{Deserialize, Serialize};
 use super::{Exclusion, NodeId, NodeLine, SlotSet};
 
 /// The observation of each `host:port` that a node or an operator has named.
-pub type Sights = BTreeMap<String, Sight>;
+pub type Observations = BTreeMap<String, Observation>;
 
 /// The result of polling one address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Sight {
+pub enum Observation {
     /// A node replied with its view of the cluster.
-    Answers(Box<View>),
+    #[serde(rename = "answers")]
+    Reachable(Box<View>),
     /// The server is running but cannot report its state: it is loading data or running a script.
     Busy {
         /// The reason, usually the server's error message.
         why: String,
     },
     /// The server rejects this client.
-    Denies {
+    #[serde(rename = "denies")]
+    Denied {
         /// The server's error message.
         why: String,
     },
     /// The host or the connection is up, but no reply arrived: the server is frozen or overloaded.
-    Silent,
+    #[serde(rename = "silent")]
+    Unresponsive,
     /// The connection was refused: the process is dead.
-    Refuses,
+    #[serde(rename = "refuses")]
+    ConnectionRefused,
     /// The host does not respond.
     Unreachable {
         /// The connection error.
@@ -37,13 +41,13 @@ pub enum Sight {
     },
 }
 
-impl fmt::Display for Sight {
+impl fmt::Display for Observation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Answers(view) => write!(f, "answers as {}", view.id),
-            Self::Busy { why } | Self::Denies { why } | Self::Unreachable { why } => f.write_str(why),
-            Self::Silent => f.write_str("accepts connections but does not respond"),
-            Self::Refuses => f.write_str("connection refused"),
+            Self::Reachable(view) => write!(f, "answers as {}", view.id),
+            Self::Busy { why } | Self::Denied { why } | Self::Unreachable { why } => f.write_str(why),
+            Self::Unresponsive => f.write_str("accepts connections but does not respond"),
+            Self::ConnectionRefused => f.write_str("connection refused"),
         }
     }
 }
@@ -56,7 +60,8 @@ pub struct View {
     pub id: NodeId,
     /// The `run_id` of its process. Two run IDs with one node ID indicate a server started from a copy of another's
     /// data directory.
-    pub run: String,
+    #[serde(rename = "run")]
+    pub run_id: String,
     /// All nodes that it knows, itself included.
     pub nodes: BTreeMap<NodeId, NodeLine>,
     /// Whether `CLUSTER NODES` was skipped, as it is for most nodes of a large cluster. `nodes` then has only this
@@ -83,13 +88,15 @@ pub struct View {
     pub moving: bool,
     /// Why it refuses writes, although it serves.
     #[serde(default)]
-    pub refuses: Option<String>,
+    #[serde(rename = "refuses")]
+    pub write_refusal: Option<String>,
     /// Whether the last write to its AOF failed.
     #[serde(default)]
     pub disk_fails: bool,
     /// Whether it is known to run without an agent (`quorate redis serve`).
     #[serde(default)]
-    pub unattended: bool,
+    #[serde(rename = "unattended")]
+    pub without_agent: bool,
     /// Whether it is known to have `cluster-require-full-coverage yes`.
     #[serde(default)]
     pub requires_coverage: bool,
@@ -135,7 +142,8 @@ pub struct Replication {
     /// Its replication offset.
     pub offset: u64,
     /// The replication ID that the offset refers to.
-    pub history: String,
+    #[serde(rename = "history")]
+    pub replication_id: String,
     /// For a replica of an unreachable master: its lag when the master was last observed, in milliseconds, if known.
     #[serde(default)]
     pub behind_ms: Option<u64>,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Members, NodeId, SlotSet, Step, Trouble};
+use super::{Members, NodeId, RedisFinding, SlotSet, Step};
 
 /// A master with its slots and replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,7 +12,8 @@ pub struct Shard {
     /// The master's `host:port`, if any node knows it.
     pub address: Option<String>,
     /// Whether the master answered the poll.
-    pub answers: bool,
+    #[serde(rename = "answers")]
+    pub reachable: bool,
     /// Whether the master also serves clients (`cluster_state:ok`).
     pub serves: bool,
     /// Its slots.
@@ -26,22 +27,23 @@ pub struct Shard {
 
 /// The result of checking a cluster's health from one poll.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Examination {
+pub struct HealthReport {
     /// The shards, in slot order.
     pub shards: Vec<Shard>,
     /// Slots whose master serves clients.
     pub served: usize,
     /// The findings, most severe first.
-    pub troubles: Vec<Trouble>,
+    #[serde(rename = "troubles")]
+    pub findings: Vec<RedisFinding>,
     /// Every node, for the committed map. `None` if the poll is too incomplete or inconsistent to draw conclusions
     /// from.
     #[serde(skip)]
     pub members: Option<Members>,
 }
 
-impl Examination {
+impl HealthReport {
     /// The steps of all findings, in order.
     pub fn steps(&self) -> impl Iterator<Item = &Step> {
-        self.troubles.iter().flat_map(Trouble::steps)
+        self.findings.iter().flat_map(RedisFinding::steps)
     }
 }

@@ -9,7 +9,7 @@ use crate::tier::id::NodeId;
 
 /// A setting that must match on every node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Alike {
+pub struct UniformSetting {
     /// The system variable, or a name for `expression`.
     pub variable: &'static str,
     /// The SQL expression that reads the setting, if it is not a system variable.
@@ -19,16 +19,16 @@ pub struct Alike {
     /// Whether it can be changed while the server runs.
     pub settable: bool,
     /// The guarantee that a difference breaks.
-    pub lost: &'static str,
+    pub lost_guarantee: &'static str,
 }
 
-const fn alike(variable: &'static str, severity: Severity, lost: &'static str) -> Alike {
-    Alike {
+const fn setting(variable: &'static str, severity: Severity, lost_guarantee: &'static str) -> UniformSetting {
+    UniformSetting {
         variable,
         expression: None,
         severity,
         settable: true,
-        lost,
+        lost_guarantee,
     }
 }
 
@@ -37,54 +37,54 @@ const PLUGINS: &str = "(SELECT COALESCE(GROUP_CONCAT(PLUGIN_NAME ORDER BY PLUGIN
     FROM information_schema.PLUGINS WHERE PLUGIN_LIBRARY IS NOT NULL AND PLUGIN_STATUS = 'ACTIVE')";
 
 /// The settings to compare. Warnings come first; the notices matter mainly after a failover.
-pub const ALIKE: &[Alike] = &[
-    alike(
+pub const UNIFORM_SETTINGS: &[UniformSetting] = &[
+    setting(
         "log_bin_trust_function_creators",
         Severity::Warning,
         "availability: where it is OFF, replication stops with error 1418 at a function that the primary accepted with ON",
     ),
-    Alike {
+    UniformSetting {
         expression: Some(PLUGINS),
-        ..alike(
+        ..setting(
             "plugins",
             Severity::Warning,
             "availability: replication stops at the first account or table that needs a plugin which only the primary has",
         )
     },
-    alike(
+    setting(
         "default_storage_engine",
         Severity::Warning,
         "equal nodes: a table that is created without ENGINE= has another engine on some nodes, perhaps one without transactions",
     ),
-    Alike {
+    UniformSetting {
         settable: false,
-        ..alike(
+        ..setting(
             "lower_case_table_names",
             Severity::Warning,
             "availability: replication stops at a table that some nodes know by another name",
         )
     },
-    alike(
+    setting(
         "init_connect",
         Severity::Warning,
         "availability: a statement that fails there ends every new connection, which shows only once that node leads",
     ),
-    alike(
+    setting(
         "max_allowed_packet",
         Severity::Notice,
         "transparent failover: the next primary refuses large statements and rows that this one accepts",
     ),
-    alike(
+    setting(
         "sql_mode",
         Severity::Notice,
         "transparent failover: the next primary interprets statements and values differently",
     ),
-    alike(
+    setting(
         "collation_server",
         Severity::Notice,
         "transparent failover: databases created afterwards get a different character set or collation",
     ),
-    alike(
+    setting(
         "time_zone",
         Severity::Notice,
         "transparent failover: the next primary, and reads on replicas, use a different time zone",
@@ -93,33 +93,33 @@ pub const ALIKE: &[Alike] = &[
 
 /// Returns a finding for each setting that differs between nodes. Values that have not been read yet are ignored.
 #[must_use]
-pub fn differing<'a>(nodes: &[(&'a NodeId, &'a BTreeMap<String, String>)]) -> Vec<Finding> {
-    ALIKE
+pub fn drift_findings<'a>(nodes: &[(&'a NodeId, &'a BTreeMap<String, String>)]) -> Vec<Finding> {
+    UNIFORM_SETTINGS
         .iter()
-        .filter_map(|alike| {
+        .filter_map(|setting| {
             let mut by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
             for (node, values) in nodes {
-                if let Some(value) = values.get(alike.variable) {
+                if let Some(value) = values.get(setting.variable) {
                     by_value.entry(value).or_default().push(node.as_str());
                 }
             }
-            (by_value.len() > 1).then(|| finding(alike, &by_value))
+            (by_value.len() > 1).then(|| finding(setting, &by_value))
         })
         .collect()
 }
 
-fn finding(alike: &Alike, by_value: &BTreeMap<&str, Vec<&str>>) -> Finding {
-    let variable = alike.variable;
+fn finding(setting: &UniformSetting, by_value: &BTreeMap<&str, Vec<&str>>) -> Finding {
+    let variable = setting.variable;
     let values: Vec<_> = by_value
         .iter()
         .map(|(value, nodes)| format!("`{value}` on {}", nodes.join(" and ")))
         .collect();
-    let how = if alike.settable {
+    let how = if setting.settable {
         format!("SET GLOBAL {variable} on each server, as `admin`, and")
     } else {
         "only".to_owned()
     };
-    let remedy = if alike.expression.is_some() {
+    let remedy = if setting.expression.is_some() {
         "name them for all servers in the included configuration file (`plugin_load_add = auth_ed25519`), and restart the replicas one \
          after the other: INSTALL SONAME is not replicated"
             .to_owned()
@@ -128,9 +128,9 @@ fn finding(alike: &Alike, by_value: &BTreeMap<&str, Vec<&str>>) -> Finding {
     };
     Finding {
         code: format!("differs.{variable}"),
-        severity: alike.severity,
+        severity: setting.severity,
         problem: format!("{variable} is {}", values.join(", ")),
-        lost_guarantee: alike.lost.to_owned(),
+        lost_guarantee: setting.lost_guarantee.to_owned(),
         remedy,
     }
 }
@@ -149,7 +149,7 @@ mod tests {
     fn found(nodes: &[BTreeMap<String, String>]) -> Vec<Finding> {
         let ids: Vec<NodeId> = (1..=nodes.len()).map(|nth| NodeId::new(format!("m{nth}"))).collect();
         let nodes: Vec<_> = ids.iter().zip(nodes).collect();
-        differing(&nodes)
+        drift_findings(&nodes)
     }
 
     #[test]

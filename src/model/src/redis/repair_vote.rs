@@ -1,26 +1,26 @@
 //! The repair votes that supervisors exchange about a Redis Cluster, so that no repair rests on one supervisor's
 //! observation.
 
-use super::{Examination, Step, Trouble};
+use super::{HealthReport, RedisFinding, Step};
 use crate::Moment;
 
 /// The steps of every repair whose grace period has ended on one supervisor.
-pub type Opinion = crate::Opinion<Step>;
+pub type RepairVote = crate::RepairVote<Step>;
 
 /// The repairs that consecutive polls have proposed, each with the time since which it has been proposed without
 /// interruption.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Due(Vec<(Vec<Step>, Moment)>);
+pub struct PendingRepairs(Vec<(Vec<Step>, Moment)>);
 
-impl Due {
+impl PendingRepairs {
     /// Records the latest health report. Repairs that it no longer proposes are dropped.
-    pub fn note(&mut self, found: &Examination, now: Moment) {
+    pub fn update(&mut self, found: &HealthReport, now: Moment) {
         let before = std::mem::take(&mut self.0);
         let since = |steps: &[Step]| before.iter().find(|(known, _)| known == steps).map(|(_, since)| *since);
         let repairs = found
-            .troubles
+            .findings
             .iter()
-            .map(Trouble::steps)
+            .map(RedisFinding::steps)
             .filter(|steps| !steps.is_empty());
         self.0 = repairs
             .map(|steps| (steps.to_vec(), since(steps).unwrap_or(now)))
