@@ -7,10 +7,10 @@ use quorate_model::seaweedfs::Topology;
 use crate::Error;
 
 /// The timeout of calls that normally take milliseconds.
-pub(crate) const LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The gRPC port is the HTTP port plus this, unless the address names it.
-const GRPC_ABOVE: u16 = 10_000;
+const GRPC_PORT_OFFSET: u16 = 10_000;
 
 /// The gRPC `host:port` of `host:port` or `host:port.grpcport`.
 ///
@@ -24,14 +24,14 @@ pub fn grpc_address(address: &str) -> Result<String, Error> {
         None => ports
             .parse::<u16>()
             .ok()
-            .and_then(|port| port.checked_add(GRPC_ABOVE))
+            .and_then(|port| port.checked_add(GRPC_PORT_OFFSET))
             .ok_or_else(wrong)?,
     };
     Ok(format!("{host}:{port}"))
 }
 
-pub(crate) fn with_grpc(seen: &Topology, address: &str) -> String {
-    match seen.servers.get(address) {
+pub(crate) fn with_grpc(topology: &Topology, address: &str) -> String {
+    match topology.servers.get(address) {
         Some(server) if server.grpc > 0 => format!("{address}.{}", server.grpc),
         _ => address.to_owned(),
     }

@@ -45,13 +45,8 @@ impl Server {
     }
 
     /// Waits for the next reply of a call, for at most `limit`.
-    async fn within<T>(
-        &self,
-        call: &'static str,
-        limit: Duration,
-        answer: impl Future<Output = T>,
-    ) -> Result<T, Error> {
-        let limited = async { timeout(limit, answer).await.map_err(|_| self.silent(call, limit)) };
+    async fn within<T>(&self, call: &'static str, limit: Duration, reply: impl Future<Output = T>) -> Result<T, Error> {
+        let limited = async { timeout(limit, reply).await.map_err(|_| self.timed_out(call, limit)) };
         // Boxed, or each layer would double the size of every repair's future.
         self.pool.unless_hangs(self.name.as_deref(), Box::pin(limited)).await
     }
@@ -61,16 +56,16 @@ impl Server {
         let (address, call, reason) = (self.address.clone(), name(call), status.message().to_owned());
         match std::error::Error::source(status) {
             Some(_) => {
-                self.pool.note(&address, Some(Duration::MAX));
+                self.pool.record_wait(&address, Some(Duration::MAX));
                 Error::Broken { address, call, reason }
             }
             None => Error::Refused { address, call, reason },
         }
     }
 
-    fn silent(&self, call: &'static str, after: Duration) -> Error {
-        self.pool.note(&self.address, Some(after));
-        Error::Silent {
+    fn timed_out(&self, call: &'static str, after: Duration) -> Error {
+        self.pool.record_wait(&self.address, Some(after));
+        Error::Timeout {
             address: self.address.clone(),
             call: name(call),
             after,
@@ -78,7 +73,7 @@ impl Server {
     }
 
     /// Checks a reply that reports its error in a field. An empty field means success.
-    pub(crate) fn accepted(&self, call: &'static str, error: String) -> Result<(), Error> {
+    pub(crate) fn check_reply(&self, call: &'static str, error: String) -> Result<(), Error> {
         if error.is_empty() {
             return Ok(());
         }
@@ -96,23 +91,23 @@ impl Server {
     }
 
     /// A unary call. `call`: `/package.Service/Method`.
-    pub(crate) async fn ask<Q, A>(&self, call: &'static str, question: Q, limit: Duration) -> Result<A, Error>
+    pub(crate) async fn unary<Q, A>(&self, call: &'static str, request: Q, limit: Duration) -> Result<A, Error>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
         let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
-        let asking = async { self.client().await?.unary(Request::new(question), path, codec).await };
-        let answer = self.within(call, limit, asking).await?;
-        self.pool.note(&self.address, None);
-        Ok(answer.map_err(|status| self.failed(call, &status))?.into_inner())
+        let calling = async { self.client().await?.unary(Request::new(request), path, codec).await };
+        let reply = self.within(call, limit, calling).await?;
+        self.pool.record_wait(&self.address, None);
+        Ok(reply.map_err(|status| self.failed(call, &status))?.into_inner())
     }
 
     /// A server-streaming call. `limit` applies to each reply.
-    pub(crate) async fn follow<Q, A>(
+    pub(crate) async fn streaming<Q, A>(
         &self,
         call: &'static str,
-        question: Q,
+        request: Q,
         limit: Duration,
         mut each: impl FnMut(A),
     ) -> Result<(), Error>
@@ -121,18 +116,18 @@ impl Server {
         A: Message + Default + 'static,
     {
         let (path, codec) = (PathAndQuery::from_static(call), ProstCodec::<Q, A>::default());
-        let asking = async {
+        let calling = async {
             self.client()
                 .await?
-                .server_streaming(Request::new(question), path, codec)
+                .server_streaming(Request::new(request), path, codec)
                 .await
         };
-        let answers = self.within(call, limit, asking).await?;
-        let mut answers: Streaming<A> = answers.map_err(|status| self.failed(call, &status))?.into_inner();
+        let replies = self.within(call, limit, calling).await?;
+        let mut replies: Streaming<A> = replies.map_err(|status| self.failed(call, &status))?.into_inner();
         loop {
-            let next = self.within(call, limit, answers.message()).await?;
+            let next = self.within(call, limit, replies.message()).await?;
             match next.map_err(|status| self.failed(call, &status))? {
-                Some(answer) => each(answer),
+                Some(reply) => each(reply),
                 None => return Ok(()),
             }
         }

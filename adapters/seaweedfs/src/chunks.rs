@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::call::Server;
 use crate::messages::filer::{Chunk, ChunkedEntry};
-use crate::scrub::Reading;
+use crate::scrub::ReadResult;
 use crate::walk::{Walk, list, path};
 use crate::{Client, Error};
 
@@ -99,7 +99,7 @@ impl Search<'_> {
             }
             sleep(Duration::from_secs(1)).await;
         }
-        self.topology = self.client.look().await?;
+        self.topology = self.client.poll_topology().await?;
         Ok(())
     }
 
@@ -127,8 +127,8 @@ impl Search<'_> {
         let mut result = Ok(false);
         for holder in self.topology.holders(id.volume) {
             match replicas.read(&holder, id.object).await {
-                Ok(Reading::Gone) => {}
-                Ok(Reading::Sound | Reading::Corrupt | Reading::Other(_)) => {
+                Ok(ReadResult::Gone) => {}
+                Ok(ReadResult::Intact | ReadResult::Corrupt | ReadResult::Other(_)) => {
                     replicas
                         .pace(if chunk.is_manifest { SEEK } else { chunk.size.max(SEEK) })
                         .await;

@@ -11,10 +11,10 @@ use quorate_model::seaweedfs::{
 };
 use tokio::sync::Semaphore;
 
-use crate::address::LIMIT;
+use crate::address::CALL_TIMEOUT;
 use crate::indexes::BUDGET_ENTRIES;
 use crate::lock::Lock;
-use crate::messages::Nothing;
+use crate::messages::Empty;
 use crate::messages::master::{DataNodeInfo, VolumeList};
 use crate::pool::Pool;
 use crate::replicas::Replicas;
@@ -64,9 +64,11 @@ impl Client {
     ///
     /// # Errors
     /// No master leads or answers.
-    pub async fn look(&self) -> Result<Topology, Error> {
+    pub async fn poll_topology(&self) -> Result<Topology, Error> {
         let leader = self.leader().await?;
-        let list: VolumeList = leader.ask("/master_pb.Seaweed/VolumeList", Nothing {}, LIMIT).await?;
+        let list: VolumeList = leader
+            .unary("/master_pb.Seaweed/VolumeList", Empty {}, CALL_TIMEOUT)
+            .await?;
         let mut topology = Topology {
             leader: leader.address,
             size_limit: list.size_limit_mib.saturating_mul(1 << 20),
@@ -97,11 +99,11 @@ impl Client {
 
     /// The steps whose copies differ, each with the number of missing objects. A step is skipped if one of its servers
     /// fails.
-    pub async fn unlike(&self, seen: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
+    pub async fn differing(&self, topology: &Topology, steps: Vec<Step>) -> Vec<(Step, usize)> {
         let compare = async |step: Step| {
             let holders: Vec<String> = step.servers().into_iter().map(str::to_owned).collect();
             let objects = self
-                .replicas(seen, step.volume(), 0)
+                .replicas(topology, step.volume(), 0)
                 .count_missing(&holders)
                 .await
                 .ok()?;
@@ -113,17 +115,21 @@ impl Client {
 
     /// Whether the masters' topology agrees with the servers about the volumes of these steps. Unresponsive servers are
     /// skipped.
-    pub async fn are_heard(&self, steps: &[Step]) -> bool {
-        let Ok(seen) = self.look().await else { return true };
+    pub async fn are_visible_to_masters(&self, steps: &[Step]) -> bool {
+        let Ok(topology) = self.poll_topology().await else {
+            return true;
+        };
         for (step, at) in steps
             .iter()
             .flat_map(|step| step.servers().into_iter().map(move |at| (step, at)))
         {
-            let Some(server) = seen.servers.get(at) else { continue };
+            let Some(server) = topology.servers.get(at) else {
+                continue;
+            };
             let listed = server.volumes.get(&step.volume());
             let is_old =
                 matches!((step, listed), (Step::Raise { placement, .. }, Some(it)) if it.placement != *placement);
-            let status = self.replicas(&seen, step.volume(), 0).status_if_any(at).await;
+            let status = self.replicas(&topology, step.volume(), 0).status_if_any(at).await;
             if status.is_ok_and(|it| is_old || it.is_some() != listed.is_some()) {
                 return false;
             }
@@ -135,8 +141,8 @@ impl Client {
     ///
     /// # Errors
     /// The server does not answer.
-    pub async fn check_tail(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
-        let replicas = self.replicas(seen, volume, 0);
+    pub async fn check_tail(&self, topology: &Topology, volume: VolumeId, at: &str) -> Result<Option<Damage>, Error> {
+        let replicas = self.replicas(topology, volume, 0);
         let is_torn = match replicas.status_if_any(at).await? {
             Some(status) if status.read_only => replicas.copy_at(at, &[]).await?.access == Access::Torn,
             Some(_) => replicas.is_unlinked(at).await?,
@@ -153,24 +159,24 @@ impl Client {
     /// The server does not answer, or has no such copy.
     pub async fn check_objects(
         &self,
-        seen: &Topology,
+        topology: &Topology,
         volume: VolumeId,
         at: &str,
         bytes_per_second: u64,
     ) -> Result<Option<Damage>, Error> {
-        let corrupt = self.replicas(seen, volume, bytes_per_second).corrupt(at).await?;
+        let corrupt = self.replicas(topology, volume, bytes_per_second).corrupt(at).await?;
         Ok((!corrupt.is_empty()).then_some(Damage::Corrupt(corrupt)))
     }
 
     pub(crate) const fn replicas<'a>(
         &'a self,
-        seen: &'a Topology,
+        topology: &'a Topology,
         volume: VolumeId,
         bytes_per_second: u64,
     ) -> Replicas<'a> {
         Replicas {
             client: self,
-            seen,
+            topology,
             volume,
             bytes_per_second,
             unmounted: None,

@@ -50,7 +50,7 @@ impl StatusClient {
 
     /// Queries all masters concurrently. `masters`: `host:port`, or `host:port.grpcport`.
     pub async fn roles(&self, masters: &[String]) -> BTreeMap<String, MasterRole> {
-        let ask = async |master: &String| {
+        let query = async |master: &String| {
             let role = match self.status(master).await {
                 Ok(status) if status.leads => MasterRole::Leader,
                 Ok(_) => MasterRole::Follower,
@@ -59,7 +59,7 @@ impl StatusClient {
             };
             (master.clone(), role)
         };
-        join_all(masters.iter().map(ask)).await.into_iter().collect()
+        join_all(masters.iter().map(query)).await.into_iter().collect()
     }
 
     /// The gRPC socket addresses of a master; empty if its name does not resolve in time.
@@ -102,7 +102,7 @@ pub fn named_folders(command: &[String]) -> Vec<String> {
 
 /// The first data directory in the command line of a master or volume server.
 #[must_use]
-pub fn named_home(command: &[String]) -> Option<String> {
+pub fn named_data_dir(command: &[String]) -> Option<String> {
     named_values(command, &["dir", "mdir"]).into_iter().next()
 }
 

@@ -61,7 +61,7 @@ pub enum Error {
     InvalidPolicy(String),
     /// A call timed out.
     #[error("{address} has not answered {call} within {after:?}")]
-    Silent {
+    Timeout {
         /// The server's address.
         address: String,
         /// The gRPC method, or the connection attempt.
@@ -164,7 +164,7 @@ impl Error {
 
     /// Whether the cause is a settings file rather than a server.
     #[must_use]
-    pub const fn is_about_a_file(&self) -> bool {
+    pub const fn is_settings_error(&self) -> bool {
         matches!(
             self,
             Self::Uploaded { .. } | Self::Unreadable { .. } | Self::InvalidPolicy(_)

@@ -16,20 +16,20 @@ use crate::address::http_address;
 use crate::call::Server;
 use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
 use crate::messages::master::{ClusterNodes, ListNodes};
-use crate::messages::{Created, Nothing};
+use crate::messages::{Empty, ErrorReply};
 use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
 /// The liveness probe. A server that rejects it as unknown is alive too.
 pub(crate) const PING: &str = "/filer_pb.SeaweedFiler/Ping";
 /// The timeout of calls that normally take milliseconds.
-const LIMIT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of `AssignVolume`. It takes longer if a new volume is needed, but nothing depends on the reply.
 const ASSIGN_MAX: Duration = Duration::from_secs(1);
 /// The most polls for new rules to take effect. A filer reloads them within milliseconds, or after 1.7 s if it has just
 /// started.
-const LOOKS_MAX: u32 = 20;
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLLS_MAX: u32 = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the rules are written before a filer that does not apply them counts as an error.
 const WRITES_MAX: u32 = 2;
 /// A filer's error text for a path whose rule forbids writes.
@@ -54,7 +54,7 @@ impl Client {
     pub async fn filer_config(&self) -> Result<FilerConfig, Error> {
         let filer = self.filer().await?;
         let (file, file_error) = match policies(&filer).await {
-            Err(error) if error.is_about_a_file() => (None, Some(error.with_cause())),
+            Err(error) if error.is_settings_error() => (None, Some(error.with_cause())),
             file => (file?, None),
         };
         let (settings, rules) = (configuration(&filer).await?, rules(&filer).await?);
@@ -87,7 +87,7 @@ impl Client {
     /// # Errors
     /// The filer does not answer, or its store does not.
     pub async fn check_filer(&self, address: &str) -> Result<(), Error> {
-        let filer = self.answering(address, PING, LIMIT).await;
+        let filer = self.ping(address, PING, CALL_TIMEOUT).await;
         let filer = filer.ok_or_else(|| Error::NoFiler(address.to_owned()))?;
         exists(&filer, REPAIRS).await.map(drop)
     }
@@ -107,12 +107,12 @@ impl Client {
         let Some(filer) = filers.first() else { return Ok(()) };
         let buckets = buckets_folder(filer).await?;
         // Testing the rule of a bucket that does not exist would create volumes for it.
-        let mut there = BTreeMap::new();
+        let mut present = BTreeMap::new();
         for (bucket, placement) in changes.set.iter().filter(|(key, _)| *key != PolicyEdit::DEFAULT_KEY) {
             if let Some(placement) = placement
                 && exists(filer, &prefix(&buckets, bucket)).await?
             {
-                there.insert(bucket.clone(), *placement);
+                present.insert(bucket.clone(), *placement);
             }
         }
         // Read last, because gateways write lifecycle rules without a lock.
@@ -128,21 +128,21 @@ impl Client {
                 None => all.set(&prefix(&buckets, bucket), replication),
             }
         }
-        let some_are_absent = there.len() < changes.set.values().flatten().count();
+        let some_are_absent = present.len() < changes.set.values().flatten().count();
         let probe = some_are_absent.then(|| all.add_probe());
         for _ in 0..WRITES_MAX {
             // Write through every filer: one that has just started learns late of the others' writes.
             for filer in &filers {
                 write(filer, RULES, all.text(), now_unix_s).await?;
             }
-            for _ in 0..LOOKS_MAX {
-                if have_read(&filers, probe.as_deref()).await && follow(&filers, &buckets, &there).await {
+            for _ in 0..POLLS_MAX {
+                if have_read(&filers, probe.as_deref()).await && all_apply(&filers, &buckets, &present).await {
                     return remove_probes(filer, now_unix_s).await;
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
-        filer.accepted(
+        filer.check_reply(
             "CreateEntry",
             "a filer's active rules differ from filer.conf".to_owned(),
         )
@@ -178,7 +178,7 @@ impl Client {
     async fn oldest_version(&self, kind: &str) -> Result<Option<(u32, u32)>, Error> {
         let request = ListNodes { kind: kind.to_owned() };
         let call = "/master_pb.Seaweed/ListClusterNodes";
-        let listed: ClusterNodes = self.leader().await?.ask(call, request, LIMIT).await?;
+        let listed: ClusterNodes = self.leader().await?.unary(call, request, CALL_TIMEOUT).await?;
         let versions = listed.nodes.iter().filter_map(|node| {
             let (major, minor) = node.version.split(' ').find_map(|word| word.split_once('.'))?;
             Some((major.parse().ok()?, minor.parse().ok()?))
@@ -194,49 +194,49 @@ impl Client {
 
     /// All filers that answer, at least one.
     async fn filers(&self) -> Result<Vec<Server>, Error> {
-        let (mut there, mut silent) = (Vec::new(), Vec::new());
+        let (mut present, mut silent) = (Vec::new(), Vec::new());
         let mut known = self.known("filer", watch::PING_MAX).await?;
         // The short timeout keeps a hung filer from delaying the others. If none answers, all may only be busy.
         if known.iter().all(|(_, filer)| filer.is_none()) {
-            known = self.known("filer", watch::LIMIT).await?;
+            known = self.known("filer", watch::CALL_TIMEOUT).await?;
         }
         for (address, filer) in known {
             match filer {
-                Some(filer) => there.push(filer),
+                Some(filer) => present.push(filer),
                 None => silent.push(address),
             }
         }
-        if there.is_empty() {
+        if present.is_empty() {
             return Err(Error::NoFiler(silent.join(", ")));
         }
-        Ok(there)
+        Ok(present)
     }
 
     /// Whether each filer that the masters list responds, by `host:port`. A hung filer stays listed.
     ///
     /// # Errors
     /// No master leads or answers.
-    pub async fn filers_answer(&self) -> Result<BTreeMap<String, bool>, Error> {
-        self.answer("filer").await
+    pub async fn probe_filers(&self) -> Result<BTreeMap<String, bool>, Error> {
+        self.probe_all("filer").await
     }
 
     /// The same for S3 gateways, whose listed port is their gRPC port.
     ///
     /// # Errors
     /// No master leads or answers.
-    pub async fn gateways_answer(&self) -> Result<BTreeMap<String, bool>, Error> {
-        self.answer("s3").await
+    pub async fn probe_gateways(&self) -> Result<BTreeMap<String, bool>, Error> {
+        self.probe_all("s3").await
     }
 
     /// Whether a gateway responds at the address that the masters once listed.
-    pub async fn gateway_answers(&self, address: &str) -> bool {
-        self.answering(&with_own_port(address), PING, watch::LIMIT)
+    pub async fn probe_gateway(&self, address: &str) -> bool {
+        self.ping(&with_own_port(address), PING, watch::CALL_TIMEOUT)
             .await
             .is_some()
     }
 
-    async fn answer(&self, kind: &str) -> Result<BTreeMap<String, bool>, Error> {
-        let known = self.known(kind, watch::LIMIT).await?.into_iter();
+    async fn probe_all(&self, kind: &str) -> Result<BTreeMap<String, bool>, Error> {
+        let known = self.known(kind, watch::CALL_TIMEOUT).await?.into_iter();
         Ok(known.map(|(address, server)| (address, server.is_some())).collect())
     }
 
@@ -249,7 +249,7 @@ impl Client {
             } else {
                 address
             };
-            (shown, self.answering(&called, PING, limit).await)
+            (shown, self.ping(&called, PING, limit).await)
         };
         Ok(join_all(self.listed(kind).await?.into_iter().map(dial)).await)
     }
@@ -262,10 +262,10 @@ fn with_own_port(address: &str) -> String {
 }
 
 /// Whether no filer assigns a replication that differs from `rules`.
-async fn follow(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Placement>) -> bool {
+async fn all_apply(filers: &[Server], buckets: &str, rules: &BTreeMap<String, Placement>) -> bool {
     for filer in filers {
         for (bucket, placement) in rules {
-            let now = effect(filer, &prefix(buckets, bucket)).await;
+            let now = assigned_replication(filer, &prefix(buckets, bucket)).await;
             if now.is_some_and(|now| now != placement.to_string()) {
                 return false;
             }
@@ -279,8 +279,8 @@ async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
     let Some(probe) = probe else { return true };
     // A filer with the old rules forwards the request to the master. The invalid replication keeps that from creating a
     // volume.
-    let answers = join_all(filers.iter().map(|filer| assign(filer, probe, "invalid"))).await;
-    answers.iter().flatten().all(|it| it.error.contains(READ_ONLY))
+    let replies = join_all(filers.iter().map(|filer| assign(filer, probe, "invalid"))).await;
+    replies.iter().flatten().all(|it| it.error.contains(READ_ONLY))
 }
 
 /// Removes the probe rules. It reads the file again, since other writers may have changed it.
@@ -293,20 +293,20 @@ async fn remove_probes(filer: &Server, now_unix_s: i64) -> Result<(), Error> {
 }
 
 /// The replication that a filer currently assigns under `path`. None while no volume can take such data.
-async fn effect(filer: &Server, path: &str) -> Option<String> {
+async fn assigned_replication(filer: &Server, path: &str) -> Option<String> {
     let assigned = assign(filer, path, "").await?;
     assigned.error.is_empty().then_some(assigned.replication)
 }
 
 /// Requests a file id under `path`. With an empty `replication`, the filer applies its rules.
 async fn assign(filer: &Server, path: &str, replication: &str) -> Option<Assigned> {
-    let asked = Assign {
+    let request = Assign {
         count: 1,
         replication: replication.to_owned(),
         path: format!("{path}quorate"),
     };
     let call = "/filer_pb.SeaweedFiler/AssignVolume";
-    filer.ask(call, asked, ASSIGN_MAX).await.ok()
+    filer.unary(call, request, ASSIGN_MAX).await.ok()
 }
 
 fn prefix(buckets: &str, collection: &str) -> String {
@@ -315,7 +315,7 @@ fn prefix(buckets: &str, collection: &str) -> String {
 
 async fn configuration(filer: &Server) -> Result<FilerConfiguration, Error> {
     filer
-        .ask("/filer_pb.SeaweedFiler/GetFilerConfiguration", Nothing {}, LIMIT)
+        .unary("/filer_pb.SeaweedFiler/GetFilerConfiguration", Empty {}, CALL_TIMEOUT)
         .await
 }
 
@@ -360,12 +360,12 @@ async fn exists(filer: &Server, folder: &str) -> Result<bool, Error> {
 
 /// The inline content of a file; none if it does not exist.
 async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec<u8>>, Error> {
-    let asked = Lookup {
+    let request = Lookup {
         folder: folder.to_owned(),
         name: name.to_owned(),
     };
     let call = "/filer_pb.SeaweedFiler/LookupDirectoryEntry";
-    match filer.ask::<_, LookedUp>(call, asked, LIMIT).await {
+    match filer.unary::<_, LookedUp>(call, request, CALL_TIMEOUT).await {
         Ok(found) => {
             let entry = found.entry.unwrap_or_default();
             if entry.content.is_empty() && entry.attributes.is_some_and(|attributes| attributes.size > 0) {
@@ -394,13 +394,13 @@ async fn write(filer: &Server, (folder, name): (&str, &str), content: Vec<u8>, n
         attributes: Some(attributes),
         content,
     };
-    let asked = CreateEntry {
+    let request = CreateEntry {
         folder: folder.to_owned(),
         entry: Some(entry),
     };
     let call = "/filer_pb.SeaweedFiler/CreateEntry";
-    let Created { error } = filer.ask(call, asked, LIMIT).await?;
-    filer.accepted(call, error)
+    let ErrorReply { error } = filer.unary(call, request, CALL_TIMEOUT).await?;
+    filer.check_reply(call, error)
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub(crate) enum State {
     Live,
     Deleted,
     /// Deleted, with the offset and size of its former content.
-    Remains,
+    DeletedWithLocation,
     /// The size is impossible. The server treats the object as deleted.
     Invalid,
 }
@@ -58,7 +58,7 @@ impl Entry {
     /// Applies a later entry of the same object.
     pub(crate) const fn merge(&mut self, later: Self) {
         match (self.state, later.state) {
-            (State::Live | State::Remains, State::Deleted) => self.state = State::Remains,
+            (State::Live | State::DeletedWithLocation, State::Deleted) => self.state = State::DeletedWithLocation,
             _ => *self = later,
         }
     }
@@ -71,12 +71,12 @@ impl Entry {
     }
 
     pub(crate) fn add_to(self, copy: &mut Objects) {
-        if matches!(self.state, State::Deleted | State::Remains) {
+        if matches!(self.state, State::Deleted | State::DeletedWithLocation) {
             copy.deleted.insert(self.object);
         }
         match self.state {
             State::Live => copy.live.insert(self.object, self.stored()),
-            State::Remains => copy.deleted_locations.insert(self.object, self.stored()),
+            State::DeletedWithLocation => copy.deleted_locations.insert(self.object, self.stored()),
             State::Deleted | State::Invalid => None,
         };
     }

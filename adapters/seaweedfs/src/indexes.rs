@@ -121,7 +121,7 @@ impl Replicas<'_> {
             let call = "/volume_server_pb.VolumeServer/ReadAllNeedles";
             self.server(at)
                 .await?
-                .follow(call, Volumes { volumes }, OBJECT_MAX, add)
+                .streaming(call, Volumes { volumes }, OBJECT_MAX, add)
                 .await?;
             let mut unique = BTreeSet::from_iter(served.entries.iter().map(|entry| entry.object));
             let (indexes, _permit) = self
@@ -180,15 +180,16 @@ impl Replicas<'_> {
     async fn file_status(&self, at: &str) -> Result<FileStatus, Error> {
         let call = "/volume_server_pb.VolumeServer/ReadVolumeFileStatus";
         if self.unmounted != Some(at) {
-            return self.ask(at, call).await;
+            return self.call_for_volume(at, call).await;
         }
         // A server reports no status for an unmounted copy. Its format is that of the mounted ones.
         let header = self.file_start(at, ".dat", REVISION_END).await?;
-        let (&[_, _, _, _, high, low, ..], Some(mounted)) = (header.as_slice(), self.seen.holders(self.volume).pop())
+        let (&[_, _, _, _, high, low, ..], Some(mounted)) =
+            (header.as_slice(), self.topology.holders(self.volume).pop())
         else {
             return Err(self.invalid_index(at));
         };
-        let status: FileStatus = self.ask(&mounted, call).await?;
+        let status: FileStatus = self.call_for_volume(&mounted, call).await?;
         Ok(FileStatus {
             revision: u16::from_be_bytes([high, low]).into(),
             ..status

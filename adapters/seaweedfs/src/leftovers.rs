@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::call::Server;
 use crate::filer::buckets_folder;
-use crate::messages::Created;
+use crate::messages::ErrorReply;
 use crate::messages::filer::{ChunkedEntry, DeleteTree, FileId};
 use crate::walk::{Walk, path};
 use crate::{Client, Error};
@@ -146,6 +146,6 @@ async fn delete(filer: &Server, folder: &str, entry: &ChunkedEntry, with_chunks:
         is_recursive: true,
     };
     let call = "/filer_pb.SeaweedFiler/DeleteEntry";
-    let Created { error } = filer.ask(call, request, DELETE_MAX).await?;
-    filer.accepted(call, error)
+    let ErrorReply { error } = filer.unary(call, request, DELETE_MAX).await?;
+    filer.check_reply(call, error)
 }

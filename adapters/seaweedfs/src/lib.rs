@@ -1,5 +1,5 @@
 //! The SeaweedFS client over gRPC: reads the topology ([`Client::look`]) and executes repair steps
-//! ([`Client::carry_out_all`]).
+//! ([`Client::execute_all`]).
 //!
 //! The messages are SeaweedFS's own, declared in `messages.rs` with only the needed fields; since 3.55, fields have
 //! only been added. This crate plans nothing. It verifies that a new copy is complete before it counts, and that the
@@ -39,7 +39,7 @@ mod window;
 
 pub use address::{grpc_address, http_address};
 pub use client::Client;
-pub use cluster_status::{StatusClient, named_folders, named_home, named_masters, named_peers, named_values};
+pub use cluster_status::{StatusClient, named_data_dir, named_folders, named_masters, named_peers, named_values};
 pub use error::Error;
 pub use lock::Lock;
 pub use members::probe_silence;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::Error;
 use crate::call::Server;
-use crate::messages::Nothing;
+use crate::messages::Empty;
 use crate::messages::master::{LeaseToken, Leased};
 
-const LIMIT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A lock at the master, held until it is released or until ten seconds after the last renewal.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Lock {
     /// Another client holds it.
     pub async fn renew(&mut self) -> Result<(), Error> {
         let call = "/master_pb.Seaweed/LeaseAdminToken";
-        self.lease = match self.master.ask(call, self.token(), LIMIT).await {
+        self.lease = match self.master.unary(call, self.token(), CALL_TIMEOUT).await {
             Err(Error::Refused { reason, .. }) if reason.contains("already locked") => {
                 return Err(Error::Locked(reason));
             }
@@ -60,6 +60,6 @@ impl Lock {
     /// Releases the lock. If that fails, it expires.
     pub async fn release(self) {
         let call = "/master_pb.Seaweed/ReleaseAdminToken";
-        let _it_ends_by_itself: Result<Nothing, Error> = self.master.ask(call, self.token(), LIMIT).await;
+        let _it_ends_by_itself: Result<Empty, Error> = self.master.unary(call, self.token(), CALL_TIMEOUT).await;
     }
 }

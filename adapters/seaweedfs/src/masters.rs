@@ -7,18 +7,18 @@ use futures_util::future::try_join_all;
 use futures_util::stream::FuturesUnordered;
 use quorate_model::seaweedfs::{Allocation, Growth, PLACEHOLDER, Topology, VolumeId};
 
-use crate::address::{LIMIT, grpc_address};
+use crate::address::{CALL_TIMEOUT, grpc_address};
 use crate::call::Server;
 use crate::cluster_status::StatusClient;
-use crate::messages::Nothing;
+use crate::messages::Empty;
 use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
 use crate::{Client, Error};
 
 /// The timeout for a master to name the leader.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that a server needs to report a new volume to the masters.
-const HEARD_WITHIN: Duration = Duration::from_millis(200);
+const REPORT_DELAY: Duration = Duration::from_millis(200);
 /// The format of volumes since 2018.
 const VERSION: u32 = 3;
 const ALLOCATE: &str = "/volume_server_pb.VolumeServer/AllocateVolume";
@@ -31,15 +31,17 @@ impl Client {
     /// Finds the leading master. All are queried concurrently, since any may hang. The first that names itself wins;
     /// otherwise the one that another master names.
     pub(crate) async fn leading(&self) -> Result<(Server, MasterConfiguration), Error> {
-        let mut asking: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
+        let mut queries: FuturesUnordered<_> = self.masters.iter().map(|master| self.configuration(master)).collect();
         let (mut named, mut why) = (None, Vec::new());
-        while let Some(answer) = asking.next().await {
-            match answer {
-                Ok((master, said)) if grpc_address(&said.leader).is_ok_and(|it| it == master.address) => {
-                    return Ok((master, said));
+        while let Some(reply) = queries.next().await {
+            match reply {
+                Ok((master, reported)) if grpc_address(&reported.leader).is_ok_and(|it| it == master.address) => {
+                    return Ok((master, reported));
                 }
-                Ok((master, said)) if said.leader.is_empty() => why.push(format!("{} knows no leader", master.address)),
-                Ok((_, said)) => named = Some(said.leader),
+                Ok((master, reported)) if reported.leader.is_empty() => {
+                    why.push(format!("{} knows no leader", master.address))
+                }
+                Ok((_, reported)) => named = Some(reported.leader),
                 Err(error) => why.push(error.with_cause()),
             }
         }
@@ -52,10 +54,10 @@ impl Client {
 
     async fn configuration(&self, master: &str) -> Result<(Server, MasterConfiguration), Error> {
         let master = self.pool.server(grpc_address(master)?).await?;
-        let said = master
-            .ask("/master_pb.Seaweed/GetMasterConfiguration", Nothing {}, ANSWER_MAX)
+        let reported = master
+            .unary("/master_pb.Seaweed/GetMasterConfiguration", Empty {}, REPLY_TIMEOUT)
             .await?;
-        Ok((master, said))
+        Ok((master, reported))
     }
 
     /// The commands that the leading master runs every few minutes, one per line. SeaweedFS 3 does not report them.
@@ -73,20 +75,20 @@ impl Client {
         let unknown = LookupVolume {
             volumes: vec![VolumeId::MAX.to_string()],
         };
-        let answer = leader
-            .ask::<_, Nothing>("/master_pb.Seaweed/LookupVolume", unknown, ANSWER_MAX)
+        let reply = leader
+            .unary::<_, Empty>("/master_pb.Seaweed/LookupVolume", unknown, REPLY_TIMEOUT)
             .await;
-        matches!(answer, Err(Error::Refused { reason, .. }) if reason.contains("warming up"))
+        matches!(reply, Err(Error::Refused { reason, .. }) if reason.contains("warming up"))
     }
 
     /// Requests an empty volume from the masters.
     ///
     /// # Errors
     /// No master leads or answers, or it refuses.
-    pub async fn grow(&self, growth: &Growth, seen: &Topology) -> Result<(), Error> {
-        let place = seen.servers.get(&growth.at).map(|server| &server.place);
+    pub async fn grow(&self, growth: &Growth, topology: &Topology) -> Result<(), Error> {
+        let place = topology.servers.get(&growth.at).map(|server| &server.place);
         let (center, rack) = place.map(|it| (it.center.clone(), it.rack.clone())).unwrap_or_default();
-        let asked = Grow {
+        let request = Grow {
             count: 1,
             replication: growth.placement.to_string(),
             collection: growth.collection.clone(),
@@ -95,14 +97,18 @@ impl Client {
             server: growth.at.clone(),
         };
         let call = "/master_pb.Seaweed/VolumeGrow";
-        self.leader().await?.ask(call, asked, LIMIT).await.map(|Nothing {}| ())
+        self.leader()
+            .await?
+            .unary(call, request, CALL_TIMEOUT)
+            .await
+            .map(|Empty {}| ())
     }
 
     /// Creates an empty volume directly on its servers, which report it to the masters. The id must be unused.
     ///
     /// # Errors
     /// A server does not answer, or refuses. Any copies created are then repaired like a volume that lacks a copy.
-    pub async fn allocate(&self, allocation: &Allocation, volume: VolumeId, seen: &Topology) -> Result<(), Error> {
+    pub async fn allocate(&self, allocation: &Allocation, volume: VolumeId, topology: &Topology) -> Result<(), Error> {
         let empty = AllocateVolume {
             volume,
             collection: allocation.collection.clone(),
@@ -110,8 +116,8 @@ impl Client {
             version: VERSION,
         };
         let make = async |at: &String| {
-            let server = self.pool.volume_server(seen, at).await?;
-            server.ask::<_, Nothing>(ALLOCATE, empty.clone(), LIMIT).await
+            let server = self.pool.volume_server(topology, at).await?;
+            server.unary::<_, Empty>(ALLOCATE, empty.clone(), CALL_TIMEOUT).await
         };
         try_join_all(allocation.servers.iter().map(make)).await.map(drop)
     }
@@ -122,7 +128,7 @@ impl Client {
     /// No master leads or answers.
     pub async fn highest_id(&self) -> Result<VolumeId, Error> {
         let leader = self.leading().await?.1.leader;
-        let status = StatusClient::new(ANSWER_MAX)?.status(&leader).await;
+        let status = StatusClient::new(REPLY_TIMEOUT)?.status(&leader).await;
         Ok(status.map_err(Error::Status)?.highest)
     }
 
@@ -131,24 +137,24 @@ impl Client {
     ///
     /// # Errors
     /// The server refuses.
-    pub async fn skip_ids(&self, seen: &Topology, at: &str, volume: VolumeId) -> Result<(), Error> {
-        let server = self.pool.volume_server(seen, at).await?;
+    pub async fn skip_ids(&self, topology: &Topology, at: &str, volume: VolumeId) -> Result<(), Error> {
+        let server = self.pool.volume_server(topology, at).await?;
         let placeholder = AllocateVolume {
             volume,
             collection: PLACEHOLDER.to_owned(),
             replication: "000".to_owned(),
             version: VERSION,
         };
-        let Nothing {} = server.ask(ALLOCATE, placeholder, LIMIT).await?;
+        let Empty {} = server.unary(ALLOCATE, placeholder, CALL_TIMEOUT).await?;
         // Without the pause, the report of the deletion could overtake that of the creation.
-        tokio::time::sleep(HEARD_WITHIN).await;
+        tokio::time::sleep(REPORT_DELAY).await;
         let empty = DeleteVolume {
             volume,
             only_empty: true,
         };
         server
-            .ask("/volume_server_pb.VolumeServer/VolumeDelete", empty, LIMIT)
+            .unary("/volume_server_pb.VolumeServer/VolumeDelete", empty, CALL_TIMEOUT)
             .await
-            .map(|Nothing {}| ())
+            .map(|Empty {}| ())
     }
 }

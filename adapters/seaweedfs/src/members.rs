@@ -15,7 +15,7 @@ use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::{Client, Error};
 
 /// The timeout of calls that normally take milliseconds.
-const LIMIT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Client {
     /// The volume servers and filers that the leading master lists.
@@ -23,11 +23,11 @@ impl Client {
     /// # Errors
     /// No master leads or answers.
     pub async fn members(&self) -> Result<BTreeSet<Member>, Error> {
-        let (seen, filers) = (self.look().await?, self.listed("filer").await?);
-        let volumes = seen
+        let (topology, filers) = (self.poll_topology().await?, self.listed("filer").await?);
+        let volumes = topology
             .servers
             .keys()
-            .map(|it| (MemberKind::VolumeServer, with_grpc(&seen, it)));
+            .map(|it| (MemberKind::VolumeServer, with_grpc(&topology, it)));
         let all = volumes.chain(filers.into_iter().map(|it| (MemberKind::Filer, it)));
         Ok(all.map(|(kind, address)| Member { kind, address }).collect())
     }
@@ -43,9 +43,9 @@ impl Client {
 
     /// The addresses of the servers of a kind that have a connection to the masters.
     pub(crate) async fn listed(&self, kind: &str) -> Result<Vec<String>, Error> {
-        let asked = ListNodes { kind: kind.to_owned() };
+        let request = ListNodes { kind: kind.to_owned() };
         let call = "/master_pb.Seaweed/ListClusterNodes";
-        let known: ClusterNodes = self.leader().await?.ask(call, asked, LIMIT).await?;
+        let known: ClusterNodes = self.leader().await?.unary(call, request, CALL_TIMEOUT).await?;
         Ok(known.nodes.into_iter().map(|node| node.address).collect())
     }
 }

@@ -8,11 +8,11 @@ pub(crate) mod volume;
 use prost::Message;
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Nothing {}
+pub(crate) struct Empty {}
 
 /// The reply of `VolumeConfigure` and `CreateEntry`: an error message, which is empty on success.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Created {
+pub(crate) struct ErrorReply {
     #[prost(string, tag = "1")]
     pub(crate) error: String,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::call::Server;
 use crate::filer::{MODE, PING};
-use crate::messages::Created;
+use crate::messages::ErrorReply;
 use crate::messages::filer::{Attributes, CreateEntry, Entry, ListEntries, Listed, Lookup};
 use crate::{Client, Error};
 
@@ -46,7 +46,7 @@ impl Client {
     /// None answers.
     pub async fn notices(&self, filers: &[String]) -> Result<Notices, Error> {
         for address in filers {
-            if let Some(filer) = self.answering(address, PING, CALL_MAX).await {
+            if let Some(filer) = self.ping(address, PING, CALL_MAX).await {
                 return Ok(Notices(filer));
             }
         }
@@ -76,8 +76,8 @@ impl Notices {
             }),
         };
         let call = "/filer_pb.SeaweedFiler/CreateEntry";
-        let Created { error } = self.0.ask(call, request, CALL_MAX).await?;
-        self.0.accepted(call, error)
+        let ErrorReply { error } = self.0.unary(call, request, CALL_MAX).await?;
+        self.0.check_reply(call, error)
     }
 
     /// Deletes a notice, which signals to routers that the server is stopping now.
@@ -90,8 +90,8 @@ impl Notices {
             name: notice.name(),
         };
         let call = "/filer_pb.SeaweedFiler/DeleteEntry";
-        let Created { error } = self.0.ask(call, request, CALL_MAX).await?;
-        self.0.accepted(call, error)
+        let ErrorReply { error } = self.0.unary(call, request, CALL_MAX).await?;
+        self.0.check_reply(call, error)
     }
 
     /// Whether any gateway is being drained.
@@ -108,7 +108,7 @@ impl Notices {
         let mut found = false;
         let each = |listed: Listed| found |= listed.entry.is_some_and(|it| it.name.starts_with(GATEWAY_PREFIX));
         let call = "/filer_pb.SeaweedFiler/ListEntries";
-        self.0.follow(call, request, CALL_MAX, each).await?;
+        self.0.streaming(call, request, CALL_MAX, each).await?;
         Ok(found)
     }
 }

@@ -27,13 +27,13 @@ const OPEN_MAX: usize = 4096;
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// The connections by address, each with the time that calls have waited on it since its last reply.
-type Open = BTreeMap<String, (Channel, Duration)>;
+type Connections = BTreeMap<String, (Channel, Duration)>;
 
 /// One connection to each server, shared by all clones.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Pool {
     pub(crate) tls: Option<Arc<Tls>>,
-    open: Arc<Mutex<Open>>,
+    open: Arc<Mutex<Connections>>,
     /// The hung volume servers, by their address in the topology. Repairs do not wait for them.
     pub(crate) hanging: watch::Sender<BTreeSet<String>>,
 }
@@ -50,8 +50,8 @@ impl Pool {
     }
 
     /// Returns a connection to a volume server, by its `host:port` in the topology.
-    pub(crate) async fn volume_server(&self, seen: &Topology, address: &str) -> Result<Server, Error> {
-        self.server(grpc_address(&with_grpc(seen, address))?).await
+    pub(crate) async fn volume_server(&self, topology: &Topology, address: &str) -> Result<Server, Error> {
+        self.server(grpc_address(&with_grpc(topology, address))?).await
     }
 
     /// Aborts `call` as soon as the volume server `at` is marked as hung.
@@ -72,7 +72,7 @@ impl Pool {
 
     /// Records how long a call waited without a reply; none if it got one. The machine may return with another IP
     /// address, which the old connection would never reveal.
-    pub(crate) fn note(&self, address: &str, silence: Option<Duration>) {
+    pub(crate) fn record_wait(&self, address: &str, silence: Option<Duration>) {
         let mut open = self.open();
         let Some((_, waited)) = open.get_mut(address) else {
             return;
@@ -97,7 +97,7 @@ impl Pool {
             endpoint = endpoint.tls_config(tls.config()?).map_err(unreachable)?;
         }
         let connecting = endpoint.connect_with_connector(service_fn(connect));
-        let dialled = timeout(DIAL_MAX, connecting).await.map_err(|_| Error::Silent {
+        let dialled = timeout(DIAL_MAX, connecting).await.map_err(|_| Error::Timeout {
             address: address.to_owned(),
             call: "a new connection",
             after: DIAL_MAX,
@@ -111,7 +111,7 @@ impl Pool {
         Ok(channel)
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
+    fn open(&self) -> MutexGuard<'_, Connections> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

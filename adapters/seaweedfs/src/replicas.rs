@@ -5,28 +5,28 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectLocation, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
-use crate::address::LIMIT;
+use crate::address::CALL_TIMEOUT;
 use crate::call::Server;
 use crate::comparison::Comparison;
 use crate::index;
-use crate::messages::Nothing;
+use crate::messages::Empty;
 use crate::messages::volume::{
     CopyFile, Delete, FilePiece, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus, WriteObject,
 };
-use crate::scrub::Reading;
+use crate::scrub::ReadResult;
 use crate::{Client, Error};
 
 /// The timeout for reading or writing one object.
 pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
 /// A write in progress has reached all copies within this time, or never will.
-const UNDER_WAY: Duration = Duration::from_secs(1);
+const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
 const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
 
 /// A handle for the copies of one volume.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Replicas<'a> {
     pub(crate) client: &'a Client,
-    pub(crate) seen: &'a Topology,
+    pub(crate) topology: &'a Topology,
     pub(crate) volume: VolumeId,
     /// The rate limit of reads and copies; 0: no limit.
     pub(crate) bytes_per_second: u64,
@@ -36,21 +36,25 @@ pub(crate) struct Replicas<'a> {
 
 impl Replicas<'_> {
     pub(crate) async fn server(&self, at: &str) -> Result<Server, Error> {
-        Ok(self.client.pool.volume_server(self.seen, at).await?.named(at))
+        Ok(self.client.pool.volume_server(self.topology, at).await?.named(at))
     }
 
     /// A call whose request is only the volume id.
-    pub(crate) async fn ask<A: prost::Message + Default + 'static>(
+    pub(crate) async fn call_for_volume<A: prost::Message + Default + 'static>(
         &self,
         at: &str,
         call: &'static str,
     ) -> Result<A, Error> {
         let volume = self.volume;
-        self.server(at).await?.ask(call, OneVolume { volume }, LIMIT).await
+        self.server(at)
+            .await?
+            .unary(call, OneVolume { volume }, CALL_TIMEOUT)
+            .await
     }
 
     pub(crate) async fn status(&self, at: &str) -> Result<VolumeStatus, Error> {
-        self.ask(at, "/volume_server_pb.VolumeServer/VolumeStatus").await
+        self.call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeStatus")
+            .await
     }
 
     /// The status of a copy; none if the server has no mounted one.
@@ -70,7 +74,10 @@ impl Replicas<'_> {
         };
         let mut content = Vec::new();
         let add = |piece: FilePiece| content.extend(piece.content);
-        self.server(at).await?.follow(COPY_FILE, request, LIMIT, add).await?;
+        self.server(at)
+            .await?
+            .streaming(COPY_FILE, request, CALL_TIMEOUT, add)
+            .await?;
         Ok(content)
     }
 
@@ -83,7 +90,12 @@ impl Replicas<'_> {
             ..self.file_request(".idx", stop)
         };
         let add = |piece: FilePiece| each(&piece.content);
-        match self.server(at).await?.follow(COPY_FILE, request, LIMIT, add).await {
+        match self
+            .server(at)
+            .await?
+            .streaming(COPY_FILE, request, CALL_TIMEOUT, add)
+            .await
+        {
             Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(false),
             read => read.map(|()| true),
         }
@@ -95,7 +107,7 @@ impl Replicas<'_> {
     }
 
     fn file_request(&self, extension: &str, stop: u64) -> CopyFile {
-        let volume = self.seen.volume(self.volume);
+        let volume = self.topology.volume(self.volume);
         CopyFile {
             volume: self.volume,
             extension: extension.to_owned(),
@@ -113,7 +125,7 @@ impl Replicas<'_> {
         }
         let objects = page.values().flat_map(|copy| copy.live.keys().copied()).collect();
         let holders = Vec::from_iter(page.into_keys());
-        sleep(UNDER_WAY).await;
+        sleep(WRITE_SETTLE_TIME).await;
         self.without_corrupt(self.look_up(&holders, &objects).await?, missing)
             .await
     }
@@ -144,7 +156,7 @@ impl Replicas<'_> {
                 .collect();
             let mut any = false;
             for (from, object) in sources {
-                if self.read(&from, object).await? != Reading::Sound {
+                if self.read(&from, object).await? != ReadResult::Intact {
                     any |= copies
                         .get_mut(&from)
                         .and_then(|copy| copy.live.remove(&object))
@@ -164,8 +176,8 @@ impl Replicas<'_> {
         let is_writable = |it: &&Missing<'_>| copies.get(it.at).is_some_and(|copy| copy.access == Access::Writable);
         let (writable, others): (Vec<_>, Vec<_>) = missing.iter().partition(is_writable);
         for it in writable {
-            self.forget_unindexed(it).await?;
-            let bytes = self.bring(it).await?;
+            self.reload_if_unindexed(it).await?;
+            let bytes = self.copy_object(it).await?;
             self.pace(bytes as u64).await;
         }
         others.first().map_or(Ok(()), |it| {
@@ -178,8 +190,8 @@ impl Replicas<'_> {
 
     /// Reloads a copy whose server still has an object in memory that the index file has lost. The server would skip
     /// the write as a duplicate.
-    async fn forget_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
-        if self.read(at, object).await? == Reading::Sound
+    async fn reload_if_unindexed(&self, &Missing { object, at, .. }: &Missing<'_>) -> Result<(), Error> {
+        if self.read(at, object).await? == ReadResult::Intact
             && !self.copy_at(at, &[object]).await?.live.contains_key(&object)
         {
             self.reload(at).await?;
@@ -195,12 +207,12 @@ impl Replicas<'_> {
 
     pub(crate) async fn mount(&self, at: &str) -> Result<(), Error> {
         let call = "/volume_server_pb.VolumeServer/VolumeMount";
-        self.ask(at, call).await.map(|Nothing {}| ())
+        self.call_for_volume(at, call).await.map(|Empty {}| ())
     }
 
     pub(crate) async fn unmount(&self, at: &str) -> Result<(), Error> {
         let call = "/volume_server_pb.VolumeServer/VolumeUnmount";
-        self.ask(at, call).await.map(|Nothing {}| ())
+        self.call_for_volume(at, call).await.map(|Empty {}| ())
     }
 
     /// The raw record at a location in a copy's data file, including its header.
@@ -211,12 +223,12 @@ impl Replicas<'_> {
             size: stored.size,
         };
         let call = "/volume_server_pb.VolumeServer/ReadNeedleBlob";
-        let ObjectRead { content } = self.server(at).await?.ask(call, read, OBJECT_MAX).await?;
+        let ObjectRead { content } = self.server(at).await?.unary(call, read, OBJECT_MAX).await?;
         Ok(content)
     }
 
     /// Copies one object to the copy that lacks it, and returns its size in bytes.
-    async fn bring(&self, missing: &Missing<'_>) -> Result<usize, Error> {
+    async fn copy_object(&self, missing: &Missing<'_>) -> Result<usize, Error> {
         let Missing {
             object,
             at,
@@ -239,7 +251,7 @@ impl Replicas<'_> {
         };
         self.server(at)
             .await?
-            .ask::<_, Nothing>(call, write, OBJECT_MAX)
+            .unary::<_, Empty>(call, write, OBJECT_MAX)
             .await?;
         Ok(bytes)
     }
@@ -254,14 +266,14 @@ impl Replicas<'_> {
             stored,
         } = *missed;
         let volume = self.volume;
-        let remains = OneObject {
+        let deleted_record = OneObject {
             volume,
             object,
             offset: i64::try_from(stored.offset).unwrap_or(i64::MAX),
             size: stored.size,
         };
         let call = "/volume_server_pb.VolumeServer/ReadNeedleMeta";
-        let cookie = match self.server(from).await?.ask(call, remains, LIMIT).await {
+        let cookie = match self.server(from).await?.unary(call, deleted_record, CALL_TIMEOUT).await {
             Ok(ObjectMeta { cookie }) => cookie,
             // The source was compacted meanwhile. The leftover object only wastes space.
             Err(Error::Refused { .. }) => return Ok(()),
@@ -271,9 +283,9 @@ impl Replicas<'_> {
         let call = "/volume_server_pb.VolumeServer/BatchDelete";
         self.server(at)
             .await?
-            .ask(call, Delete { file_ids }, OBJECT_MAX)
+            .unary(call, Delete { file_ids }, OBJECT_MAX)
             .await
-            .map(|Nothing {}| ())
+            .map(|Empty {}| ())
     }
 
     pub(crate) async fn pace(&self, bytes: u64) {

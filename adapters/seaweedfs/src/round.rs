@@ -21,13 +21,13 @@ pub struct Round {
     /// The finished steps, each with whether it changed anything. The others are left for the next round.
     pub ended: Vec<(Step, Result<bool, Error>)>,
     /// Why the lock was lost, if it was. The running steps were then aborted.
-    pub broken: Option<Error>,
+    pub lock_error: Option<Error>,
 }
 
 impl Client {
     /// Sets the volume servers that are hung. Repair and scrub calls to them fail immediately, including running ones.
     /// A step then undoes its work on the other servers, as after any failure.
-    pub fn give_up_on(&self, hanging: BTreeSet<String>) {
+    pub fn set_hung_servers(&self, hanging: BTreeSet<String>) {
         self.pool.hanging.send_replace(hanging);
     }
 
@@ -36,27 +36,27 @@ impl Client {
     ///
     /// # Errors
     /// A server refuses or does not answer. No needed copy has then been unmounted.
-    pub async fn carry_out(&self, step: &mut Step, rate: u64, seen: &Topology) -> Result<bool, Error> {
-        Box::pin(self.replicas(seen, step.volume(), rate).carry_out(step)).await
+    pub async fn execute(&self, step: &mut Step, rate: u64, topology: &Topology) -> Result<bool, Error> {
+        Box::pin(self.replicas(topology, step.volume(), rate).execute(step)).await
     }
 
     /// Runs steps at their rates, each as soon as its servers are free, until none runs.
-    pub async fn carry_out_all(&self, mut steps: Vec<(Step, u64)>, seen: &Topology, lock: &mut Lock) -> Round {
-        let carry_out = |(mut step, rate): (Step, u64)| async move {
-            let result = self.carry_out(&mut step, rate, seen).await;
+    pub async fn execute_all(&self, mut steps: Vec<(Step, u64)>, topology: &Topology, lock: &mut Lock) -> Round {
+        let execute = |(mut step, rate): (Step, u64)| async move {
+            let result = self.execute(&mut step, rate, topology).await;
             (step, result)
         };
         let (mut busy, mut running, mut round) = (RepairSlots::default(), FuturesUnordered::new(), Round::default());
         let (mut late, mut renewal) = (pin!(sleep(BEGIN_WITHIN)), pin!(sleep(Lock::RENEW_EVERY)));
-        while round.broken.is_none() {
-            running.extend(busy.begin_all(&mut steps).into_iter().map(carry_out));
+        while round.lock_error.is_none() {
+            running.extend(busy.begin_all(&mut steps).into_iter().map(execute));
             tokio::select! {
                 // If this process was suspended, another client may hold the lock. Renewing first detects that before
                 // any further call.
                 biased;
                 () = &mut renewal => {
                     renewal.set(sleep(Lock::RENEW_EVERY));
-                    round.broken = lock.renew().await.err();
+                    round.lock_error = lock.renew().await.err();
                 }
                 () = &mut late, if !steps.is_empty() => steps.clear(),
                 ended = running.next() => {

@@ -13,7 +13,7 @@ const COLLECTION: &str = "collection";
 const GROWTH: &str = "volumeGrowthCount";
 /// The number of volumes that are created at a time. Each change of replication needs new ones, which keep their slots
 /// permanently, and SeaweedFS would create up to seven. The supervisors add those needed to survive a server loss.
-const GROWN: u32 = 1;
+const GROWTH_COUNT: u32 = 1;
 
 /// The prefix of probe rules. Nothing is ever stored under it.
 const PROBES: &str = "/etc/quorate/probe/";
@@ -142,22 +142,22 @@ impl Rules {
         ) {
             (Some(rule), Some(replication)) => {
                 rule.insert(REPLICATION.to_owned(), replication.into());
-                if rule.get(GROWTH).is_none_or(is_nothing) {
-                    rule.insert(GROWTH.to_owned(), GROWN.into());
+                if rule.get(GROWTH).is_none_or(is_unset) {
+                    rule.insert(GROWTH.to_owned(), GROWTH_COUNT.into());
                 }
             }
             (Some(rule), None) => {
                 rule.remove(REPLICATION);
-                if rule.get(GROWTH).is_some_and(|count| *count == GROWN) {
+                if rule.get(GROWTH).is_some_and(|count| *count == GROWTH_COUNT) {
                     rule.remove(GROWTH);
                 }
-                let says = |(name, value): (&String, &Value)| name != PREFIX && !is_nothing(value);
-                if !rule.iter().any(says) {
+                let is_set = |(name, value): (&String, &Value)| name != PREFIX && !is_unset(value);
+                if !rule.iter().any(is_set) {
                     all.retain(|rule| !own(rule));
                 }
             }
             (None, Some(replication)) => {
-                all.push(json!({PREFIX: prefix, REPLICATION: replication, GROWTH: GROWN}));
+                all.push(json!({PREFIX: prefix, REPLICATION: replication, GROWTH: GROWTH_COUNT}));
             }
             (None, None) => {}
         }
@@ -193,7 +193,7 @@ impl Rules {
 }
 
 /// Whether a value is one that SeaweedFS writes for an unset field. It writes 64-bit numbers as strings.
-fn is_nothing(value: &Value) -> bool {
+fn is_unset(value: &Value) -> bool {
     matches!(value, Value::Null | Value::Bool(false)) || value == "" || value == 0 || value == "0"
 }
 

@@ -29,8 +29,8 @@ const GONE: [&str; 3] = ["not found", "needle not found", "already deleted"];
 
 /// The result of reading an object on its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reading {
-    Sound,
+pub(crate) enum ReadResult {
+    Intact,
     /// The object is deleted, has expired, or never existed.
     Gone,
     Corrupt,
@@ -40,14 +40,14 @@ pub(crate) enum Reading {
 
 /// The damage that a scrub found in a copy.
 #[derive(Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct ScrubResult {
     /// Objects that cannot be read, now or after the server's next start.
     pub(crate) corrupt: Vec<ObjectId>,
     /// Ids that are in the data file but not in the index. Only another copy can show which of the two is right.
     pub(crate) unindexed: Vec<ObjectId>,
 }
 
-impl Findings {
+impl ScrubResult {
     pub(crate) const fn count(&self) -> usize {
         self.corrupt.len() + self.unindexed.len()
     }
@@ -57,24 +57,24 @@ impl Replicas<'_> {
     pub(crate) async fn is_corrupt(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
         Ok(matches!(
             self.read(at, object).await?,
-            Reading::Corrupt | Reading::Other(_)
+            ReadResult::Corrupt | ReadResult::Other(_)
         ))
     }
 
     /// Makes the server read an object and verify its checksum.
-    pub(crate) async fn read(&self, at: &str, object: ObjectId) -> Result<Reading, Error> {
-        let asked = OneObject {
+    pub(crate) async fn read(&self, at: &str, object: ObjectId) -> Result<ReadResult, Error> {
+        let request = OneObject {
             volume: self.volume,
             object,
             ..OneObject::default()
         };
         let call = "/volume_server_pb.VolumeServer/VolumeNeedleStatus";
-        match self.server(at).await?.ask(call, asked, OBJECT_MAX).await {
-            Ok(ObjectStatus { object: found }) if found == object => Ok(Reading::Sound),
-            Ok(ObjectStatus { object: found }) => Ok(Reading::Other(found)),
-            Err(Error::Refused { reason, .. }) if GONE.contains(&without_number(&reason)) => Ok(Reading::Gone),
+        match self.server(at).await?.unary(call, request, OBJECT_MAX).await {
+            Ok(ObjectStatus { object: found }) if found == object => Ok(ReadResult::Intact),
+            Ok(ObjectStatus { object: found }) => Ok(ReadResult::Other(found)),
+            Err(Error::Refused { reason, .. }) if GONE.contains(&without_number(&reason)) => Ok(ReadResult::Gone),
             Err(Error::Refused { reason, .. }) if CORRUPT.iter().any(|word| reason.contains(word)) => {
-                Ok(Reading::Corrupt)
+                Ok(ReadResult::Corrupt)
             }
             Err(error) => Err(error),
         }
@@ -82,7 +82,7 @@ impl Replicas<'_> {
 
     /// The objects of a copy that must be written again.
     pub(crate) async fn corrupt(&self, at: &str) -> Result<Vec<ObjectId>, Error> {
-        let Findings { mut corrupt, unindexed } = self.scrub(at).await?;
+        let ScrubResult { mut corrupt, unindexed } = self.scrub(at).await?;
         for object in unindexed {
             corrupt.extend(self.is_elsewhere(at, object).await?.then_some(object));
         }
@@ -91,8 +91,8 @@ impl Replicas<'_> {
 
     /// Reads every object of a copy. SeaweedFS's own `ScrubVolume` has no rate limit, and blocks writes until it
     /// finishes.
-    pub(crate) async fn scrub(&self, at: &str) -> Result<Findings, Error> {
-        let (mut found, mut next) = (Findings::default(), Some(ObjectId::MAX));
+    pub(crate) async fn scrub(&self, at: &str) -> Result<ScrubResult, Error> {
+        let (mut found, mut next) = (ScrubResult::default(), Some(ObjectId::MAX));
         while let Some(highest) = next.take().filter(|_| found.count() < CORRUPT_MAX) {
             let (indexes, _) = self
                 .indexes(&[at.to_owned()], KEPT_ENTRIES, &|object| object <= highest)
@@ -107,7 +107,7 @@ impl Replicas<'_> {
         Ok(found)
     }
 
-    async fn scrub_entries(&self, at: &str, mut entries: Vec<Entry>, found: &mut Findings) -> Result<(), Error> {
+    async fn scrub_entries(&self, at: &str, mut entries: Vec<Entry>, found: &mut ScrubResult) -> Result<(), Error> {
         found.corrupt.extend(
             entries
                 .iter()
@@ -123,20 +123,20 @@ impl Replicas<'_> {
         let at_once = if self.bytes_per_second == 0 { READ_AT_ONCE } else { 1 };
         let mut readings = stream::iter(entries).map(read).buffered(at_once);
         // These count only if the index does not have them.
-        let mut suspects = Findings::default();
+        let mut suspects = ScrubResult::default();
         while found.count() < CORRUPT_MAX
             && let Some((entry, reading)) = readings.try_next().await?
         {
             match reading {
-                Reading::Sound => {}
-                Reading::Corrupt => found.corrupt.push(entry.object),
-                Reading::Other(other) => suspects.unindexed.push(other),
+                ReadResult::Intact => {}
+                ReadResult::Corrupt => found.corrupt.push(entry.object),
+                ReadResult::Other(other) => suspects.unindexed.push(other),
                 // A server loads its index once. If an id has flipped in the file since, the server still knows the
                 // object by its correct id.
-                Reading::Gone => {
+                ReadResult::Gone => {
                     let record = self.record(at, entry.stored()).await.unwrap_or_default();
                     if let Some(other) = index::object_of(&record).filter(|other| *other != entry.object)
-                        && self.read(at, other).await? == Reading::Sound
+                        && self.read(at, other).await? == ReadResult::Intact
                     {
                         suspects.corrupt.push(other);
                     }
@@ -159,8 +159,8 @@ impl Replicas<'_> {
     /// Whether another copy has the id that this data file contains. If so, the index here is wrong and the object is
     /// unreadable in this copy.
     async fn is_elsewhere(&self, at: &str, object: ObjectId) -> Result<bool, Error> {
-        for other in self.seen.holders(self.volume).iter().filter(|other| *other != at) {
-            if self.read(other, object).await? == Reading::Sound {
+        for other in self.topology.holders(self.volume).iter().filter(|other| *other != at) {
+            if self.read(other, object).await? == ReadResult::Intact {
                 return Ok(true);
             }
         }

@@ -11,28 +11,28 @@ use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, Placement, Ste
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::address::{LIMIT, with_grpc};
+use crate::address::{CALL_TIMEOUT, with_grpc};
 use crate::comparison::Comparison;
 use crate::messages::volume::{ConfigureVolume, Copied, VolumeCopy};
-use crate::messages::{Created, Nothing};
+use crate::messages::{Empty, ErrorReply};
 use crate::replicas::Replicas;
-use crate::scrub::Findings;
+use crate::scrub::ScrubResult;
 
 /// `VolumeCopy` sends a progress message after this many bytes.
 const PROGRESS_EVERY: u64 = 128 << 20;
 /// The timeout for that message, in addition to the time that the rate limit takes.
 const PROGRESS_MAX: Duration = Duration::from_secs(300);
 /// The interval and minimum number of polls for the end of a `VolumeCopy` whose caller has died.
-const ORPHAN_LOOK: Duration = Duration::from_secs(1);
-const ORPHAN_LOOKS_MIN: u64 = 10;
+const ORPHAN_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const ORPHAN_POLLS_MIN: u64 = 10;
 
 /// A volume with surplus copies: its holders, those whose copy may be removed, and those whose objects must be kept in
 /// any case.
 #[derive(Debug, Clone, Copy)]
 struct Surplus<'a> {
     holders: &'a [String],
-    any_of: &'a [String],
-    valued: &'a [String],
+    candidate_servers: &'a [String],
+    protected: &'a [String],
 }
 
 impl Replicas<'_> {
@@ -41,7 +41,7 @@ impl Replicas<'_> {
     ///
     /// # Errors
     /// A server refuses, or a copy lacks objects. No needed copy has then been unmounted.
-    pub(crate) async fn carry_out(&self, step: &mut Step) -> Result<bool, Error> {
+    pub(crate) async fn execute(&self, step: &mut Step) -> Result<bool, Error> {
         match step {
             Step::Copy { from, to, .. } => self.copy(from, to).await?,
             Step::Raise {
@@ -65,19 +65,19 @@ impl Replicas<'_> {
                 ..
             } => {
                 *candidate_servers = self
-                    .put_aside(Surplus {
+                    .quarantine(Surplus {
                         holders,
-                        any_of: candidate_servers,
-                        valued: protected,
+                        candidate_servers,
+                        protected,
                     })
                     .await?;
             }
             Step::Replace { at, from, holders, .. } => {
                 let torn = std::slice::from_ref(at);
-                self.put_aside(Surplus {
+                self.quarantine(Surplus {
                     holders,
-                    any_of: torn,
-                    valued: holders,
+                    candidate_servers: torn,
+                    protected: holders,
                 })
                 .await?;
                 self.overwrite(from, at).await?;
@@ -92,7 +92,7 @@ impl Replicas<'_> {
     }
 
     async fn announce_repair(&self) -> Result<(), Error> {
-        match self.seen.volume(self.volume).filter(|it| !it.collection.is_empty()) {
+        match self.topology.volume(self.volume).filter(|it| !it.collection.is_empty()) {
             Some(volume) => Box::pin(self.client.mark_repaired(&volume.collection, self.volume)).await,
             None => Ok(()),
         }
@@ -107,7 +107,7 @@ impl Replicas<'_> {
         }
         if !self.has_files(to).await? {
             self.transfer(from, to).await?;
-        } else if !self.take_into_use(from, to).await? {
+        } else if !self.remount_quarantined(from, to).await? {
             self.overwrite(from, to).await?;
         }
         self.compare(from, to).await
@@ -115,30 +115,30 @@ impl Replicas<'_> {
 
     /// Remounts a quarantined copy unless it is unwritable or has missed a compaction, and returns whether it did. This
     /// is safer than `VolumeCopy`, which deletes the old files first although the source may die during the transfer.
-    async fn take_into_use(&self, from: &str, aside: &str) -> Result<bool, Error> {
+    async fn remount_quarantined(&self, from: &str, quarantined_at: &str) -> Result<bool, Error> {
         let revision = self.copy_at(from, &[]).await?.revision;
-        match self.mount(aside).await {
+        match self.mount(quarantined_at).await {
             Err(Error::Refused { .. }) => return Ok(false),
             mounted => mounted?,
         }
-        let found = self.copy_at(aside, &[]).await;
+        let found = self.copy_at(quarantined_at, &[]).await;
         if found
             .as_ref()
             .is_ok_and(|it| it.access == Access::Writable && it.revision == revision)
         {
             return Ok(true);
         }
-        self.unmount(aside).await.and(found).map(|_| false)
+        self.unmount(quarantined_at).await.and(found).map(|_| false)
     }
 
-    /// Replaces the quarantined files on `aside`. They may hold the last intact version of an object, so the source is
+    /// Replaces the quarantined files on `quarantined_at`. They may hold the last intact version of an object, so the source is
     /// scrubbed and restored first.
-    async fn overwrite(&self, source: &str, aside: &str) -> Result<(), Error> {
-        let Findings { corrupt, unindexed } = self.scrub(source).await?;
+    async fn overwrite(&self, source: &str, quarantined_at: &str) -> Result<(), Error> {
+        let ScrubResult { corrupt, unindexed } = self.scrub(source).await?;
         let objects = [corrupt, unindexed].concat();
         if !objects.is_empty() {
-            let mut holders = self.seen.holders(self.volume);
-            holders.retain(|holder| holder != aside);
+            let mut holders = self.topology.holders(self.volume);
+            holders.retain(|holder| holder != quarantined_at);
             match Box::pin(self.restore(source, &objects, &holders)).await {
                 // No copy has these objects intact, so the old files are not worth keeping. That is unknown if the
                 // source is torn, since it accepts no writes and no restore was tried.
@@ -146,13 +146,13 @@ impl Replicas<'_> {
                 restored => restored?,
             }
         }
-        self.transfer(source, aside).await
+        self.transfer(source, quarantined_at).await
     }
 
     async fn transfer(&self, from: &str, to: &str) -> Result<(), Error> {
         let copy = VolumeCopy {
             volume: self.volume,
-            source: with_grpc(self.seen, from),
+            source: with_grpc(self.topology, from),
             bytes_per_second: i64::try_from(self.bytes_per_second).unwrap_or(i64::MAX),
         };
         let limit =
@@ -160,7 +160,7 @@ impl Replicas<'_> {
         let call = "/volume_server_pb.VolumeServer/VolumeCopy";
         let server = self.server(to).await?;
         // The target server deletes an incomplete copy itself.
-        let copying = server.follow(call, copy, limit, |_: Copied| {});
+        let copying = server.streaming(call, copy, limit, |_: Copied| {});
         self.client.pool.unless_hangs(Some(from), copying).await
     }
 
@@ -184,57 +184,59 @@ impl Replicas<'_> {
     /// continues after its caller has died, so a second one would write the same files.
     pub(crate) async fn is_present(&self, at: &str) -> Result<bool, Error> {
         // An orphaned transfer ends at its next progress message. A `.note` file that lasts longer is stale.
-        let looks = ORPHAN_LOOKS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
-        for look in 0..looks {
+        let polls = ORPHAN_POLLS_MIN + PROGRESS_EVERY.checked_div(self.bytes_per_second).unwrap_or_default();
+        for poll in 0..polls {
             if self.file_start(at, ".note", 1).await?.is_empty() {
                 // The `.note` file is removed just before the copy is mounted.
-                if look > 0 {
+                if poll > 0 {
                     return Ok(true);
                 }
                 break;
             }
-            sleep(ORPHAN_LOOK).await;
+            sleep(ORPHAN_POLL_INTERVAL).await;
         }
         Ok(self.status_if_any(at).await?.is_some())
     }
 
     async fn configure(&self, at: &str, placement: Placement) -> Result<(), Error> {
-        let asked = ConfigureVolume {
+        let request = ConfigureVolume {
             volume: self.volume,
             replication: placement.to_string(),
         };
         let (server, call) = (self.server(at).await?, "/volume_server_pb.VolumeServer/VolumeConfigure");
-        let Created { error } = server.ask(call, asked, LIMIT).await?;
-        server.accepted(call, error)
+        let ErrorReply { error } = server.unary(call, request, CALL_TIMEOUT).await?;
+        server.check_reply(call, error)
     }
 
     /// Unmounts one surplus copy once the others have all its needed objects, and returns its server.
-    async fn put_aside(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
+    async fn quarantine(&self, surplus: Surplus<'_>) -> Result<Vec<String>, Error> {
         // The newest differences show which copy was offline.
         let mut comparison = Comparison::new(surplus.holders);
         let newest = comparison.next_page(self, &|_| true).await?.unwrap_or_default();
         let newest = self
-            .without_corrupt(newest, |copies| self.first(copies, surplus))
+            .without_corrupt(newest, |copies| self.required_transfers(copies, surplus))
             .await?;
-        let Some(at) = spare(&newest, self.wanted(), surplus.any_of, surplus.valued).map(|it| it.at.to_owned()) else {
+        let Some(at) =
+            spare(&newest, self.wanted(), surplus.candidate_servers, surplus.protected).map(|it| it.at.to_owned())
+        else {
             return Ok(Vec::new());
         };
         let (at, only) = (at.as_str(), std::slice::from_ref(&at));
         let chosen = Surplus {
-            any_of: only,
+            candidate_servers: only,
             ..surplus
         };
         let mut next = Some(newest);
         while let Some(page) = next {
-            self.complete(&page, &self.first(&page, chosen)).await?;
+            self.complete(&page, &self.required_transfers(&page, chosen)).await?;
             drop(page);
             next = self.next_needed(&mut comparison, chosen).await?;
         }
         let was_read_only = self.status(at).await?.read_only;
         // Servers with cached locations may still write to this copy. Mark it read-only before the final comparison, so
         // that no acknowledged write is unmounted.
-        let Nothing {} = self
-            .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
+        let Empty {} = self
+            .call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeMarkReadonly")
             .await?;
         let error = match self.lacking_without(at, chosen).await {
             Ok(0) => return self.unmount(at).await.map(|()| only.to_vec()),
@@ -247,8 +249,8 @@ impl Replicas<'_> {
         };
         // Keep a read-only mark that was already set, such as an operator's.
         if !was_read_only {
-            let Nothing {} = self
-                .ask(at, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
+            let Empty {} = self
+                .call_for_volume(at, "/volume_server_pb.VolumeServer/VolumeMarkWritable")
                 .await?;
         }
         Err(error)
@@ -267,7 +269,7 @@ impl Replicas<'_> {
         }
         let (mut comparison, mut count) = (Comparison::new(surplus.holders), 0);
         while let Some(page) = self.next_needed(&mut comparison, surplus).await? {
-            count += self.first(&page, surplus).len();
+            count += self.required_transfers(&page, surplus).len();
         }
         Ok(count)
     }
@@ -280,22 +282,24 @@ impl Replicas<'_> {
     ) -> Result<Option<Copies>, Error> {
         let wanted = self.wanted();
         let is_needed = |copies: &Copies| {
-            spare(copies, wanted, surplus.any_of, surplus.valued).is_some_and(|it| !it.transfers.is_empty())
+            spare(copies, wanted, surplus.candidate_servers, surplus.protected)
+                .is_some_and(|it| !it.transfers.is_empty())
         };
         let Some(page) = comparison.next_page(self, &is_needed).await? else {
             return Ok(None);
         };
-        self.without_corrupt(page, |copies| self.first(copies, surplus))
+        self.without_corrupt(page, |copies| self.required_transfers(copies, surplus))
             .await
             .map(Some)
     }
 
-    fn first<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
-        spare(copies, self.wanted(), surplus.any_of, surplus.valued).map_or_else(Vec::new, |spare| spare.transfers)
+    fn required_transfers<'c>(&self, copies: &'c Copies, surplus: Surplus<'_>) -> Vec<Missing<'c>> {
+        spare(copies, self.wanted(), surplus.candidate_servers, surplus.protected)
+            .map_or_else(Vec::new, |spare| spare.transfers)
     }
 
     pub(crate) fn wanted(&self) -> usize {
-        self.seen
+        self.topology
             .volume(self.volume)
             .map_or(1, |volume| volume.placement.copies())
     }
@@ -337,7 +341,7 @@ impl Replicas<'_> {
     /// Restores corrupt objects from the mounted copies, and then from quarantined ones if any are still missing.
     async fn restore(&self, at: &str, objects: &[ObjectId], holders: &[String]) -> Result<(), Error> {
         let mut outcome = self.restore_from(at, objects, holders).await;
-        for other in self.seen.servers.keys().filter(|server| !holders.contains(server)) {
+        for other in self.topology.servers.keys().filter(|server| !holders.contains(server)) {
             if !matches!(outcome, Err(Error::Corrupt { .. })) {
                 break;
             }
@@ -358,9 +362,9 @@ impl Replicas<'_> {
             copy.live.retain(|object, _| !objects.contains(object));
         }
         let copies = self
-            .without_corrupt(copies, |copies| among(copies, at, objects))
+            .without_corrupt(copies, |copies| restorable(copies, at, objects))
             .await?;
-        let found = among(&copies, at, objects);
+        let found = restorable(&copies, at, objects);
         self.complete(&copies, &found).await?;
         if !found.is_empty() {
             self.announce_repair().await?;
@@ -377,7 +381,7 @@ impl Replicas<'_> {
 }
 
 /// Those of `objects` that the copy on `at` lacks and another copy can supply.
-fn among<'c>(copies: &'c Copies, at: &str, objects: &[ObjectId]) -> Vec<Missing<'c>> {
+fn restorable<'c>(copies: &'c Copies, at: &str, objects: &[ObjectId]) -> Vec<Missing<'c>> {
     let mut found = missing(copies);
     found.retain(|it| it.at == at && objects.contains(&it.object));
     found

@@ -11,8 +11,8 @@ impl Client {
     ///
     /// # Errors
     /// A server does not answer, or no longer has its copy.
-    pub async fn is_mounted_elsewhere(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<bool, Error> {
-        let (replicas, holders) = (self.replicas(seen, volume, 0), seen.holders(volume));
+    pub async fn is_mounted_elsewhere(&self, topology: &Topology, volume: VolumeId, at: &str) -> Result<bool, Error> {
+        let (replicas, holders) = (self.replicas(topology, volume, 0), topology.holders(volume));
         for holder in &holders {
             replicas.status(holder).await?;
         }
@@ -24,13 +24,13 @@ impl Client {
     ///
     /// # Errors
     /// A server does not answer, or has no such copy.
-    pub async fn is_redundant(&self, seen: &Topology, volume: VolumeId, at: &str) -> Result<bool, Error> {
+    pub async fn is_redundant(&self, topology: &Topology, volume: VolumeId, at: &str) -> Result<bool, Error> {
         let replicas = Replicas {
             unmounted: Some(at),
-            ..self.replicas(seen, volume, 0)
+            ..self.replicas(topology, volume, 0)
         };
-        let (mut holders, own, wanted) = (seen.holders(volume), [at.to_owned()], replicas.wanted());
-        if !self.is_mounted_elsewhere(seen, volume, at).await? {
+        let (mut holders, own, wanted) = (topology.holders(volume), [at.to_owned()], replicas.wanted());
+        if !self.is_mounted_elsewhere(topology, volume, at).await? {
             return Ok(false);
         }
         holders.push(at.to_owned());

@@ -74,7 +74,7 @@ pub(crate) async fn list(
     };
     let (call, mut entries) = ("/filer_pb.SeaweedFiler/ListEntries", Vec::new());
     filer
-        .follow(call, request, LIST_MAX, |listed: Listed| entries.extend(listed.entry))
+        .streaming(call, request, LIST_MAX, |listed: Listed| entries.extend(listed.entry))
         .await?;
     Ok(entries)
 }

@@ -11,14 +11,14 @@ use crate::address::{grpc_address, with_grpc};
 use crate::call::Server;
 use crate::messages::master::{MarkReadOnly, VolumeList};
 use crate::messages::volume::VolumeServerStatus;
-use crate::messages::{Nothing, Ping};
+use crate::messages::{Empty, Ping};
 use crate::{Client, Error};
 
 /// The timeout of a ping. A server that is merely slow is pinged again.
 pub(crate) const PING_MAX: Duration = Duration::from_millis(250);
 /// The timeout of calls that normally take milliseconds. Also that of pings whose failure is only reported to
 /// operators, where certainty matters more than speed.
-pub(crate) const LIMIT: Duration = Duration::from_secs(2);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most concurrent calls to the leading master.
 const MARKED_AT_ONCE: usize = 64;
@@ -26,13 +26,13 @@ const MASTER_PING: &str = "/master_pb.Seaweed/Ping";
 
 impl Client {
     /// The volume servers that do not answer.
-    pub async fn silent(&self, seen: &Topology) -> BTreeSet<String> {
+    pub async fn silent(&self, topology: &Topology) -> BTreeSet<String> {
         let call = "/volume_server_pb.VolumeServer/Ping";
         let ask = async |server: &String| {
-            let answers = self.answering(&with_grpc(seen, server), call, PING_MAX).await.is_some();
+            let answers = self.ping(&with_grpc(topology, server), call, PING_MAX).await.is_some();
             (!answers).then(|| server.clone())
         };
-        join_all(seen.servers.keys().map(ask))
+        join_all(topology.servers.keys().map(ask))
             .await
             .into_iter()
             .flatten()
@@ -40,11 +40,11 @@ impl Client {
     }
 
     /// The free and total bytes of the fullest disk of each responsive volume server.
-    pub async fn disks(&self, seen: &Topology) -> BTreeMap<String, (u64, u64)> {
+    pub async fn disks(&self, topology: &Topology) -> BTreeMap<String, (u64, u64)> {
         let call = "/volume_server_pb.VolumeServer/VolumeServerStatus";
         let ask = async |address: &String| {
-            let server = self.pool.volume_server(seen, address).await.ok()?;
-            let status: VolumeServerStatus = server.ask(call, Nothing {}, LIMIT).await.ok()?;
+            let server = self.pool.volume_server(topology, address).await.ok()?;
+            let status: VolumeServerStatus = server.unary(call, Empty {}, CALL_TIMEOUT).await.ok()?;
             Some((
                 address.clone(),
                 status
@@ -55,7 +55,7 @@ impl Client {
                     .min()?,
             ))
         };
-        join_all(seen.servers.keys().map(ask))
+        join_all(topology.servers.keys().map(ask))
             .await
             .into_iter()
             .flatten()
@@ -65,7 +65,7 @@ impl Client {
     /// The masters that do not answer.
     pub async fn masters_silent(&self) -> BTreeSet<String> {
         let ask = async |master: &String| {
-            self.answering(master, MASTER_PING, LIMIT)
+            self.ping(master, MASTER_PING, CALL_TIMEOUT)
                 .await
                 .is_none()
                 .then(|| master.clone())
@@ -78,15 +78,15 @@ impl Client {
     }
 
     /// Whether a majority of the masters cannot reach a volume server either.
-    pub async fn masters_miss(&self, server: &str, seen: &Topology) -> bool {
+    pub async fn masters_miss(&self, server: &str, topology: &Topology) -> bool {
         let ask = async |master: &String| {
             // A master that is itself unreachable casts no vote.
-            let master = self.answering(master, MASTER_PING, PING_MAX).await?;
+            let master = self.ping(master, MASTER_PING, PING_MAX).await?;
             let ping = Ping {
-                target: with_grpc(seen, server),
+                target: with_grpc(topology, server),
                 kind: "volumeServer".to_owned(),
             };
-            Some(master.ask::<_, Nothing>(MASTER_PING, ping, PING_MAX).await)
+            Some(master.unary::<_, Empty>(MASTER_PING, ping, PING_MAX).await)
         };
         let answers: Vec<_> = join_all(self.masters.iter().map(ask))
             .await
@@ -105,10 +105,10 @@ impl Client {
 
     /// Pings a server, and returns the connection if it replies. An error reply also proves that it is alive.
     /// `address`: `host:port` or `host:port.grpcport`.
-    pub(crate) async fn answering(&self, address: &str, call: &'static str, limit: Duration) -> Option<Server> {
+    pub(crate) async fn ping(&self, address: &str, call: &'static str, limit: Duration) -> Option<Server> {
         let dialling = self.pool.server(grpc_address(address).ok()?);
         let server = tokio::time::timeout(limit, dialling).await.ok()?.ok()?;
-        let answer = server.ask::<_, Nothing>(call, Ping::default(), limit).await;
+        let answer = server.unary::<_, Empty>(call, Ping::default(), limit).await;
         matches!(answer, Ok(_) | Err(Error::Refused { .. })).then_some(server)
     }
 
@@ -126,7 +126,9 @@ impl Client {
         released: &BTreeSet<VolumeId>,
     ) -> Result<(), Error> {
         let leader = self.leader().await?;
-        let list: VolumeList = leader.ask("/master_pb.Seaweed/VolumeList", Nothing {}, LIMIT).await?;
+        let list: VolumeList = leader
+            .unary("/master_pb.Seaweed/VolumeList", Empty {}, CALL_TIMEOUT)
+            .await?;
         let centers = list.topology.into_iter().flat_map(|topology| topology.centers);
         let nodes = centers.flat_map(|center| center.racks).flat_map(|rack| rack.nodes);
         let mut marks = Vec::new();
@@ -158,8 +160,8 @@ impl Client {
         // Set marks before lifting any, because writes stall until they are set.
         marks.sort_by_key(|mark| !mark.read_only);
         let marked = stream::iter(marks)
-            .map(|mark| leader.ask(call, mark, LIMIT))
+            .map(|mark| leader.unary(call, mark, CALL_TIMEOUT))
             .buffer_unordered(MARKED_AT_ONCE);
-        marked.try_for_each(|Nothing {}| ready(Ok(()))).await
+        marked.try_for_each(|Empty {}| ready(Ok(()))).await
     }
 }

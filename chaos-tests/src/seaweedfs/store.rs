@@ -94,7 +94,9 @@ impl Store {
         store.configure(layout)?;
         store.masters.iter_mut().try_for_each(Server::start)?;
         let client = store.client();
-        until("a leading master", || Ok(store.run(client.look()).map(|_| true)?))?;
+        until("a leading master", || {
+            Ok(store.run(client.poll_topology()).map(|_| true)?)
+        })?;
         store
             .servers
             .iter_mut()
@@ -179,7 +181,7 @@ impl Store {
 
     /// What the masters know.
     pub fn topology(&self) -> Result<Topology> {
-        Ok(self.run(self.client().look())?)
+        Ok(self.run(self.client().poll_topology())?)
     }
 
     /// Waits until the masters list exactly the running volume servers.

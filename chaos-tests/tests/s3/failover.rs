@@ -97,7 +97,7 @@ fn killed_is_silent(world: &World) -> Result<()> {
     world.run(async {
         let mut topology = Topology::default();
         until("an answer of each", async || {
-            topology = client.look().await?;
+            topology = client.poll_topology().await?;
             Ok(topology.servers.len() == servers.volumes.len() && client.silent(&topology).await.is_empty())
         })
         .await?;

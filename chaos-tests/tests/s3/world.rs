@@ -117,7 +117,7 @@ impl World {
 
     /// What the masters' leader knows.
     pub(crate) async fn topology(&self) -> Result<Topology> {
-        Ok(self.admin()?.look().await?)
+        Ok(self.admin()?.poll_topology().await?)
     }
 
     /// The volume with the first chunk of an object of [`Self::plain`].

@@ -49,7 +49,7 @@ fn s13_no_copy_goes_where_one_is() -> Result<()> {
         },
     );
     let mut lock = store.run(client.lock("test"))?;
-    let round = store.run(client.carry_out_all(vec![(stale, 0)], &store.topology()?, &mut lock));
+    let round = store.run(client.execute_all(vec![(stale, 0)], &store.topology()?, &mut lock));
     ensure!(
         matches!(round.ended[..], [(_, Err(Error::Present { .. }))]),
         "{round:?}"

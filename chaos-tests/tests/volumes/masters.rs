@@ -111,7 +111,7 @@ fn only_supervisors_and_servers_may_call_with_tls() -> Result<()> {
     store.put(volume, &FIRST, SMALL, &[a, b])?;
     let topology = store.topology()?;
     for stranger in [None, store.certificate("r1")].map(|tls| store.client_with(tls)) {
-        ensure!(store.run(stranger.look()).is_err(), "a master has answered");
+        ensure!(store.run(stranger.poll_topology()).is_err(), "a master has answered");
         ensure!(
             store.run(stranger.disks(&topology)).is_empty(),
             "a volume server has answered"

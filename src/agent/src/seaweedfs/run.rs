@@ -12,7 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::future::try_join_all;
 use quorate_model::agent::ProcessState;
 use quorate_model::seaweedfs::AgentReport;
-use quorate_seaweedfs::{Client, named_folders, named_home};
+use quorate_seaweedfs::{Client, named_data_dir, named_folders};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -57,7 +57,7 @@ pub fn serve(
 ) -> LocalBoxFuture<'static, Result<ExitStatus, ServeError>> {
     Box::pin(async move {
         let has_data = CommandLine(&options.command).runs(&["master", "volume", "server"]);
-        let home = named_home(&options.command).filter(|_| has_data);
+        let home = named_data_dir(&options.command).filter(|_| has_data);
         if let Some(home) = &home {
             quorate_dns::persist(Path::new(home).join(quorate_dns::CACHE_FILE));
         }

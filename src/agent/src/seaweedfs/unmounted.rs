@@ -30,7 +30,9 @@ const BYTES_PER_SECOND: u64 = 16 << 20;
 pub(super) async fn run(client: &Client, node: &Node<AgentReport>, folders: &[PathBuf]) -> Infallible {
     loop {
         sleep(POLL_EVERY).await;
-        let Ok(topology) = client.look().await else { continue };
+        let Ok(topology) = client.poll_topology().await else {
+            continue;
+        };
         let (address, folders) = (node.status().address, folders.to_vec());
         let own = address.clone();
         let found = spawn_blocking(move || {
@@ -115,7 +117,7 @@ impl Unmounted<'_> {
     /// If the copy is redundant, returns the admin lock, without which no repair mounts it.
     async fn verify(&self) -> Result<Option<Lock>, Error> {
         let (client, volume) = (self.client, self.volume);
-        let topology = client.look().await?;
+        let topology = client.poll_topology().await?;
         for holder in topology.holders(volume) {
             if client
                 .check_objects(&topology, volume, &holder, BYTES_PER_SECOND)

@@ -26,7 +26,7 @@ pub(super) async fn run_checks(
                 Depth::Tail => client.check_tail(topology, check.volume, server).await,
                 Depth::Objects => client.check_objects(topology, check.volume, server, rate).await,
             };
-            if let Err(error @ (Error::Silent { .. } | Error::Unreachable { .. })) = &result {
+            if let Err(error @ (Error::Timeout { .. } | Error::Unreachable { .. })) = &result {
                 server_error = Some(chain(error));
             }
             results.push((check.clone(), result.map_err(|error| chain(&error))));

@@ -106,7 +106,7 @@ impl<F: Fn(String)> Direct<F> {
     /// # Errors
     /// No master answers.
     pub async fn check(&mut self) -> Result<Inspection, DirectError> {
-        let mut topology = self.client.look().await.map_err(DirectError::Masters)?;
+        let mut topology = self.client.poll_topology().await.map_err(DirectError::Masters)?;
         let (servers, hung) = (topology.servers.len(), self.hung(&topology).await);
         topology.servers.retain(|server, _| !hung.contains(server));
         let unchecked = self.check_copies(&topology).await;
@@ -122,7 +122,7 @@ impl<F: Fn(String)> Direct<F> {
             .map(|(server, (free, total))| (server, Disk::new(free, total, self.options.min_free_percent)))
             .collect();
         let full = disks(&mut topology, &disk_space);
-        let differing = client.unlike(&topology, compared.due(&topology, Clock.now())).await;
+        let differing = client.differing(&topology, compared.due(&topology, Clock.now())).await;
         let (policies, read_error) = match config {
             Ok(config) => (
                 in_force(
@@ -291,7 +291,7 @@ impl<F: Fn(String)> Direct<F> {
             let mut lock = self
                 .wait_for(async || self.client.lock("quorate storage repair").await)
                 .await?;
-            let round = self.client.carry_out_all(due, &inspection.topology, &mut lock).await;
+            let round = self.client.execute_all(due, &inspection.topology, &mut lock).await;
             lock.release().await;
             let mut done = Vec::new();
             for (step, result) in round.ended {
@@ -311,9 +311,9 @@ impl<F: Fn(String)> Direct<F> {
                     }
                 }
             }
-            round.broken.map_or(Ok(()), |error| Err(DirectError::Lock(error)))?;
+            round.lock_error.map_or(Ok(()), |error| Err(DirectError::Lock(error)))?;
             let listed = async {
-                while !self.client.are_heard(&done).await {
+                while !self.client.are_visible_to_masters(&done).await {
                     sleep(RETRY_EVERY).await;
                 }
             };
@@ -355,7 +355,7 @@ impl<F: Fn(String)> Direct<F> {
     }
 
     async fn plan_edit(&self, edit: &PolicyEdit) -> Result<(Forecast, FilerUpdate), DirectError> {
-        let topology = self.client.look().await.map_err(DirectError::Masters)?;
+        let topology = self.client.poll_topology().await.map_err(DirectError::Masters)?;
         let config = self.client.filer_config().await.map_err(DirectError::Filers)?;
         if let Some(why) = config.file_error {
             return Err(DirectError::PolicyFile(why));

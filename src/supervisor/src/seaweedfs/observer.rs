@@ -69,7 +69,7 @@ impl<'a> Observer<'a> {
     }
 
     async fn topology(&self) -> Result<Arc<Topology>, Error> {
-        let topology = Arc::new(self.client.look().await?);
+        let topology = Arc::new(self.client.poll_topology().await?);
         self.topology.replace(topology.clone());
         Ok(topology)
     }
@@ -92,7 +92,7 @@ impl<'a> Observer<'a> {
             .await;
             if self.poll.borrow().abandoned != abandoned {
                 abandoned.clone_from(&self.poll.borrow().abandoned);
-                self.client.give_up_on(abandoned.clone());
+                self.client.set_hung_servers(abandoned.clone());
             }
             interval.await;
         }
@@ -173,7 +173,7 @@ impl<'a> Observer<'a> {
         loop {
             let (silent, filers, gateways, scripts, version) = tokio::join!(
                 client.masters_silent(),
-                client.filers_answer(),
+                client.probe_filers(),
                 self.gateways(),
                 client.scripts(),
                 client.oldest_gateway_version()
@@ -197,10 +197,10 @@ impl<'a> Observer<'a> {
     /// Probes the listed and the known gateways. A gateway stays connected to a hung master and keeps serving, so the
     /// next master does not list it.
     async fn gateways(&self) -> Result<BTreeMap<String, bool>, Error> {
-        let mut answers = self.client.gateways_answer().await?;
+        let mut answers = self.client.probe_gateways().await?;
         let known = self.poll.borrow().gateways.clone();
         let unlisted = known.into_iter().filter(|gateway| !answers.contains_key(gateway));
-        let probe = async |gateway: String| self.client.gateway_answers(&gateway).await.then_some((gateway, true));
+        let probe = async |gateway: String| self.client.probe_gateway(&gateway).await.then_some((gateway, true));
         let running = join_all(unlisted.map(probe)).await;
         answers.extend(running.into_iter().flatten());
         Ok(answers)
@@ -213,7 +213,7 @@ impl<'a> Observer<'a> {
                 Ok(Ok(config)) => Some(Ok(config)),
                 // The survey reports this.
                 Ok(Err(Error::NoLeader(_))) => None,
-                Ok(Err(error)) if error.is_about_a_file() => Some(Err(FilerReadError::Rules(chain(&error)))),
+                Ok(Err(error)) if error.is_settings_error() => Some(Err(FilerReadError::Rules(chain(&error)))),
                 Ok(Err(error)) => Some(Err(FilerReadError::Names(chain(&error)))),
                 Err(_) => Some(Err(FilerReadError::Names(format!(
                     "no answer within {} s",

@@ -114,7 +114,10 @@ async fn list(console: Console, global: &Global, mut options: PolicyOptions) -> 
 
 async fn read(target: &Target, by_default: bool) -> anyhow::Result<Vec<PolicyView>> {
     let client = target.client();
-    let topology = client.look().await.map_err(|it| failure(DirectError::Masters(it)))?;
+    let topology = client
+        .poll_topology()
+        .await
+        .map_err(|it| failure(DirectError::Masters(it)))?;
     let config = client
         .filer_config()
         .await
