@@ -18,7 +18,7 @@ const STATEMENT_MAX: usize = 120;
 
 /// The oldest transaction that the applier has not finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Work {
+pub struct ApplierWork {
     /// The applier's thread ID.
     pub thread: u64,
     /// The statement being applied. `None` if the source did not log its text.
@@ -47,13 +47,13 @@ pub enum Obstacle {
 ///
 /// # Errors
 /// If a query exceeds `limit`, or the server cannot list metadata locks.
-pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<Option<Work>, SqlError> {
+pub async fn current_work(session: &mut Session, own: &str, limit: Duration) -> Result<Option<ApplierWork>, SqlError> {
     let locks = metadata_locks::list(session, limit).await?;
     if let Some(waits) = locks
         .iter()
         .find(|lock| lock.state.starts_with("Waiting until MASTER_DELAY"))
     {
-        return Ok(Some(Work {
+        return Ok(Some(ApplierWork {
             thread: waits.thread,
             statement: None,
             busy: waits.held,
@@ -63,7 +63,7 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
     let Some(first) = oldest(&locks) else {
         // An applier that waits for a global lock holds no lock itself.
         let found = culprit(session, own, limit).await?;
-        return Ok(found.map(|culprit| Work {
+        return Ok(found.map(|culprit| ApplierWork {
             thread: 0,
             statement: None,
             busy: culprit.held,
@@ -87,9 +87,9 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
     } else {
         None
     };
-    Ok(Some(Work {
+    Ok(Some(ApplierWork {
         thread: first.thread,
-        statement: first.statement.as_deref().map(shown),
+        statement: first.statement.as_deref().map(display_statement),
         busy: first.held,
         obstacle,
     }))
@@ -99,14 +99,14 @@ pub async fn work(session: &mut Session, own: &str, limit: Duration) -> Result<O
 fn oldest(locks: &[Lock]) -> Option<&Lock> {
     let applying = locks
         .iter()
-        .filter(|lock| lock.applies && !lock.state.starts_with("Waiting for prior"));
+        .filter(|lock| lock.is_applier && !lock.state.starts_with("Waiting for prior"));
     applying.max_by_key(|lock| lock.held)
 }
 
 /// The table that a thread works on.
 fn table<'a>(locks: &'a [Lock], of: &Lock) -> Option<&'a (String, String)> {
     let own = locks.iter().filter(|lock| lock.thread == of.thread);
-    own.filter_map(Lock::users_table).next()
+    own.filter_map(Lock::user_table).next()
 }
 
 /// The row lock that the applier waits for, if it does.
@@ -130,7 +130,7 @@ async fn has_unique_key(session: &mut Session, schema: &str, table: &str, limit:
 }
 
 /// The statement on one line, masked, and without the router's marker.
-fn shown(statement: &str) -> String {
+fn display_statement(statement: &str) -> String {
     let plain = match statement.strip_prefix("/*q:").and_then(|rest| rest.split_once("*/")) {
         Some((_, plain)) => plain,
         None => statement,
@@ -155,9 +155,12 @@ mod tests {
     #[test]
     fn a_statement_is_shown_in_one_line_and_without_marks_and_passwords() {
         assert_eq!(
-            shown("/*q:0123456789abcdef*/alter table t\n  add x int"),
+            display_statement("/*q:0123456789abcdef*/alter table t\n  add x int"),
             "alter table t add x int"
         );
-        assert_eq!(shown("CREATE USER u IDENTIFIED BY 'x'"), "CREATE USER u IDENTIFIED…");
+        assert_eq!(
+            display_statement("CREATE USER u IDENTIFIED BY 'x'"),
+            "CREATE USER u IDENTIFIED…"
+        );
     }
 }

@@ -47,7 +47,7 @@ pub enum BinaryError {
     },
     /// The program did not print its version in time.
     #[error("{} printed no version within {after:?}", program.display())]
-    Silent {
+    Timeout {
         /// The program.
         program: PathBuf,
         /// The caller's timeout.
@@ -101,7 +101,7 @@ impl Binaries {
             .output();
         let output = timeout(limit, run)
             .await
-            .map_err(|_| BinaryError::Silent {
+            .map_err(|_| BinaryError::Timeout {
                 program: program(),
                 after: limit,
             })?

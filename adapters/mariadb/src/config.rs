@@ -27,7 +27,7 @@ pub struct Tuning {
     /// `max_binlog_size` in MiB: also bounds what a boot and a salvage have to read.
     pub binlog_mib: u32,
     /// How long binlogs are retained for disconnected replicas.
-    pub binlog_kept: Duration,
+    pub binlog_retention: Duration,
     /// Those of [`ServerConfig::defaults`] that the included file replaces.
     pub overridden: Vec<&'static str>,
 }
@@ -41,7 +41,7 @@ impl Tuning {
             redo_log_mib: 32,
             connections_max: 500,
             binlog_mib: 64,
-            binlog_kept: Duration::from_secs(7 * 24 * 3600),
+            binlog_retention: Duration::from_secs(7 * 24 * 3600),
             overridden: Vec::new(),
         }
     }
@@ -61,7 +61,7 @@ pub struct ServerConfig {
     /// The operator's option file, which is read before the generated options.
     pub include: Option<PathBuf>,
     /// The SQL for `init_file`, from [`crate::install::restore`].
-    pub at_start: String,
+    pub init_sql: String,
 }
 
 impl ServerConfig {
@@ -119,7 +119,7 @@ impl ServerConfig {
     fn write_files(&self, text: &str) -> io::Result<()> {
         quorate_fs::replace(
             &self.layout.init_file(),
-            self.at_start.as_bytes(),
+            self.init_sql.as_bytes(),
             quorate_fs::Options::PRIVATE,
         )?;
         quorate_fs::replace(
@@ -146,7 +146,10 @@ impl ServerConfig {
         let tuning = &self.tuning;
         vec![
             ("max_binlog_size", format!("{}M", tuning.binlog_mib)),
-            ("binlog_expire_logs_seconds", tuning.binlog_kept.as_secs().to_string()),
+            (
+                "binlog_expire_logs_seconds",
+                tuning.binlog_retention.as_secs().to_string(),
+            ),
             ("max_connections", tuning.connections_max.to_string()),
             ("innodb_buffer_pool_size", format!("{}M", tuning.buffer_pool_mib)),
             ("innodb_log_file_size", format!("{}M", tuning.redo_log_mib)),
@@ -198,7 +201,7 @@ mod tests {
             report_host: "m1".to_owned(),
             tuning: Tuning::lab(),
             include: Some(PathBuf::from("/etc/quorate/extra.cnf")),
-            at_start: String::new(),
+            init_sql: String::new(),
         }
     }
 

@@ -58,7 +58,7 @@ impl Connector {
     }
 
     /// Clears the cached log state. Call it after the data directory was replaced.
-    pub async fn forget_data(&self) {
+    pub async fn reset_log_state(&self) {
         self.relay_logs.forget().await;
         self.local_log.forget().await;
     }

@@ -24,7 +24,7 @@ pub struct Rule {
     /// When the value is required.
     pub scope: Scope,
     /// The consequence of a different value.
-    pub lost: &'static str,
+    pub consequence: &'static str,
 }
 
 /// The semi-sync timeout in milliseconds: a hundred years. The type's maximum would overflow when the server adds it to
@@ -34,12 +34,12 @@ pub const ACK_TIMEOUT_MS: &str = "3153600000000";
 /// [`quorate_model::mariadb::LOCAL_DOMAIN`] as a variable's value.
 const LOCAL_DOMAIN_TEXT: &str = "1000000000";
 
-const fn rule(variable: &'static str, value: &'static str, scope: Scope, lost: &'static str) -> Rule {
+const fn rule(variable: &'static str, value: &'static str, scope: Scope, consequence: &'static str) -> Rule {
     Rule {
         variable,
         value,
         scope,
-        lost,
+        consequence,
     }
 }
 

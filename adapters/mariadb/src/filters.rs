@@ -36,19 +36,19 @@ const SOURCES: [(&str, &str, &str); 3] = [
 ];
 
 /// The first active filter, formatted like `replicate_ignore_db=app`.
-pub(crate) fn in_force(status: &Row) -> Option<String> {
+pub(crate) fn active_filter(status: &Row) -> Option<String> {
     filter(status).or_else(|| {
-        SOURCES.iter().find_map(|(name, option, right)| {
+        SOURCES.iter().find_map(|(name, option, required)| {
             let value: String = column(status, name)?;
-            (!value.is_empty() && value != *right).then(|| format!("{option}=({value})"))
+            (!value.is_empty() && value != *required).then(|| format!("{option}=({value})"))
         })
     })
 }
 
 fn filter(status: &Row) -> Option<String> {
-    FILTERS.iter().find_map(|(variable, name, right)| {
+    FILTERS.iter().find_map(|(variable, name, required)| {
         let value: String = column(status, name)?;
-        (value != *right).then(|| format!("{variable}={value}"))
+        (value != *required).then(|| format!("{variable}={value}"))
     })
 }
 
@@ -56,7 +56,7 @@ fn filter(status: &Row) -> Option<String> {
 ///
 /// # Errors
 /// If a statement fails or `limit` expires.
-pub async fn forestall(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
+pub async fn clear_before_start(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
     clear(session, Deadline::after(limit)).await
 }
 
@@ -65,15 +65,15 @@ async fn clear(session: &mut Session, deadline: Deadline) -> Result<(), SqlError
     let row = session
         .row("read the filters", &format!("SELECT {columns}"), deadline.left())
         .await?;
-    for (at, (variable, _, right)) in FILTERS.iter().enumerate() {
+    for (at, (variable, _, required)) in FILTERS.iter().enumerate() {
         let value: String = cell(&row, at).unwrap_or_default();
-        if value != *right {
+        if value != *required {
             tracing::warn!(
                 variable,
                 value,
                 "removing a replication filter that would skip the primary's writes"
             );
-            let sql = format!("SET GLOBAL {variable}={}", literal(right));
+            let sql = format!("SET GLOBAL {variable}={}", literal(required));
             session.execute("take a filter away", &sql, deadline.left()).await?;
         }
     }
@@ -85,7 +85,7 @@ async fn clear(session: &mut Session, deadline: Deadline) -> Result<(), SqlError
 ///
 /// # Errors
 /// If a statement fails or `limit` expires.
-pub async fn lift(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
+pub async fn clear_while_replicating(session: &mut Session, limit: Duration) -> Result<(), SqlError> {
     let deadline = Deadline::after(limit);
     let stop = "STOP SLAVE SQL_THREAD";
     session.execute("stop the applier", stop, deadline.left()).await?;

@@ -23,7 +23,7 @@ const WAITERS: &str = "SELECT ID, TIME_MS, USER, HOST FROM information_schema.PR
     ORDER BY TIME_MS DESC LIMIT 1";
 
 /// Finds a thread that is waiting for disk space. The server retries only after a minute, and cannot be woken earlier.
-const SLEEPERS: &str =
+const DISK_SPACE_WAITERS: &str =
     "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for someone to free space%' LIMIT 1";
 
 /// The modes of the backup lock that block all other commits.
@@ -107,7 +107,7 @@ pub async fn culprit(session: &mut Session, own: &str, limit: Duration) -> Resul
 ///
 /// # Errors
 /// If `limit` expires, or the connection no longer exists.
-pub async fn end(session: &mut Session, culprit: &Culprit, limit: Duration) -> Result<(), SqlError> {
+pub async fn kill(session: &mut Session, culprit: &Culprit, limit: Duration) -> Result<(), SqlError> {
     let kill = format!("KILL CONNECTION {}", culprit.connection);
     session
         .execute("end the connection that holds up the applier", &kill, limit)
@@ -118,9 +118,9 @@ pub async fn end(session: &mut Session, culprit: &Culprit, limit: Duration) -> R
 ///
 /// # Errors
 /// If the query fails or exceeds `limit`.
-pub async fn waits_for_room(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
+pub async fn waits_for_disk_space(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let rows = session
-        .rows("find threads that wait for disk space", SLEEPERS, limit)
+        .rows("find threads that wait for disk space", DISK_SPACE_WAITERS, limit)
         .await?;
     Ok(!rows.is_empty())
 }

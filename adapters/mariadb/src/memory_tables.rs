@@ -1,7 +1,7 @@
 //! Refills `ENGINE=MEMORY` tables, which a restart empties on only the restarted server.
 //!
 //! Reads there would find nothing, and the next change of a missing row would stop the applier. A restarted server
-//! therefore ignores such errors ([`tolerate`]) until it has copied the rows from the primary at one position:
+//! therefore ignores such errors ([`set_idempotent`]) until it has copied the rows from the primary at one position:
 //!
 //! ```text
 //! primary   LOCK TABLES … READ ─ position ─ rows ──────────────► still locked? ─ unlock
@@ -53,7 +53,7 @@ async fn found(datadir: PathBuf) -> io::Result<Vec<InMemory>> {
 ///
 /// # Errors
 /// If the statement fails or exceeds `limit`.
-pub async fn tolerate(session: &mut Session, on: bool, limit: Duration) -> Result<(), SqlError> {
+pub async fn set_idempotent(session: &mut Session, on: bool, limit: Duration) -> Result<(), SqlError> {
     let mode = if on { "IDEMPOTENT" } else { "STRICT" };
     let sql = format!("SET GLOBAL slave_exec_mode={mode}");
     session.execute("set slave_exec_mode", &sql, limit).await
@@ -63,7 +63,7 @@ pub async fn tolerate(session: &mut Session, on: bool, limit: Duration) -> Resul
 ///
 /// # Errors
 /// If the query fails or exceeds `limit`.
-pub async fn tolerates(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
+pub async fn is_idempotent(session: &mut Session, limit: Duration) -> Result<bool, SqlError> {
     let sql = "SELECT @@GLOBAL.slave_exec_mode <> 'STRICT'";
     let row = session.row("read slave_exec_mode", sql, limit).await?;
     Ok(cell::<u8>(&row, 0) == Some(1))
@@ -76,7 +76,7 @@ pub async fn tolerates(session: &mut Session, limit: Duration) -> Result<bool, S
 /// If a statement fails or `limit` expires.
 pub async fn empty_everywhere(session: &mut Session, layout: &Layout, limit: Duration) -> Result<(), SqlError> {
     let deadline = Deadline::after(limit);
-    session.write_history(OPERATION, deadline.left()).await?;
+    session.enable_binlog(OPERATION, deadline.left()).await?;
     // In row format nothing would be logged, because the tables are empty here.
     session
         .execute(OPERATION, "SET SESSION binlog_format=STATEMENT", deadline.left())
@@ -126,7 +126,7 @@ struct Table {
 
 /// The MEMORY tables, locked on the primary until this is dropped.
 #[derive(Debug)]
-pub struct Locked {
+pub struct LockedTables {
     session: Session,
     tables: Vec<Table>,
     /// The binlog position, which covers every write to these tables.
@@ -135,7 +135,7 @@ pub struct Locked {
     pub left_out: Vec<String>,
 }
 
-impl Locked {
+impl LockedTables {
     /// Locks the MEMORY tables against writes.
     ///
     /// # Errors

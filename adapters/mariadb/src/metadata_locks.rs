@@ -34,7 +34,7 @@ const WRITE: [&str; 3] = ["MDL_SHARED_WRITE", "MDL_SHARED_NO_READ_WRITE", "MDL_E
 pub(crate) struct Lock {
     pub(crate) thread: u64,
     pub(crate) held: Duration,
-    pub(crate) applies: bool,
+    pub(crate) is_applier: bool,
     pub(crate) state: String,
     pub(crate) statement: Option<String>,
     /// The schema and name. `None` if the lock is not on a table.
@@ -52,7 +52,7 @@ impl Lock {
         Some(Self {
             thread: cell(row, 0)?,
             held: millis(cell(row, 1)),
-            applies: text(6).is_some_and(|command| command.starts_with("Slave_")),
+            is_applier: text(6).is_some_and(|command| command.starts_with("Slave_")),
             state: text(7).unwrap_or_default(),
             statement: text(8),
             table: text(2).zip(text(3)),
@@ -63,7 +63,7 @@ impl Lock {
     }
 
     /// The locked table, unless it is in `mysql`.
-    pub(crate) fn users_table(&self) -> Option<&(String, String)> {
+    pub(crate) fn user_table(&self) -> Option<&(String, String)> {
         self.table.as_ref().filter(|(schema, _)| schema != "mysql")
     }
 
@@ -73,7 +73,7 @@ impl Lock {
 
     /// Whether this thread's statement contains the name of `other`'s table as a whole word.
     fn names(&self, other: &Self) -> bool {
-        let (Some(text), Some((_, name))) = (&self.statement, other.users_table()) else {
+        let (Some(text), Some((_, name))) = (&self.statement, other.user_table()) else {
             return false;
         };
         let is_word = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
@@ -89,7 +89,7 @@ pub(crate) async fn list(session: &mut Session, limit: Duration) -> Result<Vec<L
     Ok(rows.iter().filter_map(Lock::from).collect())
 }
 
-/// The session that has blocked a client on a table for at least `patience`, if it can be determined. `own` is the
+/// The session that has blocked a client on a table for at least `min_wait`, if it can be determined. `own` is the
 /// agent's user.
 ///
 /// # Errors
@@ -97,16 +97,16 @@ pub(crate) async fn list(session: &mut Session, limit: Duration) -> Result<Vec<L
 pub async fn blocker(
     session: &mut Session,
     own: &str,
-    patience: Duration,
+    min_wait: Duration,
     limit: Duration,
 ) -> Result<Option<Culprit>, SqlError> {
-    Ok(blocks(&list(session, limit).await?, own, patience))
+    Ok(blocks(&list(session, limit).await?, own, min_wait))
 }
 
-fn blocks(locks: &[Lock], own: &str, patience: Duration) -> Option<Culprit> {
+fn blocks(locks: &[Lock], own: &str, min_wait: Duration) -> Option<Culprit> {
     let waiters = locks
         .iter()
-        .filter(|lock| !lock.applies && lock.held >= patience && lock.waits_for_table());
+        .filter(|lock| !lock.is_applier && lock.held >= min_wait && lock.waits_for_table());
     holder(locks, waiters.max_by_key(|lock| lock.held)?, own)
 }
 
@@ -116,18 +116,19 @@ pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit
         return None;
     }
     let agent = format!("{own}@");
-    let is_somebodys = |lock: &&Lock| !lock.applies && !lock.who.starts_with(&agent) && lock.thread != waiter.thread;
+    let is_client_lock =
+        |lock: &&Lock| !lock.is_applier && !lock.who.starts_with(&agent) && lock.thread != waiter.thread;
     // A pending request for an exclusive lock blocks all later requests, so its blockers count too.
     let queued: Vec<&Lock> = locks
         .iter()
         .filter(|lock| lock.thread != waiter.thread && lock.waits_for_table() && lock.schema.is_some())
         .collect();
-    let in_the_way =
+    let is_blocking =
         |lock: &&Lock| conflicts(locks, waiter, lock) || queued.iter().any(|ahead| conflicts(locks, ahead, lock));
-    let others = locks.iter().filter(is_somebodys).filter(in_the_way);
+    let others = locks.iter().filter(is_client_lock).filter(is_blocking);
     // Prefer a table that the statement names. Any other may belong to a trigger or a view.
     let first = others.max_by_key(|lock| (waiter.names(lock), !lock.waits_for_table(), lock.held))?;
-    let (schema, name) = first.users_table()?;
+    let (schema, name) = first.user_table()?;
     Some(Culprit {
         connection: first.thread,
         who: first.who.clone(),
@@ -138,21 +139,21 @@ pub(crate) fn holder(locks: &[Lock], waiter: &Lock, own: &str) -> Option<Culprit
 
 /// Whether `lock` can be the one that `waiter` is waiting for.
 fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
-    let Some((schema, _)) = lock.users_table().filter(|_| lock.thread != waiter.thread) else {
+    let Some((schema, _)) = lock.user_table().filter(|_| lock.thread != waiter.thread) else {
         return false;
     };
     let has = || locks.iter().filter(|own| own.thread == waiter.thread);
     let has_table = has().any(|own| own.table == lock.table);
-    let is_meant = waiter.statement.is_none() || waiter.names(lock);
+    let is_target = waiter.statement.is_none() || waiter.names(lock);
     // MyISAM and Aria lock tables themselves, after the metadata lock was granted.
     if waiter.state != "Waiting for table metadata lock" {
-        return has_table && is_meant;
+        return has_table && is_target;
     }
     // DDL and `LOCK TABLES … WRITE` lock the schema first, then need their tables exclusively. `DROP DATABASE` needs
     // all tables.
     if has().any(|own| own.schema.is_some()) {
-        let mut there = has().filter(|own| own.schema.as_ref() == Some(schema));
-        return there.any(|own| is_meant || has_table || own.mode == "MDL_EXCLUSIVE");
+        let mut schema_locks = has().filter(|own| own.schema.as_ref() == Some(schema));
+        return schema_locks.any(|own| is_target || has_table || own.mode == "MDL_EXCLUSIVE");
     }
     let mode = lock.mode.as_str();
     let first_word = waiter
@@ -160,7 +161,7 @@ fn conflicts(locks: &[Lock], waiter: &Lock, lock: &Lock) -> bool {
         .as_ref()
         .and_then(|text| text.split_whitespace().next());
     if first_word.is_some_and(|word| ["lock", "flush"].contains(&word.to_ascii_lowercase().as_str())) {
-        return is_meant && WRITE.contains(&mode);
+        return is_target && WRITE.contains(&mode);
     }
     BAR_WRITERS.contains(&mode)
 }

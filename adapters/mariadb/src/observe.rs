@@ -59,7 +59,7 @@ pub struct Facts {
     /// `read_only`.
     pub read_only: bool,
     /// Whether the applier ignores conflicting row changes: `slave_exec_mode` is not `STRICT`.
-    pub forgives: bool,
+    pub ignores_conflicts: bool,
     /// Whether the event scheduler is on.
     pub event_scheduler: bool,
     /// The semi-sync state, as a primary and as a replica.
@@ -137,14 +137,14 @@ impl ReplicationError {
     /// Whether a retry would fail again, because the transaction conflicts with the server's data. Lock conflicts,
     /// kills, and shortages of memory, disk or threads are transient.
     #[must_use]
-    pub fn is_lasting(&self) -> bool {
-        !PASSING_ERRORS.contains(&self.code)
+    pub fn is_permanent(&self) -> bool {
+        !TRANSIENT_ERRORS.contains(&self.code)
     }
 }
 
 /// Transient errors: shortages of disk, memory, threads or files; locks; interruptions; and storage engine errors,
 /// which are mostly shortages too.
-const PASSING_ERRORS: [u32; 26] = [
+const TRANSIENT_ERRORS: [u32; 26] = [
     3, 5, 9, 14, 23, 28, 1021, 1030, 1037, 1038, 1040, 1041, 1053, 1114, 1135, 1158, 1159, 1160, 1161, 1180, 1205,
     1213, 1317, 1927, 1964, 1969,
 ];
@@ -153,16 +153,17 @@ impl Facts {
     /// The applied position: `gtid_slave_pos`, or the binlog position where that is ahead.
     #[must_use]
     pub fn applied(&self) -> GtidSet {
-        further(&self.slave_pos, &self.binlog_pos)
+        max_position(&self.slave_pos, &self.binlog_pos)
     }
 
     /// The position of everything that this node has, whether applied or only received.
     #[must_use]
     pub fn received(&self) -> GtidSet {
         let applied = self.applied();
-        self.replication
-            .as_ref()
-            .map_or_else(|| applied.clone(), |replication| further(&applied, &replication.io_pos))
+        self.replication.as_ref().map_or_else(
+            || applied.clone(),
+            |replication| max_position(&applied, &replication.io_pos),
+        )
     }
 
     /// Converts the facts to the form that agents report to the supervisors. The lag is passed in because it comes from
@@ -202,12 +203,12 @@ impl Facts {
     #[must_use]
     pub fn unappliable(&self) -> Option<&ReplicationError> {
         let replication = self.replication.as_ref().filter(|replication| !replication.applier)?;
-        replication.applier_error.as_ref().filter(|error| error.is_lasting())
+        replication.applier_error.as_ref().filter(|error| error.is_permanent())
     }
 }
 
 /// The higher GTID of each domain. Valid only if one history is a prefix of the other, as is the case within one node.
-pub(crate) fn further(one: &GtidSet, other: &GtidSet) -> GtidSet {
+pub(crate) fn max_position(one: &GtidSet, other: &GtidSet) -> GtidSet {
     let mut gtids: Vec<_> = one
         .iter()
         .filter(|gtid| other.seq(gtid.domain).is_none_or(|seq| gtid.seq >= seq))
@@ -241,15 +242,15 @@ pub async fn observe(session: &mut Session, limit: Duration) -> Result<Facts, Sq
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             .map_err(SqlError::NotDurable)?;
     }
-    facts.strayed = judge_local(session, &facts, limit).await?;
+    facts.strayed = check_local_domain(session, &facts, limit).await?;
     if facts.strayed.is_none() {
-        facts.strayed = judge_filter(session, &facts).await?;
+        facts.strayed = check_filter(session, &facts).await?;
     }
     Ok(facts)
 }
 
 /// Marks the data as diverged if the applier runs with a filter, because positions do not reveal skipped transactions.
-async fn judge_filter(session: &Session, facts: &Facts) -> Result<Option<String>, SqlError> {
+async fn check_filter(session: &Session, facts: &Facts) -> Result<Option<String>, SqlError> {
     let replication = facts.replication.as_ref().filter(|replication| replication.applier);
     let Some(filter) = replication.and_then(|replication| replication.filter.as_ref()) else {
         return Ok(None);
@@ -257,14 +258,14 @@ async fn judge_filter(session: &Session, facts: &Facts) -> Result<Option<String>
     let strayed = format!("skipped transactions of the primary: an administrator set {filter}");
     session
         .local_log()
-        .suspect(&strayed)
+        .mark_diverged(&strayed)
         .await
         .map_err(SqlError::LocalLog)?;
     Ok(Some(strayed))
 }
 
-async fn judge_local(session: &Session, facts: &Facts, limit: Duration) -> Result<Option<String>, SqlError> {
-    match timeout(limit, session.local_log().judge(facts.server_id, &facts.local)).await {
+async fn check_local_domain(session: &Session, facts: &Facts, limit: Duration) -> Result<Option<String>, SqlError> {
+    match timeout(limit, session.local_log().check(facts.server_id, &facts.local)).await {
         Ok(Err(error @ (LogError::Damaged { .. } | LogError::NotALog { .. }))) => Ok(Some(error.to_string())),
         Ok(judged) => judged.map_err(SqlError::LocalLog),
         Err(_) => Err(SqlError::Timeout {
@@ -288,7 +289,7 @@ fn from_variables(row: &Row) -> Result<Facts, SqlError> {
         source_local,
         read_only: flag("read_only"),
         event_scheduler: column::<String>(row, "event_scheduler").is_some_and(|value| value == "ON"),
-        forgives: column::<String>(row, "exec_mode").is_some_and(|mode| mode != "STRICT"),
+        ignores_conflicts: column::<String>(row, "exec_mode").is_some_and(|mode| mode != "STRICT"),
         semi_sync: SemiSync {
             master_enabled: flag("master_enabled"),
             slave_enabled: flag("slave_enabled"),
@@ -344,7 +345,7 @@ fn from_replication(row: &Row) -> Result<Replication, SqlError> {
         source_server_id: column(row, "Master_Server_Id").unwrap_or_default(),
         io_error: error("Last_IO_Errno", "Last_IO_Error"),
         applier_error: error("Last_SQL_Errno", "Last_SQL_Error"),
-        filter: filters::in_force(row),
+        filter: filters::active_filter(row),
         delay: Duration::from_secs(column(row, "SQL_Delay").unwrap_or_default()),
         seconds_behind: column(row, "Seconds_Behind_Master"),
     })
@@ -374,9 +375,9 @@ mod tests {
 
     #[test]
     fn the_further_position_wins_in_each_domain() {
-        assert_eq!(further(&set("0-1-5"), &set("0-2-7,1-1-1")), set("0-2-7,1-1-1"));
-        assert_eq!(further(&set("0-1-5"), &set("0-1-5")), set("0-1-5"));
-        assert_eq!(further(&set(""), &set("0-1-5")), set("0-1-5"));
-        assert_eq!(further(&set("0-1-9"), &set("0-2-7")), set("0-1-9"));
+        assert_eq!(max_position(&set("0-1-5"), &set("0-2-7,1-1-1")), set("0-2-7,1-1-1"));
+        assert_eq!(max_position(&set("0-1-5"), &set("0-1-5")), set("0-1-5"));
+        assert_eq!(max_position(&set(""), &set("0-1-5")), set("0-1-5"));
+        assert_eq!(max_position(&set("0-1-9"), &set("0-2-7")), set("0-1-9"));
     }
 }

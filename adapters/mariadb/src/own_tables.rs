@@ -34,7 +34,7 @@ const TABLES: [(&str, &str); 4] = [
 
 /// The prefix of every write to these tables. A schema migration may have added a column without a default to all
 /// tables, including these.
-pub(crate) const LENIENTLY: &str = "SET STATEMENT sql_mode='' FOR";
+pub(crate) const WITHOUT_STRICT_MODE: &str = "SET STATEMENT sql_mode='' FOR";
 
 /// The statements that create the missing schema and tables.
 pub(crate) fn statements() -> impl Iterator<Item = String> {
@@ -88,7 +88,7 @@ pub(crate) async fn altered(session: &mut Session, deadline: Deadline) -> Result
 
 /// Creates the tables on a primary, from which they replicate. Leaves binary logging enabled on the session.
 pub(crate) async fn create(session: &mut Session, deadline: Deadline) -> Result<(), SqlError> {
-    session.write_history(OPERATION, deadline.left()).await?;
+    session.enable_binlog(OPERATION, deadline.left()).await?;
     for sql in statements() {
         session.execute(OPERATION, &sql, deadline.left()).await?;
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Makes `run_as` the owner of the files. Does nothing if it is `None`.
-pub(crate) fn hand_over(run_as: Option<&str>, files: &[&Path]) -> io::Result<()> {
+pub(crate) fn chown_files(run_as: Option<&str>, files: &[&Path]) -> io::Result<()> {
     let Some(user) = run_as else { return Ok(()) };
     let (uid, gid) = lookup(user)?;
     files.iter().try_for_each(|file| chown(file, Some(uid), Some(gid)))

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::connect::Connector;
 use crate::error::SqlError;
-use crate::own_tables::LENIENTLY;
+use crate::own_tables::WITHOUT_STRICT_MODE;
 use crate::session::{Deadline, Pending, Session, cell};
 
 /// The row that a probe writes.
@@ -105,10 +105,14 @@ async fn write(connector: Connector, session: Option<Session>, target: Target, b
     };
     let sql = match target {
         Target::CommitPath { epoch } => {
-            format!("{LENIENTLY} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES (1, {epoch}, {beat})")
+            format!(
+                "{WITHOUT_STRICT_MODE} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES (1, {epoch}, {beat})"
+            )
         }
         Target::Nudge { epoch, row } => {
-            format!("{LENIENTLY} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES ({row}, {epoch}, {beat})")
+            format!(
+                "{WITHOUT_STRICT_MODE} REPLACE INTO quorate.heartbeat (id, epoch, beat) VALUES ({row}, {epoch}, {beat})"
+            )
         }
     };
     session.execute("write a probe row", &sql, STATEMENT_MAX).await?;
@@ -119,7 +123,7 @@ async fn open(connector: &Connector) -> Outcome {
     let deadline = Deadline::after(CONNECT_MAX);
     let mut session = connector.connect(deadline.left()).await?;
     session
-        .write_history("log the probe for the replicas", deadline.left())
+        .enable_binlog("log the probe for the replicas", deadline.left())
         .await?;
     Ok(session)
 }

@@ -21,9 +21,9 @@ const METHOD: &[u8] = b"mysql_native_password\0";
 
 /// A connection after its login.
 #[derive(Debug)]
-pub struct Raw<S = UnixStream>(S);
+pub struct RawConnection<S = UnixStream>(S);
 
-impl Raw {
+impl RawConnection {
     /// Logs in over the server's socket. Supports only `mysql_native_password`, which all of Quorate's own accounts
     /// use.
     ///
@@ -39,23 +39,23 @@ impl Raw {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> RawConnection<S> {
     /// Logs in with `mysql_native_password` on a new connection.
     ///
     /// # Errors
     /// The server refuses, or the connection breaks.
     pub async fn over(mut stream: S, user: &str, password: &str) -> io::Result<Self> {
         let greeting = read(&mut stream).await?;
-        let scramble = greeted(&greeting.payload).ok_or_else(|| unexpected(&greeting.payload))?;
+        let scramble = greeting_scramble(&greeting.payload).ok_or_else(|| unexpected(&greeting.payload))?;
         write(&mut stream, greeting.next, &login(user, password, &scramble)).await?;
         let mut answer = read(&mut stream).await?;
         // An authentication switch request: the server's default plugin differs, so it asks again with a new scramble.
-        if let Some(scramble) = switched(&answer.payload) {
+        if let Some(scramble) = auth_switch_scramble(&answer.payload) {
             let proof = proof(password, &scramble);
             write(&mut stream, answer.next, &proof).await?;
             answer = read(&mut stream).await?;
         }
-        content(&answer.payload)?;
+        expect_ok(&answer.payload)?;
         Ok(Self(stream))
     }
 
@@ -64,10 +64,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
     ///
     /// # Errors
     /// If the statement fails or the connection breaks.
-    pub async fn ask(self, sql: &str, command: &[u8]) -> io::Result<S> {
+    pub async fn send_command(self, sql: &str, command: &[u8]) -> io::Result<S> {
         let Self(mut stream) = self;
         write(&mut stream, 0, &[&[COM_QUERY], sql.as_bytes()].concat()).await?;
-        content(&read(&mut stream).await?.payload)?;
+        expect_ok(&read(&mut stream).await?.payload)?;
         write(&mut stream, 0, command).await?;
         Ok(stream)
     }
@@ -102,7 +102,7 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), number: u8, payload: &[u8
 
 /// Extracts the scramble from a greeting: version, connection ID, 8 scramble bytes, a filler, 18 other bytes, 12
 /// scramble bytes.
-fn greeted(greeting: &[u8]) -> Option<[u8; 20]> {
+fn greeting_scramble(greeting: &[u8]) -> Option<[u8; 20]> {
     let (10, rest) = greeting.split_first()? else {
         return None;
     };
@@ -112,7 +112,7 @@ fn greeted(greeting: &[u8]) -> Option<[u8; 20]> {
     [first, second].concat().try_into().ok()
 }
 
-fn switched(answer: &[u8]) -> Option<[u8; 20]> {
+fn auth_switch_scramble(answer: &[u8]) -> Option<[u8; 20]> {
     let scramble = answer.strip_prefix(&[0xfe])?.strip_prefix(METHOD)?;
     scramble.first_chunk().copied()
 }
@@ -143,7 +143,7 @@ fn proof(password: &str, scramble: &[u8; 20]) -> [u8; 20] {
     proof
 }
 
-fn content(answer: &[u8]) -> io::Result<()> {
+fn expect_ok(answer: &[u8]) -> io::Result<()> {
     if answer.first() == Some(&0) {
         return Ok(());
     }

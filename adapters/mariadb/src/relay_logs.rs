@@ -90,10 +90,10 @@ impl State {
         if let Some(why) = &self.failed {
             return Err(io::Error::other(format!("an earlier flush failed: {why}")));
         }
-        let came = self.take_up()?;
+        let has_new_files = self.refresh_files()?;
         let flushed = self.flush().and_then(|()| {
             // The server syncs its index, but not the directory entry of a new file.
-            if came {
+            if has_new_files {
                 sync_master_info(&self.datadir).and_then(|()| sync_dir(&self.datadir))
             } else {
                 Ok(())
@@ -110,10 +110,10 @@ impl State {
     }
 
     /// Opens new files and closes deleted ones. Returns whether there was a new file.
-    fn take_up(&mut self) -> io::Result<bool> {
+    fn refresh_files(&mut self) -> io::Result<bool> {
         let listed = list(&self.datadir)?;
         self.open.retain(|log| listed.contains(&log.listed));
-        let mut came = false;
+        let mut has_new_files = false;
         for found in listed {
             if self.open.iter().any(|log| log.listed == found) {
                 continue;
@@ -130,10 +130,10 @@ impl State {
                 file,
                 complete: false,
             });
-            came = true;
+            has_new_files = true;
         }
         self.open.sort_by_key(|log| log.listed.number);
-        Ok(came)
+        Ok(has_new_files)
     }
 
     /// Syncs the open files. The server closes a file before it starts the next, so an older file needs at most one

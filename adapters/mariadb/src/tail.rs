@@ -20,7 +20,7 @@ use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
 use crate::durable::sync_parent;
 use crate::parse::LogError;
 use crate::parse::event::{EventReader, Kind};
-use crate::parse::groups::{Place, torn_at};
+use crate::parse::groups::{LogOffset, torn_at};
 use crate::parse::index::log_files;
 
 /// A binlog file in the data directory with the transactions that [`cut`] removed.
@@ -32,9 +32,9 @@ pub enum Tail {
     /// The binlog has nothing after the position to keep.
     Whole,
     /// The file was truncated at this offset.
-    Cut(Place),
+    Cut(LogOffset),
     /// The tail contains DDL or something else that the engine cannot roll back. The file is unchanged.
-    Lasting,
+    NonTransactional,
     /// The tail begins in an earlier file, or is interleaved with transactions that must stay. The file is unchanged.
     Mixed,
 }
@@ -60,7 +60,7 @@ pub fn cut(index: &Path, kept: &GtidSet) -> Result<Tail, LogError> {
 }
 
 /// Copies the file's header events and everything after `cut`.
-fn save(cut: &Place) -> io::Result<()> {
+fn save(cut: &LogOffset) -> io::Result<()> {
     let path = cut.file.with_file_name(SAVED_TAIL);
     let mut saved = OpenOptions::new()
         .write(true)
@@ -91,7 +91,7 @@ fn header_len(file: &Path) -> io::Result<u64> {
 ///
 /// # Errors
 /// If the saved file cannot be read or changed.
-pub fn discard_rolled_back(cut: &Place, engine: &Place) -> io::Result<()> {
+pub fn discard_rolled_back(cut: &LogOffset, engine: &LogOffset) -> io::Result<()> {
     let file = cut.file.with_file_name(SAVED_TAIL);
     if is_within(engine, cut) {
         return fs::remove_file(file);
@@ -100,7 +100,7 @@ pub fn discard_rolled_back(cut: &Place, engine: &Place) -> io::Result<()> {
         return Ok(());
     }
     let offset = header_len(&file)?.saturating_add(engine.offset.saturating_sub(cut.offset));
-    truncate(&Place { file, offset }).map_err(io::Error::other)
+    truncate(&LogOffset { file, offset }).map_err(io::Error::other)
 }
 
 /// Truncates a transaction that a full disk or a power failure left partly written, and returns the offset. The server
@@ -111,16 +111,16 @@ pub fn discard_rolled_back(cut: &Place, engine: &Place) -> io::Result<()> {
 ///
 /// # Errors
 /// If a file cannot be read or written, or is damaged.
-pub fn trim(index: &Path) -> Result<Option<Place>, LogError> {
+pub fn trim(index: &Path) -> Result<Option<LogOffset>, LogError> {
     let Some(file) = log_files(index)?.pop() else {
         return Ok(None);
     };
-    let place = torn_at(&file)?.map(|offset| Place { file, offset });
+    let place = torn_at(&file)?.map(|offset| LogOffset { file, offset });
     place.as_ref().map(truncate).transpose()?;
     Ok(place)
 }
 
-fn truncate(place: &Place) -> Result<(), LogError> {
+fn truncate(place: &LogOffset) -> Result<(), LogError> {
     let written = OpenOptions::new().write(true).open(&place.file).and_then(|opened| {
         opened.set_len(place.offset)?;
         opened.sync_all()
@@ -148,13 +148,13 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
             Kind::Begin {
                 gtid, transactional, ..
             } => {
-                let goes = gtid.domain == HISTORY_DOMAIN && gtid.seq > last;
-                if goes && end.is_none() {
+                let is_removed = gtid.domain == HISTORY_DOMAIN && gtid.seq > last;
+                if is_removed && end.is_none() {
                     end = Some(event.offset);
                 }
                 match end {
-                    Some(_) if !transactional => return Ok(Tail::Lasting),
-                    Some(_) if !goes => return Ok(Tail::Mixed),
+                    Some(_) if !transactional => return Ok(Tail::NonTransactional),
+                    Some(_) if !is_removed => return Ok(Tail::Mixed),
                     _ => {}
                 }
             }
@@ -162,7 +162,7 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
         }
     }
     Ok(end.map_or(Tail::Whole, |offset| {
-        Tail::Cut(Place {
+        Tail::Cut(LogOffset {
             file: file.to_owned(),
             offset,
         })
@@ -174,17 +174,17 @@ fn end_of(file: &Path, last: u64) -> Result<Tail, LogError> {
 ///
 /// # Errors
 /// If the log cannot be read.
-pub fn engine_end(error_log: &Path, from: u64) -> io::Result<Option<Place>> {
+pub fn engine_end(error_log: &Path, from: u64) -> io::Result<Option<LogOffset>> {
     let log = fs::read(error_log)?;
     let since = usize::try_from(from).ok().and_then(|from| log.get(from..));
-    Ok(said(&String::from_utf8_lossy(since.unwrap_or_default())))
+    Ok(parse_engine_end(&String::from_utf8_lossy(since.unwrap_or_default())))
 }
 
-fn said(log: &str) -> Option<Place> {
+fn parse_engine_end(log: &str) -> Option<LogOffset> {
     let (_, rest) = log.rsplit_once("InnoDB: Last binlog file '")?;
     let (file, rest) = rest.split_once("', position ")?;
     let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-    Some(Place {
+    Some(LogOffset {
         file: PathBuf::from(file),
         offset: digits.parse().ok()?,
     })
@@ -192,8 +192,8 @@ fn said(log: &str) -> Option<Place> {
 
 /// Whether the engine had committed nothing after `end`, the offset at which the binlog was truncated.
 #[must_use]
-pub fn is_within(engine: &Place, end: &Place) -> bool {
-    let number = |place: &Place| -> Option<u64> { place.file.extension()?.to_str()?.parse().ok() };
+pub fn is_within(engine: &LogOffset, end: &LogOffset) -> bool {
+    let number = |place: &LogOffset| -> Option<u64> { place.file.extension()?.to_str()?.parse().ok() };
     match (number(engine), number(end)) {
         (Some(engine_file), Some(end_file)) => (engine_file, engine.offset) <= (end_file, end.offset),
         _ => false,
@@ -204,8 +204,8 @@ pub fn is_within(engine: &Place, end: &Place) -> bool {
 mod tests {
     use super::*;
 
-    fn place(file: &str, offset: u64) -> Place {
-        Place {
+    fn place(file: &str, offset: u64) -> LogOffset {
+        LogOffset {
             file: file.into(),
             offset,
         }
@@ -215,9 +215,9 @@ mod tests {
     fn the_engine_tells_how_far_it_had_committed() {
         let log = "2026-12-21  4:47:39 0 [Note] InnoDB: Last binlog file './binlog.000002', position 249685\n\
                    2026-12-21  4:47:47 0 [Note] InnoDB: Last binlog file './binlog.000003', position 538000\n2026-12-21 …";
-        assert_eq!(said(log), Some(place("./binlog.000003", 538_000)));
+        assert_eq!(parse_engine_end(log), Some(place("./binlog.000003", 538_000)));
         assert_eq!(
-            said("2026-12-21  4:47:39 0 [Note] Recovering after a crash using binlog"),
+            parse_engine_end("2026-12-21  4:47:39 0 [Note] Recovering after a crash using binlog"),
             None
         );
     }

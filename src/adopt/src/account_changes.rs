@@ -83,7 +83,7 @@ pub(crate) async fn require_definers(source: &mut Session, tier: &mut Session) -
 
 /// Whether the statement could lift the fence or lock the migration out.
 fn is_unsafe(sql: &str, is_protected: impl Fn(&str) -> bool) -> bool {
-    let is_creation = Words::new(sql).passes(&["CREATE", "USER"]);
+    let is_creation = Words::new(sql).consume(&["CREATE", "USER"]);
     Words::new(sql).any(|token| match token {
         Token::Word(word) if word.eq_ignore_ascii_case("CURRENT_USER") => true,
         Token::Word(word) if word.eq_ignore_ascii_case("UNLOCK") => !is_creation,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_model::mariadb::HISTORY_DOMAIN;
 
 use super::attach::require_no_loss;
-use super::domain::write_for_all;
+use super::domain::switch_to_history_domain;
 use super::{ActError, Backlog};
 use crate::contract::ACK_TIMEOUT_MS;
 use crate::observe::{Facts, observe};
@@ -31,7 +31,7 @@ pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActErr
     let before = require_no_loss(session, &Backlog::Refuse, deadline).await?;
     // Sessions can be killed safely only before semi-sync is on, while no commit waits for an acknowledgement.
     if !before.semi_sync.master_enabled {
-        write_for_all(session, deadline).await?;
+        switch_to_history_domain(session, deadline).await?;
     }
     // Semi-sync is never toggled: disabling it would report every waiting commit as successful.
     if !before.semi_sync.master_enabled {
@@ -53,7 +53,7 @@ pub async fn arm(session: &mut Session, limit: Duration) -> Result<Facts, ActErr
 ///
 /// # Errors
 /// [`ActError::NotArmed`] if semi-sync should be on and is not.
-pub async fn protect(session: &mut Session, on: bool, limit: Duration) -> Result<(), ActError> {
+pub async fn set_semi_sync(session: &mut Session, on: bool, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let (what, statement) = if on {
         // An operator who disabled semi-sync may have changed its other settings too.

@@ -13,7 +13,7 @@ use quorate_model::mariadb::{GtidSet, LOCAL_DOMAIN};
 use super::position::set_position;
 use super::relay::unapplied;
 use super::{ActError, stop_receiving};
-use crate::observe::{Facts, further, observe};
+use crate::observe::{Facts, max_position, observe};
 use crate::secrets::Account;
 use crate::session::{Deadline, Session};
 use crate::sql::literal;
@@ -82,7 +82,7 @@ pub async fn attach(
         literal(source.account.password.reveal()),
     );
     change_master(session, &change, deadline).await?;
-    pass_over_local(session, &source.local, deadline).await?;
+    skip_local_domain(session, &source.local, deadline).await?;
     start(session, deadline).await
 }
 
@@ -108,7 +108,7 @@ async fn change_master(session: &mut Session, change: &str, deadline: Deadline) 
 /// Sets `gtid_slave_pos` past the source's transactions in the local domain. Without a position in that domain, the
 /// source would read all binlogs from the domain's first transaction, and fail with error 1236 if they are purged. It
 /// also refuses another server's position.
-async fn pass_over_local(session: &mut Session, local: &GtidSet, deadline: Deadline) -> Result<(), ActError> {
+async fn skip_local_domain(session: &mut Session, local: &GtidSet, deadline: Deadline) -> Result<(), ActError> {
     if local.is_empty() {
         return Ok(());
     }
@@ -167,7 +167,7 @@ pub(super) async fn require_no_loss(
     let mut received = stopped.received;
     // After a restart the server reports no received position, so it is read from the relay log files.
     if !stopped.streamed {
-        received = further(
+        received = max_position(
             &received,
             &unapplied(session, stopped.applied.clone(), deadline).await?.received,
         );

@@ -20,8 +20,8 @@ const POLL: Duration = Duration::from_millis(1);
 
 /// Sets the global `gtid_domain_id` and kills all older client sessions. A session keeps the domain that it started
 /// with, and replicas acknowledge transactions of the local domain without storing them. The agent's own sessions stay,
-/// because they do not write to the binlog by default ([`Session::write_history`]).
-pub(super) async fn write_for_all(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
+/// because they do not write to the binlog by default ([`Session::enable_binlog`]).
+pub(super) async fn switch_to_history_domain(session: &mut Session, deadline: Deadline) -> Result<(), ActError> {
     let switch = format!("SET GLOBAL gtid_domain_id={HISTORY_DOMAIN}; SHOW PROCESSLIST");
     let sets = session.row_sets(OPERATION, &switch, deadline.left()).await?;
     let older = clients(sets.last().map_or(&[], Vec::as_slice), session.id());

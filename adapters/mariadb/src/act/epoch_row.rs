@@ -10,7 +10,7 @@ use super::ActError;
 use super::arm::require_armed;
 use crate::error::SqlError;
 use crate::observe::observe;
-use crate::own_tables::{self, LENIENTLY};
+use crate::own_tables::{self, WITHOUT_STRICT_MODE};
 use crate::session::{Deadline, Session, cell};
 use crate::sql::literal;
 
@@ -40,7 +40,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
     require_armed(&before, row.protected)?;
     // The end of the previous epoch.
     let previous = before.binlog_pos;
-    session.write_history(OPERATION, deadline.left()).await?;
+    session.enable_binlog(OPERATION, deadline.left()).await?;
     // Never reuse a GTID: this server's unacknowledged tail may have been truncated here and still exist on another
     // node.
     let last = previous.seq(HISTORY_DOMAIN).unwrap_or_default();
@@ -49,7 +49,7 @@ pub async fn write_epoch_row(session: &mut Session, row: &EpochRow, limit: Durat
         session.execute(OPERATION, &number, deadline.left()).await?;
     }
     let sql = format!(
-        "{LENIENTLY} INSERT INTO quorate.epoch (epoch, operation, node, previous_gtid) VALUES ({}, {}, {}, {}) \
+        "{WITHOUT_STRICT_MODE} INSERT INTO quorate.epoch (epoch, operation, node, previous_gtid) VALUES ({}, {}, {}, {}) \
          ON DUPLICATE KEY UPDATE attempts = attempts + 1",
         row.epoch,
         literal(row.operation.as_str()),

@@ -19,14 +19,14 @@ mod salvage;
 mod stop;
 mod strict;
 
-pub use arm::{arm, protect};
+pub use arm::{arm, set_semi_sync};
 pub use attach::{Backlog, Source, attach, repoint};
 pub use drain::drain;
 pub use epoch_row::{EpochRow, write_epoch_row};
 pub use forget::forget_source;
 pub use freeze::{Frozen, freeze};
 pub use open::{Events, open_writes};
-pub use position::own_position;
+pub use position::repair_slave_position;
 pub use resume::resume;
 pub use salvage::{Salvage, lift_delay, salvage};
 pub use stop::{Stopped, stop_receiving};

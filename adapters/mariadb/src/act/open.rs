@@ -34,7 +34,7 @@ pub async fn open_writes(
         .execute("open writes", "SET GLOBAL read_only=0", deadline.left())
         .await?;
     facts.read_only = false;
-    session.local_log().adopt().await?;
+    session.local_log().clear_divergence().await?;
     if events == Events::On {
         session
             .execute(

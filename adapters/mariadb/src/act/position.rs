@@ -18,7 +18,7 @@ use crate::sql::literal;
 ///
 /// # Errors
 /// If a statement fails.
-pub async fn own_position(session: &mut Session, limit: Duration) -> Result<(), ActError> {
+pub async fn repair_slave_position(session: &mut Session, limit: Duration) -> Result<(), ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
     if facts.binlog_pos.is_empty() || facts.binlog_pos.covers(&facts.slave_pos) {

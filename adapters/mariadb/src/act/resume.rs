@@ -19,7 +19,7 @@ use crate::session::{Deadline, Session};
 pub async fn resume(session: &mut Session, source: &Source, limit: Duration) -> Result<bool, ActError> {
     let deadline = Deadline::after(limit);
     let facts = observe(session, deadline.left()).await?;
-    let enough = facts.replication.as_ref().is_some_and(|replication| {
+    let can_resume = facts.replication.as_ref().is_some_and(|replication| {
         replication.by_gtid
             && replication.applier
             && replication.io == IoThread::No
@@ -27,10 +27,10 @@ pub async fn resume(session: &mut Session, source: &Source, limit: Duration) -> 
             && !replication.io_pos.is_empty()
             && (source.local.is_empty() || source.local == replication.io_local)
     });
-    if enough {
+    if can_resume {
         session
             .execute("go on receiving", "START SLAVE IO_THREAD", deadline.left())
             .await?;
     }
-    Ok(enough)
+    Ok(can_resume)
 }

@@ -61,7 +61,7 @@ impl Adoption<'_> {
             source,
         };
         self.config.write().map_err(files)?;
-        hand_over(self.launch.run_as.as_deref(), &datadir).map_err(files)?;
+        chown_tree(self.launch.run_as.as_deref(), &datadir).map_err(files)?;
         let connector = Connector::new(layout, self.account);
         Ok(match start(self, &connector, options).await {
             Err(error) if is_backup && error.has_prepared() => {
@@ -81,7 +81,7 @@ impl Adoption<'_> {
         server.terminate()?;
         tokio::time::timeout(STOP_MAX, server.exited())
             .await
-            .map_err(|_| BackupError::NoStop { after: STOP_MAX })?;
+            .map_err(|_| BackupError::ShutdownTimeout { after: STOP_MAX })?;
         Ok(())
     }
 }
@@ -108,7 +108,7 @@ pub fn seal(datadir: &Path, identity: &Identity, run_as: Option<&str>) -> Result
     };
     sync_tree(datadir).map_err(files)?;
     identity.write(datadir)?;
-    hand_over(run_as, datadir)
+    chown_tree(run_as, datadir)
         .and_then(|()| durable::sync_parent(datadir))
         .map_err(files)
 }
@@ -119,7 +119,10 @@ async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupEr
         // First, because its commit flushes the redo log. RESET MASTER would wait up to a second for that.
         (
             "set the position",
-            format!("SET GLOBAL gtid_slave_pos={}", literal(&text(&last_of_each(&wanted)))),
+            format!(
+                "SET GLOBAL gtid_slave_pos={}",
+                literal(&text(&last_per_domain(&wanted)))
+            ),
         ),
         ("begin a new binlog", "RESET MASTER".to_owned()),
         (
@@ -138,7 +141,7 @@ async fn position(session: &mut Session, state: &GtidSet) -> Result<(), BackupEr
             .parse::<GtidSet>()
             .is_ok_and(|found| found == wanted.iter().copied().collect())
     };
-    if same(&found(0), &wanted) && same(&found(1), &last_of_each(&wanted)) {
+    if same(&found(0), &wanted) && same(&found(1), &last_per_domain(&wanted)) {
         return Ok(());
     }
     Err(BackupError::Position {
@@ -154,7 +157,7 @@ fn in_order(state: &GtidSet) -> Vec<Gtid> {
     gtids
 }
 
-fn last_of_each(ordered: &[Gtid]) -> Vec<Gtid> {
+fn last_per_domain(ordered: &[Gtid]) -> Vec<Gtid> {
     let next = ordered.iter().skip(1).map(|gtid| Some(gtid.domain)).chain([None]);
     ordered
         .iter()
@@ -169,7 +172,7 @@ fn text(gtids: &[Gtid]) -> String {
 }
 
 /// Changes the owner of the whole directory to the user that the server runs as.
-fn hand_over(run_as: Option<&str>, datadir: &Path) -> io::Result<()> {
+fn chown_tree(run_as: Option<&str>, datadir: &Path) -> io::Result<()> {
     if run_as.is_none() {
         return Ok(());
     }
@@ -184,7 +187,7 @@ fn hand_over(run_as: Option<&str>, datadir: &Path) -> io::Result<()> {
         at = at.saturating_add(1);
     }
     let files: Vec<&Path> = files.iter().map(PathBuf::as_path).collect();
-    owner::hand_over(run_as, &files)
+    owner::chown_files(run_as, &files)
 }
 
 #[cfg(test)]
@@ -196,7 +199,7 @@ mod tests {
         let state: GtidSet = "0-11-900,0-12-700,0-13-800,101-11-4".parse().unwrap();
         let ordered = in_order(&state);
         assert_eq!(text(&ordered), "0-12-700,0-13-800,0-11-900,101-11-4");
-        assert_eq!(text(&last_of_each(&ordered)), "0-11-900,101-11-4");
-        assert!(last_of_each(&[]).is_empty());
+        assert_eq!(text(&last_per_domain(&ordered)), "0-11-900,101-11-4");
+        assert!(last_per_domain(&[]).is_empty());
     }
 }

@@ -10,7 +10,7 @@ use quorate_model::mariadb::{Gtid, GtidSet};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use super::BackupError;
-use super::mask::Masked;
+use super::mask::Masker;
 use super::tools::Tools;
 use crate::binaries::find;
 use crate::layout::{BINLOG, RELAY_LOG};
@@ -23,18 +23,18 @@ const PROGRAM: &str = "mariadb-binlog";
 
 /// Transactions that only one data directory holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Lost {
+pub struct LostTransactions {
     /// The number of transactions.
     pub count: u64,
     /// The last one of each domain and server.
     pub last: GtidSet,
     /// Their locations in the log files.
-    pieces: Vec<Piece>,
+    ranges: Vec<FileRange>,
 }
 
 /// A byte range of consecutive transactions in one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Piece {
+struct FileRange {
     file: PathBuf,
     from: u64,
     to: u64,
@@ -45,10 +45,10 @@ struct Piece {
 ///
 /// # Errors
 /// If a file is unreadable or damaged. The directory's content is then unknown.
-pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<Lost, LogError> {
-    let mut lost = Lost::default();
+pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<LostTransactions, LogError> {
+    let mut lost = LostTransactions::default();
     let logs = |name: &str| log_files(&datadir.join(name).with_extension("index"));
-    for file in unlisted(logs(BINLOG)?, agreed)? {
+    for file in files_to_search(logs(BINLOG)?, agreed)? {
         search(&file, agreed, &mut lost)?;
     }
     // Committed without an acknowledgement, and then truncated from the binlog.
@@ -65,7 +65,7 @@ pub fn find_lost(datadir: &Path, agreed: &GtidSet) -> Result<Lost, LogError> {
 
 /// The files that need searching. Each file starts with a GTID list of everything before it; if `agreed` covers that
 /// list, the earlier files are skipped.
-fn unlisted(mut files: Vec<PathBuf>, agreed: &GtidSet) -> Result<Vec<PathBuf>, LogError> {
+fn files_to_search(mut files: Vec<PathBuf>, agreed: &GtidSet) -> Result<Vec<PathBuf>, LogError> {
     for at in (0..files.len()).rev() {
         let Some(file) = files.get(at) else { continue };
         let mut reader = EventReader::open(file)?;
@@ -80,7 +80,7 @@ fn unlisted(mut files: Vec<PathBuf>, agreed: &GtidSet) -> Result<Vec<PathBuf>, L
     Ok(files)
 }
 
-fn search(file: &Path, agreed: &GtidSet, lost: &mut Lost) -> Result<(), LogError> {
+fn search(file: &Path, agreed: &GtidSet, lost: &mut LostTransactions) -> Result<(), LogError> {
     let mut reader = EventReader::open(file)?;
     let mut open: Option<u64> = None;
     while let Some(event) = reader.next_event()? {
@@ -97,7 +97,7 @@ fn search(file: &Path, agreed: &GtidSet, lost: &mut Lost) -> Result<(), LogError
     Ok(())
 }
 
-impl Lost {
+impl LostTransactions {
     /// Whether no transaction was found.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -107,7 +107,7 @@ impl Lost {
     fn close(&mut self, file: &Path, from: Option<u64>, to: u64) {
         if let Some(from) = from {
             let file = file.to_owned();
-            self.pieces.push(Piece { file, from, to });
+            self.ranges.push(FileRange { file, from, to });
         }
     }
 }
@@ -125,7 +125,7 @@ fn holds(state: &GtidSet, gtid: Gtid) -> bool {
 ///
 /// # Errors
 /// If `mariadb-binlog` is missing or fails, or the file cannot be written.
-pub async fn write_lost(tools: &Tools, lost: &Lost, path: &Path) -> Result<(), BackupError> {
+pub async fn write_lost(tools: &Tools, lost: &LostTransactions, path: &Path) -> Result<(), BackupError> {
     let failed = |source| BackupError::Files {
         path: path.to_owned(),
         source,
@@ -142,7 +142,7 @@ pub async fn write_lost(tools: &Tools, lost: &Lost, path: &Path) -> Result<(), B
         path.file_name().unwrap_or_default().to_string_lossy()
     )
     .map_err(failed)?;
-    for piece in &lost.pieces {
+    for piece in &lost.ranges {
         let mut command = tools.command(&program);
         command
             .args(["--no-defaults", "--verbose", "--force-if-open"])
@@ -161,7 +161,7 @@ pub async fn write_lost(tools: &Tools, lost: &Lost, path: &Path) -> Result<(), B
             .take()
             .ok_or_else(|| run(io::ErrorKind::BrokenPipe.into()))?;
         let mut lines = BufReader::new(stdout).split(b'\n');
-        let mut masked = Masked::default();
+        let mut masked = Masker::default();
         while let Some(line) = lines.next_segment().await.map_err(run)? {
             if let Some(line) = masked.line(&line) {
                 output

@@ -3,7 +3,7 @@
 /// After one of these words, every quoted string of the statement is masked. This errs towards masking too much.
 const SECRET_WORDS: [&[u8]; 4] = [b"identified", b"password", b"global_priv", b"authentication_string"];
 /// The variables that would give replayed transactions their original GTIDs.
-const NUMBERS: [&[u8]; 3] = [
+const GTID_VARIABLES: [&[u8]; 3] = [
     b"@@session.gtid_domain_id",
     b"@@session.gtid_seq_no",
     b"@@session.server_id",
@@ -13,7 +13,7 @@ const END_OF_STATEMENT: &[u8] = b"/*!*/;";
 /// A line-by-line filter. A statement with a password is masked and commented out, because replaying it would set the
 /// mask as the password.
 #[derive(Debug, Default)]
-pub(super) struct Masked {
+pub(super) struct Masker {
     /// Statements end with [`END_OF_STATEMENT`] from here on.
     delimited: bool,
     /// The lines of the current, unterminated statement.
@@ -41,19 +41,19 @@ enum Rows {
     Comments,
 }
 
-impl Masked {
+impl Masker {
     /// The output for this line, including any buffered lines of its statement. `None` if the line is dropped or
     /// buffered.
     pub(super) fn line(&mut self, line: &[u8]) -> Option<Vec<u8>> {
         if self.statement.is_empty() {
-            if self.leaves_out(line) {
+            if self.should_omit(line) {
                 return None;
             }
             if self.rows == Rows::Kept || line.starts_with(b"###") {
                 return Some(line.to_vec());
             }
             let lower = line.to_ascii_lowercase();
-            if lower.starts_with(b"/*") && NUMBERS.iter().any(|number| contains(&lower, number)) {
+            if lower.starts_with(b"/*") && GTID_VARIABLES.iter().any(|number| contains(&lower, number)) {
                 return None;
             }
             if line.starts_with(b"DELIMITER ") {
@@ -118,7 +118,7 @@ impl Masked {
         }
     }
 
-    fn leaves_out(&mut self, line: &[u8]) -> bool {
+    fn should_omit(&mut self, line: &[u8]) -> bool {
         let announces = line.starts_with(b"#") && contains(line, b"Table_map: ");
         let (next, out) = match self.rows {
             Rows::None | Rows::Comments if announces && contains(line, b"Table_map: `mysql`.") => {
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     fn masked(text: &str) -> String {
-        let mut masked = Masked::default();
+        let mut masked = Masker::default();
         let lines = text.lines().filter_map(|line| masked.line(line.as_bytes()));
         lines
             .map(|line| String::from_utf8(line).unwrap())

@@ -17,7 +17,7 @@ mod take;
 mod tools;
 
 pub use adopt::{Adoption, adopt, seal};
-pub use lost::{Lost, find_lost, write_lost};
+pub use lost::{LostTransactions, find_lost, write_lost};
 pub use receive::{Unpack, prepare};
 pub use size::{data_bytes, tree_bytes};
 pub use take::{Backup, Stage};
@@ -69,13 +69,13 @@ pub enum BackupError {
     },
     /// The backup blocked commits for too long.
     #[error("the backup held up commits for {after:?} and was ended; is there a long transaction, or no replica?")]
-    HeldUp {
+    BlockedCommits {
         /// The caller's timeout.
         after: Duration,
     },
     /// The backup was cancelled because a switchover needs the backup lock.
     #[error("the backup was ended for a handover; try again")]
-    GaveWay,
+    Preempted,
     /// The backup reported no binlog position.
     #[error("the backup names no binlog position; is the binlog of its server on?")]
     NoPosition,
@@ -98,7 +98,7 @@ pub enum BackupError {
     },
     /// The server on the copied data did not shut down cleanly.
     #[error("the server on the copied data did not shut down cleanly within {after:?}")]
-    NoStop {
+    ShutdownTimeout {
         /// The shutdown timeout.
         after: Duration,
     },

@@ -11,7 +11,7 @@ use tokio::process::{Child, ChildStderr};
 use tokio::sync::watch;
 
 use super::BackupError;
-use super::tools::{Tools, listen};
+use super::tools::{Tools, read_lines};
 use crate::layout::Layout;
 use crate::parse::groups::state_at;
 use crate::secrets::Account;
@@ -24,9 +24,9 @@ pub enum Stage {
     /// Files are being copied; nothing is blocked.
     Copying,
     /// DDL is blocked.
-    DefinitionsWait,
+    BlockingDdl,
     /// Commits are blocked.
-    CommitsWait,
+    BlockingCommits,
     /// All locks are released.
     Released,
 }
@@ -79,7 +79,7 @@ impl Backup {
         Ok((backup, stdout))
     }
 
-    /// Subscribes to the stage, which is updated while [`Backup::attend`] runs.
+    /// Subscribes to the stage, which is updated while [`Backup::wait`] runs.
     #[must_use]
     pub fn stage(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
@@ -90,14 +90,14 @@ impl Backup {
     ///
     /// # Errors
     /// If the backup fails. The error includes the program's output.
-    pub async fn attend(mut self) -> Result<GtidSet, BackupError> {
+    pub async fn wait(mut self) -> Result<GtidSet, BackupError> {
         let stage = &self.stage;
-        let heard = |line: &str| {
+        let on_line = |line: &str| {
             if let Some(next) = stage_after(line) {
                 stage.send_replace(next);
             }
         };
-        let tail = listen(&mut self.messages, heard).await;
+        let tail = read_lines(&mut self.messages, on_line).await;
         let status = self.child.wait().await.map_err(|source| BackupError::Run {
             program: PROGRAM,
             source,
@@ -119,9 +119,9 @@ fn stage_after(line: &str) -> Option<Stage> {
     if line.contains("All tables unlocked") {
         Some(Stage::Released)
     } else if line.contains("Starting BACKUP STAGE BLOCK_COMMIT") {
-        Some(Stage::CommitsWait)
+        Some(Stage::BlockingCommits)
     } else if line.contains("Started BACKUP STAGE BLOCK_DDL") || line.contains("Starting BACKUP STAGE BLOCK_DDL") {
-        Some(Stage::DefinitionsWait)
+        Some(Stage::BlockingDdl)
     } else {
         None
     }
@@ -207,7 +207,7 @@ mod tests {
         .into_iter()
         .filter_map(stage_after)
         .collect();
-        assert_eq!(stages, [Stage::DefinitionsWait, Stage::CommitsWait, Stage::Released]);
+        assert_eq!(stages, [Stage::BlockingDdl, Stage::BlockingCommits, Stage::Released]);
     }
 
     #[test]

@@ -79,14 +79,14 @@ impl Tail {
     }
 }
 
-/// Reads a program's output to its end, and passes each line to `heard`.
-pub(super) async fn listen(messages: impl AsyncRead + Unpin, mut heard: impl FnMut(&str)) -> Tail {
+/// Reads a program's output to its end, and passes each line to `on_line`.
+pub(super) async fn read_lines(messages: impl AsyncRead + Unpin, mut on_line: impl FnMut(&str)) -> Tail {
     let mut tail = Tail::default();
     let mut lines = BufReader::new(messages).split(b'\n');
     // The line length is not limited: these programs are trusted and write short lines.
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
-        heard(&line);
+        on_line(&line);
         tail.push(&line);
     }
     tail
@@ -95,7 +95,7 @@ pub(super) async fn listen(messages: impl AsyncRead + Unpin, mut heard: impl FnM
 /// Waits for a program whose standard output is not used.
 pub(super) async fn finish(program: &'static str, mut child: Child) -> Result<(), BackupError> {
     let tail = match child.stderr.take() {
-        Some(messages) => listen(messages, |_| {}).await,
+        Some(messages) => read_lines(messages, |_| {}).await,
         None => Tail::default(),
     };
     let status = child

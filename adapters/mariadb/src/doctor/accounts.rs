@@ -6,7 +6,7 @@ use quorate_model::{Finding, Severity};
 use serde::Deserialize;
 
 use crate::error::SqlError;
-use crate::install::{ROUTER_EXCESS, ROUTER_PRIVILEGES, router_grants, router_revocation, stored};
+use crate::install::{ROUTER_EXCESS, ROUTER_PRIVILEGES, native_password_hash, router_grants, router_revocation};
 use crate::secrets::{Account, REPLICATION_USER, ROUTER_USER, Secrets};
 use crate::session::{Deadline, Session, cell};
 
@@ -42,7 +42,7 @@ struct Privileges {
 impl Privileges {
     /// Whether the server would reject the password that Quorate's components use.
     fn refuses(&self, account: &Account) -> bool {
-        self.plugin != NATIVE || self.authentication_string != stored(&account.password)
+        self.plugin != NATIVE || self.authentication_string != native_password_hash(&account.password)
     }
 }
 
@@ -65,9 +65,9 @@ pub(super) async fn check(
         let (user, host) = (text(0), text(1));
         match serde_json::from_str::<Privileges>(&text(2)) {
             Ok(privileges) => {
-                findings.extend(judge(&user, &host, &privileges, &secrets.agent.user));
+                findings.extend(check_account(&user, &host, &privileges, &secrets.agent.user));
                 if ![&secrets.agent.user, &secrets.admin.user].contains(&&user) {
-                    findings.extend(judge_domain(&user, &host, &privileges));
+                    findings.extend(check_domain_privileges(&user, &host, &privileges));
                 }
                 match (user.as_str(), host.as_str()) {
                     (ROUTER_USER, "localhost") => router = Some(privileges),
@@ -78,14 +78,17 @@ pub(super) async fn check(
             Err(_) => findings.push(unreadable(&user, &host)),
         }
     }
-    findings.extend(judge_replication(replication.as_ref(), &secrets.replication));
-    findings.extend(judge_router(router.as_ref()).or_else(|| judge_login(router.as_ref()?, secrets.router.as_ref()?)));
-    findings.extend(router.as_ref().and_then(judge_excess));
+    findings.extend(check_replication(replication.as_ref(), &secrets.replication));
+    findings.extend(
+        check_router_privileges(router.as_ref())
+            .or_else(|| check_router_login(router.as_ref()?, secrets.router.as_ref()?)),
+    );
+    findings.extend(router.as_ref().and_then(check_router_excess));
     Ok(findings)
 }
 
 /// Checks the replication account. If it is broken, existing streams continue but none can reconnect.
-fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Finding> {
+fn check_replication(found: Option<&Privileges>, known: &Account) -> Option<Finding> {
     let (name, bit) = REPLICATION;
     let what = match found {
         None => "does not exist",
@@ -108,7 +111,7 @@ fn judge_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
 }
 
 /// Checks the router account's login. If it is broken, existing connections continue but new ones are refused.
-fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
+fn check_router_login(found: &Privileges, known: &Account) -> Option<Finding> {
     let (what, change) = if found.account_locked {
         ("is locked", "ACCOUNT UNLOCK")
     } else if found.refuses(known) {
@@ -129,7 +132,7 @@ fn judge_login(found: &Privileges, known: &Account) -> Option<Finding> {
 }
 
 /// Checks that the router account exists and has its privileges. The remedy runs on the primary and replicates.
-fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
+fn check_router_privileges(found: Option<&Privileges>) -> Option<Finding> {
     let account = format!("'{ROUTER_USER}'@'localhost'");
     let (code, problem, mut remedy) = match found {
         None => (
@@ -163,7 +166,7 @@ fn judge_router(found: Option<&Privileges>) -> Option<Finding> {
 }
 
 /// Checks for unnecessary privileges of the router account, granted manually or on an earlier version's advice.
-fn judge_excess(found: &Privileges) -> Option<Finding> {
+fn check_router_excess(found: &Privileges) -> Option<Finding> {
     let (name, _) = ROUTER_EXCESS.iter().find(|(_, bit)| found.access & bit != 0)?;
     Some(Finding {
         code: "account.router_binlog".to_owned(),
@@ -177,7 +180,7 @@ fn judge_excess(found: &Privileges) -> Option<Finding> {
     })
 }
 
-fn judge(user: &str, host: &str, privileges: &Privileges, agent: &str) -> Vec<Finding> {
+fn check_account(user: &str, host: &str, privileges: &Privileges, agent: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     if privileges.access & READ_ONLY_ADMIN != 0 && user != agent {
         findings.push(Finding {
@@ -206,7 +209,7 @@ fn judge(user: &str, host: &str, privileges: &Privileges, agent: &str) -> Vec<Fi
 
 /// Checks for privileges that allow setting `gtid_domain_id`. The caller exempts the agent and `admin`, which must be
 /// able to replay a binlog.
-fn judge_domain(user: &str, host: &str, privileges: &Privileges) -> Option<Finding> {
+fn check_domain_privileges(user: &str, host: &str, privileges: &Privileges) -> Option<Finding> {
     let held = CHOOSES_DOMAIN.iter().filter(|(_, bit)| privileges.access & bit != 0);
     let names: Vec<&str> = held.map(|(name, _)| *name).collect();
     if names.is_empty() {
@@ -248,7 +251,7 @@ mod tests {
     }
 
     fn codes(user: &str, json: &str) -> Vec<String> {
-        judge(user, "localhost", &serde_json::from_str(json).unwrap(), "quorate_agent")
+        check_account(user, "localhost", &serde_json::from_str(json).unwrap(), "quorate_agent")
             .into_iter()
             .map(|f| f.code)
             .collect()
@@ -266,8 +269,8 @@ mod tests {
 
     #[test]
     fn who_may_choose_the_domain_is_named_with_the_privilege() {
-        let judge = |access: u64| {
-            judge_domain(
+        let check_account = |access: u64| {
+            check_domain_privileges(
                 "etl",
                 "%",
                 &Privileges {
@@ -276,20 +279,20 @@ mod tests {
                 },
             )
         };
-        assert_eq!(judge(1 << 19), None);
-        let found = judge(1 << 37 | 1).unwrap();
+        assert_eq!(check_account(1 << 19), None);
+        let found = check_account(1 << 37 | 1).unwrap();
         assert_eq!(found.remedy, "REVOKE BINLOG REPLAY ON *.* FROM 'etl'@'%'");
     }
 
     #[test]
     fn the_routers_account_is_missed_with_the_statements_that_make_it() {
-        let judge = |json: &str| judge_router(Some(&serde_json::from_str(json).unwrap()));
-        assert_eq!(judge(r#"{"access":1050880}"#), None);
+        let check_account = |json: &str| check_router_privileges(Some(&serde_json::from_str(json).unwrap()));
+        assert_eq!(check_account(r#"{"access":1050880}"#), None);
         assert_eq!(
-            judge(r#"{"access":1050624}"#).unwrap().problem,
+            check_account(r#"{"access":1050624}"#).unwrap().problem,
             "quorate_router@localhost lacks PROCESS"
         );
-        let missing = judge_router(None).unwrap();
+        let missing = check_router_privileges(None).unwrap();
         assert_eq!(missing.code, "account.router_missing");
         for part in ["CREATE USER", "GRANT PROCESS, REFERENCES ON *.*", "`router`"] {
             assert!(missing.remedy.contains(part), "{}", missing.remedy);
@@ -299,25 +302,25 @@ mod tests {
     #[test]
     fn the_replicas_account_is_missed_before_a_replica_needs_it() {
         let known = account("password");
-        let judge = |access: u64, account_locked: bool, password: &str| {
+        let check_account = |access: u64, account_locked: bool, password: &str| {
             let found = Privileges {
                 access,
                 account_locked,
                 plugin: NATIVE.to_owned(),
-                authentication_string: stored(&account(password).password),
+                authentication_string: native_password_hash(&account(password).password),
                 ..Privileges::default()
             };
-            judge_replication(Some(&found), &known).map(|found| found.problem)
+            check_replication(Some(&found), &known).map(|found| found.problem)
         };
-        assert_eq!(judge(524_288, false, "password"), None);
-        assert!(judge(0, false, "password").is_some());
-        assert!(judge(524_288, true, "password").is_some());
+        assert_eq!(check_account(524_288, false, "password"), None);
+        assert!(check_account(0, false, "password").is_some());
+        assert!(check_account(524_288, true, "password").is_some());
         assert!(
-            judge(524_288, false, "another-one")
+            check_account(524_288, false, "another-one")
                 .unwrap()
                 .contains("another password")
         );
-        let missing = judge_replication(None, &known).unwrap();
+        let missing = check_replication(None, &known).unwrap();
         assert!(missing.problem.contains("does not exist"));
     }
 
@@ -326,25 +329,28 @@ mod tests {
     fn a_routers_account_with_another_password_is_told() {
         let found = Privileges {
             plugin: NATIVE.to_owned(),
-            authentication_string: stored(&account("another-one").password),
+            authentication_string: native_password_hash(&account("another-one").password),
             ..Privileges::default()
         };
-        assert_eq!(judge_login(&found, &account("another-one")), None);
-        assert!(judge_login(&found, &account("password")).is_some());
+        assert_eq!(check_router_login(&found, &account("another-one")), None);
+        assert!(check_router_login(&found, &account("password")).is_some());
     }
 
     #[test]
     fn a_routers_account_that_reads_the_binlog_is_told() {
-        let judge = |access| {
+        let check_account = |access| {
             let privileges = Privileges {
                 access,
                 ..Privileges::default()
             };
-            judge_excess(&privileges).map(|found| found.code)
+            check_router_excess(&privileges).map(|found| found.code)
         };
-        assert_eq!(judge(1_575_168).as_deref(), Some("account.router_binlog"));
-        assert!(judge(1_050_880).is_some(), "BINLOG MONITOR shows every statement");
-        assert_eq!(judge(2_304), None);
+        assert_eq!(check_account(1_575_168).as_deref(), Some("account.router_binlog"));
+        assert!(
+            check_account(1_050_880).is_some(),
+            "BINLOG MONITOR shows every statement"
+        );
+        assert_eq!(check_account(2_304), None);
     }
 
     #[test]

@@ -43,7 +43,7 @@ impl Connections {
     ///
     /// # Errors
     /// If the statement fails or exceeds `limit`.
-    pub async fn allow(session: &mut Session, max: u32, limit: Duration) -> Result<(), SqlError> {
+    pub async fn set_max(session: &mut Session, max: u32, limit: Duration) -> Result<(), SqlError> {
         let sql = format!("SET GLOBAL max_connections={max}");
         session.execute("allow more connections", &sql, limit).await.map(drop)
     }

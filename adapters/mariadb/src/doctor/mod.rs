@@ -1,8 +1,8 @@
 //! Checks the preconditions of Quorate's guarantees on one server. Each finding states which guarantee is lost.
 
 mod accounts;
-mod alike;
 mod binlog_filter;
+mod config_drift;
 mod connections;
 mod data;
 pub(crate) mod definers;
@@ -15,7 +15,7 @@ mod variables;
 
 pub use binlog_filter::binlog_filter;
 pub use connections::Connections;
-pub use traps::{PREPARED, give_back};
+pub use traps::{PREPARED, restore_system_objects};
 pub use variables::restore;
 
 pub(crate) use tables::{InMemory, in_memory, named};
@@ -85,5 +85,5 @@ pub async fn examine(
 /// # Errors
 /// If the query fails or exceeds `limit`.
 pub async fn settings(session: &mut Session, limit: Duration) -> Result<BTreeMap<String, String>, SqlError> {
-    alike::read(session, Deadline::after(limit)).await
+    config_drift::read(session, Deadline::after(limit)).await
 }

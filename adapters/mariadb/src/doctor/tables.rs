@@ -18,10 +18,10 @@ const EXTENSIONS: [&str; 4] = ["MYI", "MAI", "CSV", "ARZ"];
 /// The server's own schemas, which are Aria by design and never written by clients.
 const SYSTEM_SCHEMAS: [&str; 4] = ["mysql", "sys", "performance_schema", "quorate"];
 /// The offset of the engine byte in a `.frm` file, followed by its value for MEMORY. A view has text at that offset.
-const ENGINE_AT: usize = 3;
+const ENGINE_OFFSET: usize = 3;
 const MEMORY: u8 = 6;
 /// The magic number of a table's `.frm` file.
-const DEFINITION: [u8; 2] = [0xfe, 0x01];
+const FRM_MAGIC: [u8; 2] = [0xfe, 0x01];
 /// How many tables a finding names.
 const NAMED_MAX: usize = 5;
 
@@ -105,7 +105,7 @@ impl Tables {
             let schema = schema?;
             let name = schema.file_name().to_string_lossy().into_owned();
             if !SYSTEM_SCHEMAS.contains(&name.as_str()) && schema.file_type()?.is_dir() {
-                tables.look_into(&schema.path(), &name)?;
+                tables.scan_schema(&schema.path(), &name)?;
             }
         }
         tables.non_transactional.sort_unstable();
@@ -113,7 +113,7 @@ impl Tables {
         Ok(tables)
     }
 
-    fn look_into(&mut self, folder: &Path, schema: &str) -> io::Result<()> {
+    fn scan_schema(&mut self, folder: &Path, schema: &str) -> io::Result<()> {
         for file in fs::read_dir(folder)? {
             let path = file?.path();
             let is = |known: &str| path.extension().is_some_and(|extension| extension == known);
@@ -159,9 +159,9 @@ impl Tables {
 /// Whether a `.frm` file defines a MEMORY table. False if it is unreadable, for example because the table was just
 /// dropped.
 fn is_in_memory(definition: &Path) -> bool {
-    let mut head = [0; ENGINE_AT + 1];
+    let mut head = [0; ENGINE_OFFSET + 1];
     let read = fs::File::open(definition).and_then(|mut file| file.read_exact(&mut head));
-    read.is_ok() && head.starts_with(&DEFINITION) && head[ENGINE_AT] == MEMORY
+    read.is_ok() && head.starts_with(&FRM_MAGIC) && head[ENGINE_OFFSET] == MEMORY
 }
 
 /// Lists the first `NAMED_MAX` names, followed by the number of the rest.

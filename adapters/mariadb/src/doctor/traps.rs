@@ -29,14 +29,14 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
     let altered = own_tables::altered(session, deadline).await?;
     Ok(init_connect
         .as_deref()
-        .map(carried_out)
+        .map(init_connect_finding)
         .into_iter()
-        .chain(held(&prepared))
-        .chain(unusable(&altered))
+        .chain(prepared_finding(&prepared))
+        .chain(altered_tables_finding(&altered))
         .collect())
 }
 
-fn carried_out(statement: &str) -> Finding {
+fn init_connect_finding(statement: &str) -> Finding {
     Finding {
         code: "variable.init_connect".to_owned(),
         severity: Severity::Notice,
@@ -47,7 +47,7 @@ fn carried_out(statement: &str) -> Finding {
     }
 }
 
-fn unusable(altered: &[String]) -> Option<Finding> {
+fn altered_tables_finding(altered: &[String]) -> Option<Finding> {
     let tables = altered.join(", ");
     (!altered.is_empty()).then(|| Finding {
         code: "table.own_altered".to_owned(),
@@ -60,7 +60,7 @@ fn unusable(altered: &[String]) -> Option<Finding> {
     })
 }
 
-fn held(prepared: &[String]) -> Option<Finding> {
+fn prepared_finding(prepared: &[String]) -> Option<Finding> {
     (!prepared.is_empty()).then(|| Finding {
         code: PREPARED.to_owned(),
         severity: Severity::Warning,
@@ -76,7 +76,7 @@ fn held(prepared: &[String]) -> Option<Finding> {
 ///
 /// # Errors
 /// If a statement fails or `limit` expires.
-pub async fn give_back(
+pub async fn restore_system_objects(
     session: &mut Session,
     role: Role,
     server_id: u32,
@@ -86,17 +86,17 @@ pub async fn give_back(
     let deadline = Deadline::after(limit);
     let sql = "SELECT @@GLOBAL.server_id, CAST(@@GLOBAL.tx_read_only AS UNSIGNED), @@datadir";
     let row = session.row(OPERATION, sql, deadline.left()).await?;
-    let mut given = Vec::new();
+    let mut restored = Vec::new();
     if cell(&row, 0) != Some(server_id) {
         let sql = format!("SET GLOBAL server_id={server_id}");
         session.execute(OPERATION, &sql, deadline.left()).await?;
-        given.push("server_id");
+        restored.push("server_id");
     }
     if cell(&row, 1) == Some(1_u8) {
         session
             .execute(OPERATION, "SET GLOBAL tx_read_only=0", deadline.left())
             .await?;
-        given.push("tx_read_only");
+        restored.push("tx_read_only");
     }
     let datadir = PathBuf::from(cell::<String>(&row, 2).unwrap_or_default());
     if role.is_open() && own_tables::lack_files(&datadir) {
@@ -106,7 +106,7 @@ pub async fn give_back(
             .execute(OPERATION, "SET SESSION sql_log_bin=0", deadline.left())
             .await?;
         created?;
-        given.push("the tables of `quorate`");
+        restored.push("the tables of `quorate`");
     }
-    Ok(given)
+    Ok(restored)
 }

@@ -100,13 +100,16 @@ fn literal(value: &str) -> String {
 
 fn finding(rule: &Rule, actual: &str) -> Finding {
     let Rule {
-        variable, value, lost, ..
+        variable,
+        value,
+        consequence,
+        ..
     } = rule;
     Finding {
         code: format!("variable.{variable}"),
         severity: Severity::Critical,
         problem: format!("{variable} is {actual}, it must be {value}"),
-        lost_guarantee: (*lost).to_owned(),
+        lost_guarantee: (*consequence).to_owned(),
         remedy: format!(
             "undo the change: SET GLOBAL {variable}={}; if it cannot be set at run time, remove it from your included \
              configuration file and restart the agent",

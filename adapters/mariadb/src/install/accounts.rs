@@ -1,6 +1,6 @@
 //! Quorate's own accounts and their privileges, and the system table that replication needs.
 //!
-//! They are created with the data directory and restored at every server start ([`restore`]). Otherwise one statement
+//! They are created with the data directory and restored at every server start ([`init_file_sql`]). Otherwise one statement
 //! on the primary could revoke a privilege that failover needs on all nodes, and it could not be granted again, because
 //! without a primary every server is read-only. A privilege needed by a new version of MariaDB or Quorate is granted
 //! the same way.
@@ -42,7 +42,7 @@ pub(crate) const ROUTER_EXCESS: [(&str, u64); 2] = [
 ];
 
 /// The server's own definition of `mysql.gtid_slave_pos`, without which it cannot replicate.
-const POSITIONS: &str = "CREATE TABLE IF NOT EXISTS mysql.gtid_slave_pos (domain_id INT UNSIGNED NOT NULL, \
+const CREATE_SLAVE_POS_TABLE: &str = "CREATE TABLE IF NOT EXISTS mysql.gtid_slave_pos (domain_id INT UNSIGNED NOT NULL, \
     sub_id BIGINT UNSIGNED NOT NULL, server_id INT UNSIGNED NOT NULL, seq_no BIGINT UNSIGNED NOT NULL, \
     PRIMARY KEY (domain_id, sub_id)) ENGINE=InnoDB CHARSET=latin1 COMMENT='Replication slave GTID position';\n";
 
@@ -53,14 +53,14 @@ const POSITIONS: &str = "CREATE TABLE IF NOT EXISTS mysql.gtid_slave_pos (domain
 /// A failing statement would abort the script, so each account has its own error handler. The doctor reports anything
 /// that is still missing.
 #[must_use]
-pub fn restore(secrets: &Secrets) -> String {
+pub fn init_file_sql(secrets: &Secrets) -> String {
     let mut sql = String::from(
         "SET sql_log_bin=0;\n\
          SET @strict=@@GLOBAL.strict_password_validation, GLOBAL strict_password_validation=OFF;\n",
     );
-    for (account, grants) in own(secrets) {
+    for (account, grants) in service_accounts(secrets) {
         let name = at_localhost(account);
-        let hash = stored(&account.password);
+        let hash = native_password_hash(&account.password);
         let login = format!("IDENTIFIED VIA mysql_native_password USING '{hash}'");
         // Alter only an account that differs: `ALTER USER` records a timestamp, and the row should be equal on all
         // nodes.
@@ -83,12 +83,12 @@ pub fn restore(secrets: &Secrets) -> String {
         ));
     }
     sql.push_str("SET GLOBAL strict_password_validation=@strict;\n");
-    sql.push_str(POSITIONS);
+    sql.push_str(CREATE_SLAVE_POS_TABLE);
     sql
 }
 
 /// The service accounts with their `GRANT` statements, the most important first.
-pub(super) fn own(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
+pub(super) fn service_accounts(secrets: &Secrets) -> Vec<(&Account, Vec<String>)> {
     let mut accounts = vec![
         (&secrets.agent, agent_grants(&at_localhost(&secrets.agent)).to_vec()),
         (
@@ -142,7 +142,7 @@ pub(super) fn at_localhost(account: &Account) -> String {
 }
 
 /// The `mysql_native_password` hash: `*` followed by SHA1(SHA1(password)) in hexadecimal.
-pub(crate) fn stored(password: &Password) -> String {
+pub(crate) fn native_password_hash(password: &Password) -> String {
     let hash = Sha1::digest(Sha1::digest(password.reveal()));
     let digits: String = hash.iter().map(|byte| format!("{byte:02X}")).collect();
     format!("*{digits}")
@@ -167,16 +167,16 @@ mod tests {
         let secrets = secrets();
         // SELECT PASSWORD('password')
         assert_eq!(
-            stored(&secrets.agent.password),
+            native_password_hash(&secrets.agent.password),
             "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19"
         );
-        let sql = restore(&secrets);
+        let sql = init_file_sql(&secrets);
         assert!(!sql.contains("odd") && !sql.contains("'password'"), "{sql}");
     }
 
     #[test]
     fn each_line_is_one_statement_and_people_are_left_alone() {
-        let sql = restore(&secrets());
+        let sql = init_file_sql(&secrets());
         assert!(sql.lines().all(|line| line.ends_with(';')), "{sql}");
         assert!(sql.starts_with("SET sql_log_bin=0;"), "{sql}");
         assert!(sql.contains("quorate_repl") && !sql.contains("quorate_router"), "{sql}");

@@ -1,6 +1,6 @@
 //! The SQL that creates Quorate's accounts and tables, run once with the binlog off.
 
-use super::accounts::{at_localhost, own};
+use super::accounts::{at_localhost, service_accounts};
 use crate::own_tables;
 use crate::secrets::Secrets;
 use crate::sql::literal;
@@ -23,7 +23,7 @@ pub(super) fn script(secrets: &Secrets) -> String {
         ));
     }
     own_tables::statements().for_each(|statement| sql.push_str(&format!("{statement};\n")));
-    for grant in own(secrets).into_iter().flat_map(|(_, grants)| grants) {
+    for grant in service_accounts(secrets).into_iter().flat_map(|(_, grants)| grants) {
         sql.push_str(&format!("{grant};\n"));
     }
     let admin = at_localhost(&secrets.admin);

@@ -15,14 +15,14 @@ use crate::identity::{IDENTITY_FILE, Identity};
 /// Blocking: call it where file work is allowed to block.
 ///
 /// # Errors
-/// See [`InstallError`]; a template with binlogs is refused as [`InstallError::NotOurs`].
+/// See [`InstallError`]; a template with binlogs is refused as [`InstallError::Unmanaged`].
 pub fn clone_initialised(template: &Path, spec: &InstallSpec) -> Result<Installed, InstallError> {
     if let Some(found) = existing(&spec.datadir, &spec.identity)? {
         return Ok(Installed::Existing(found));
     }
     let pristine = Identity::read(template)?.is_some() && !template.join("binlog.index").exists();
     if !pristine {
-        return Err(InstallError::NotOurs {
+        return Err(InstallError::Unmanaged {
             datadir: template.to_owned(),
         });
     }

@@ -22,9 +22,9 @@ use crate::identity::{Identity, IdentityError};
 use crate::owner;
 use crate::secrets::Secrets;
 
-pub use accounts::restore;
+pub use accounts::init_file_sql;
 pub(crate) use accounts::{
-    AGENT_PRIVILEGES, ROUTER_EXCESS, ROUTER_PRIVILEGES, router_grants, router_revocation, stored,
+    AGENT_PRIVILEGES, ROUTER_EXCESS, ROUTER_PRIVILEGES, native_password_hash, router_grants, router_revocation,
 };
 pub use clone::clone_initialised;
 pub use time_zones::lacks_time_zone;
@@ -75,7 +75,7 @@ pub enum InstallError {
          move it elsewhere and run `quorate adopt --datadir`",
         datadir.display()
     )]
-    NotOurs {
+    Unmanaged {
         /// The data directory.
         datadir: PathBuf,
     },
@@ -139,7 +139,7 @@ fn existing(datadir: &Path, wanted: &Identity) -> Result<Option<Identity>, Insta
         return Ok(Some(found));
     }
     match fs::read_dir(datadir).map(|mut entries| entries.next().is_some()) {
-        Ok(true) => Err(InstallError::NotOurs {
+        Ok(true) => Err(InstallError::Unmanaged {
             datadir: datadir.to_owned(),
         }),
         Ok(false) => Ok(None),
@@ -159,12 +159,12 @@ fn building_dir(spec: &InstallSpec) -> Result<PathBuf, InstallError> {
     };
     let datadir = &spec.datadir;
     let (Some(parent), Some(name)) = (datadir.parent(), datadir.file_name()) else {
-        return Err(InstallError::NotOurs {
+        return Err(InstallError::Unmanaged {
             datadir: datadir.clone(),
         });
     };
     fs::create_dir_all(parent).map_err(failed(parent))?;
-    owner::hand_over(spec.run_as.as_deref(), &[parent]).map_err(failed(parent))?;
+    owner::chown_files(spec.run_as.as_deref(), &[parent]).map_err(failed(parent))?;
     let prefix = format!("{}.new-", name.to_string_lossy());
     for entry in fs::read_dir(parent).map_err(failed(parent))? {
         let entry = entry.map_err(failed(parent))?;

@@ -73,7 +73,7 @@ impl LocalLog {
     ///
     /// # Errors
     /// If the binlog or the stored verdict cannot be read.
-    pub(crate) async fn judge(&self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
+    pub(crate) async fn check(&self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         if let Some(verdict) = &state.verdict
             && verdict.seen.covers(end)
@@ -81,7 +81,7 @@ impl LocalLog {
             return Ok(verdict.strayed.clone());
         }
         let end = end.clone();
-        off_thread(move || state.judge(server, &end)).await
+        run_blocking(move || state.check(server, &end)).await
     }
 
     /// The known cause of divergence, without reading the binlog.
@@ -90,7 +90,7 @@ impl LocalLog {
     /// If the stored verdict cannot be read.
     pub async fn strayed(&self) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
-        off_thread(move || state.remembered().map(|verdict| verdict.strayed)).await
+        run_blocking(move || state.load_verdict().map(|verdict| verdict.strayed)).await
     }
 
     /// Marks the data as diverged. `why` gives the cause as a phrase that begins with a verb. Returns false if the data
@@ -98,14 +98,14 @@ impl LocalLog {
     ///
     /// # Errors
     /// If the stored verdict cannot be read.
-    pub async fn suspect(&self, why: &str) -> Result<bool, LogError> {
+    pub async fn mark_diverged(&self, why: &str) -> Result<bool, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         let why = why.to_owned();
-        off_thread(move || {
-            let verdict = state.remembered()?;
+        run_blocking(move || {
+            let verdict = state.load_verdict()?;
             let fresh = verdict.strayed.is_none();
             if fresh {
-                state.keep(Verdict {
+                state.store_verdict(Verdict {
                     strayed: Some(why),
                     ..verdict
                 });
@@ -116,18 +116,18 @@ impl LocalLog {
     }
 
     /// Clears the divergence mark, either because this server became the primary and its data is authoritative, or
-    /// because a [`Self::suspect`] was disproved.
+    /// because a [`Self::mark_diverged`] was disproved.
     ///
     /// # Errors
     /// If the stored verdict cannot be read.
-    pub async fn adopt(&self) -> Result<(), LogError> {
+    pub async fn clear_divergence(&self) -> Result<(), LogError> {
         let mut state = self.state.clone().lock_owned().await;
-        off_thread(move || {
-            let verdict = state.remembered()?;
+        run_blocking(move || {
+            let verdict = state.load_verdict()?;
             if verdict.strayed.is_none() {
                 return Ok(());
             }
-            state.keep(Verdict {
+            state.store_verdict(Verdict {
                 strayed: None,
                 ..verdict
             });
@@ -137,7 +137,7 @@ impl LocalLog {
     }
 }
 
-async fn off_thread<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, LogError> + Send + 'static,
 ) -> Result<T, LogError> {
     let failed = |error| LogError::Read {
@@ -148,8 +148,8 @@ async fn off_thread<T: Send + 'static>(
 }
 
 impl State {
-    fn judge(&mut self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
-        let mut verdict = self.remembered()?;
+    fn check(&mut self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
+        let mut verdict = self.load_verdict()?;
         if !verdict.seen.covers(end) {
             let found = read(&self.index, server, &verdict.seen, end, self.bookmark.as_ref())?;
             if verdict.strayed.is_none() {
@@ -164,12 +164,12 @@ impl State {
             // The scan may have read beyond `end`.
             verdict.seen = end.iter().chain(found.reached.iter()).collect();
             self.bookmark = found.bookmark;
-            self.keep(verdict.clone());
+            self.store_verdict(verdict.clone());
         }
         Ok(verdict.strayed)
     }
 
-    fn remembered(&mut self) -> Result<Verdict, LogError> {
+    fn load_verdict(&mut self) -> Result<Verdict, LogError> {
         if let Some(verdict) = &self.verdict {
             return Ok(verdict.clone());
         }
@@ -185,7 +185,7 @@ impl State {
     }
 
     /// Stores the verdict. If the write fails, the binlogs are read again after the next start.
-    fn keep(&mut self, verdict: Verdict) {
+    fn store_verdict(&mut self, verdict: Verdict) {
         let path = self.datadir.join(LOCAL_LOG_FILE);
         let written = serde_json::to_vec_pretty(&verdict)
             .map_err(io::Error::from)

@@ -14,8 +14,8 @@ use crate::parse::since::first_file_after;
 use crate::sql::masked;
 
 /// The retry interval. The server reports a position slightly before its transaction is in the file.
-const PATIENCE: Duration = Duration::from_millis(2);
-const PATIENCE_TIMES: u32 = 500;
+const RETRY_INTERVAL: Duration = Duration::from_millis(2);
+const RETRIES_MAX: u32 = 500;
 /// The longest statement text that is reported.
 const TEXT_MAX: usize = 300;
 
@@ -55,7 +55,7 @@ pub(super) fn read(
             "carried out {gtid}, and its binlog was purged before the agent checked it"
         ));
     }
-    for _ in 0..PATIENCE_TIMES {
+    for _ in 0..RETRIES_MAX {
         for file in files.get(first..).unwrap_or_default() {
             scan(file, seen, &mut found)?;
         }
@@ -65,7 +65,7 @@ pub(super) fn read(
         if !outstanding || !purged.is_empty() {
             break;
         }
-        sleep(PATIENCE);
+        sleep(RETRY_INTERVAL);
     }
     Ok(found)
 }
@@ -78,21 +78,21 @@ fn scan(file: &Path, seen: &GtidSet, found: &mut Found) -> Result<(), LogError> 
     };
     let mut open: Option<(Gtid, bool)> = None;
     let mut whole = reader.offset();
-    let mut note: Option<Statement> = None;
+    let mut annotation: Option<Statement> = None;
     while let Some((event, statement)) = reader.next_statement()? {
         let ended = match event.kind {
             Kind::Begin { gtid, standalone, .. } => {
                 open = Some((gtid, standalone));
-                note = None;
+                annotation = None;
                 false
             }
             Kind::Context => {
-                note = statement.or(note);
+                annotation = statement.or(annotation);
                 false
             }
             Kind::Work => {
-                if let Some((gtid, _)) = open.filter(|(gtid, _)| is_news(*gtid, seen)) {
-                    judge(gtid, statement.as_ref(), note.as_ref(), found);
+                if let Some((gtid, _)) = open.filter(|(gtid, _)| is_unchecked(*gtid, seen)) {
+                    check_event(gtid, statement.as_ref(), annotation.as_ref(), found);
                 }
                 open.is_some_and(|(_, standalone)| standalone)
             }
@@ -113,14 +113,14 @@ fn scan(file: &Path, seen: &GtidSet, found: &mut Found) -> Result<(), LogError> 
     Ok(())
 }
 
-fn is_news(gtid: Gtid, seen: &GtidSet) -> bool {
+fn is_unchecked(gtid: Gtid, seen: &GtidSet) -> bool {
     gtid.domain == LOCAL_DOMAIN && seen.seq(LOCAL_DOMAIN).is_none_or(|last| gtid.seq > last)
 }
 
 /// Records a divergence unless the statement is harmless. Row events always count, whatever their annotated statement,
 /// because it may have called a function.
-fn judge(gtid: Gtid, statement: Option<&Statement>, note: Option<&Statement>, found: &mut Found) {
-    let text = statement.or(note).map_or_else(
+fn check_event(gtid: Gtid, statement: Option<&Statement>, annotation: Option<&Statement>, found: &mut Found) {
+    let text = statement.or(annotation).map_or_else(
         || "rows were changed".to_owned(),
         |statement| masked(&statement.text, TEXT_MAX),
     );

@@ -9,7 +9,7 @@ fn has(thread: u64, seconds: u64, what: &str) -> Lock {
     Lock {
         thread,
         held: Duration::from_secs(seconds),
-        applies: false,
+        is_applier: false,
         state: String::new(),
         statement: None,
         table: table.map(|(schema, name)| (schema.to_owned(), name.to_owned())),
@@ -28,7 +28,10 @@ pub(crate) fn waits(thread: u64, seconds: u64, what: &str, statement: &str) -> L
 }
 
 pub(crate) fn applier(lock: Lock) -> Lock {
-    Lock { applies: true, ..lock }
+    Lock {
+        is_applier: true,
+        ..lock
+    }
 }
 
 /// The blocker reported for the last of these locks. Older transactions that block no session are present too; `o` is a

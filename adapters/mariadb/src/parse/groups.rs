@@ -9,7 +9,7 @@ use super::event::{EventReader, Kind};
 
 /// A file and offset in a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct LogOffset {
     /// The file.
     pub file: PathBuf,
     /// The offset in it.
@@ -22,7 +22,7 @@ pub struct Group {
     /// Its GTID.
     pub gtid: Gtid,
     /// Where it begins.
-    pub start: Place,
+    pub start: LogOffset,
 }
 
 /// The result of a scan.
@@ -50,7 +50,7 @@ pub fn scan(files: &[PathBuf], own_lists: bool, mut on_group: impl FnMut(&Group)
         let mut reader = EventReader::open(file)?;
         while let Some(event) = reader.next_event()? {
             if let Some(group) = step(&mut open, &mut position, own_lists, file, event.offset, event.kind) {
-                position.pass(group.gtid);
+                position.advance(group.gtid);
                 on_group(&group);
             }
         }
@@ -77,7 +77,7 @@ fn step(
 ) -> Option<Group> {
     match kind {
         Kind::Begin { gtid, standalone, .. } => {
-            let start = Place {
+            let start = LogOffset {
                 file: file.to_owned(),
                 offset,
             };
@@ -91,7 +91,7 @@ fn step(
         Kind::Work => open.take_if(|open| open.standalone).map(|open| open.group),
         Kind::List(gtids) => {
             if own_lists {
-                gtids.into_iter().for_each(|gtid| position.pass_if_higher(gtid));
+                gtids.into_iter().for_each(|gtid| position.advance_if_higher(gtid));
             }
             None
         }
@@ -104,18 +104,18 @@ fn step(
 struct Position(Vec<Gtid>);
 
 impl Position {
-    fn pass(&mut self, gtid: Gtid) {
+    fn advance(&mut self, gtid: Gtid) {
         self.0.retain(|other| other.domain != gtid.domain);
         self.0.push(gtid);
     }
 
-    fn pass_if_higher(&mut self, gtid: Gtid) {
+    fn advance_if_higher(&mut self, gtid: Gtid) {
         if self
             .0
             .iter()
             .all(|other| other.domain != gtid.domain || other.seq < gtid.seq)
         {
-            self.pass(gtid);
+            self.advance(gtid);
         }
     }
 }

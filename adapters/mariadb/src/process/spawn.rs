@@ -66,7 +66,7 @@ pub(super) fn spawn(launch: &Launch, options: &[&str]) -> Result<Spawned, Proces
 fn command(launch: &Launch) -> io::Result<Command> {
     let layout = &launch.layout;
     let stderr = OpenOptions::new().create(true).append(true).open(layout.error_log())?;
-    owner::hand_over(
+    owner::chown_files(
         launch.run_as.as_deref(),
         &[
             layout.home(),

@@ -21,9 +21,9 @@ pub(super) fn last_errors(log: &Path) -> String {
     let lines: Vec<&str> = this_start.lines().filter(|line| !line.trim().is_empty()).collect();
     // The cause of a file or directory error is on a line with `Errcode:` but no `[ERROR]`. The final `Aborting` adds
     // nothing.
-    let tells =
+    let is_error =
         |line: &&str| (line.contains("[ERROR]") || line.contains("Errcode: ")) && !line.ends_with("[ERROR] Aborting");
-    let errors: Vec<&str> = lines.iter().copied().filter(tells).collect();
+    let errors: Vec<&str> = lines.iter().copied().filter(is_error).collect();
     let chosen = if errors.is_empty() { &lines } else { &errors };
     let from = chosen.len().saturating_sub(LINES_MAX);
     chosen.iter().skip(from).copied().collect::<Vec<_>>().join(" | ")

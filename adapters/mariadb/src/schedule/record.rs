@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EventName, Schedule};
 use crate::error::SqlError;
-use crate::own_tables::LENIENTLY;
+use crate::own_tables::WITHOUT_STRICT_MODE;
 use crate::session::{Deadline, Session, cell, column};
 use crate::sql::literal;
 
@@ -52,7 +52,7 @@ pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) 
         .unwrap_or_default()
         .split_local()
         .0;
-    let schedule = present(session, &last.schedule, deadline).await?;
+    let schedule = current_events(session, &last.schedule, deadline).await?;
     if schedule == last.schedule && last.position.missing(&position) < STALE_AFTER {
         return Ok(last);
     }
@@ -62,7 +62,7 @@ pub async fn keep(session: &mut Session, last: Option<Record>, limit: Duration) 
 }
 
 /// The server's current events. A `SLAVESIDE_DISABLED` event keeps its state from `known`.
-async fn present(session: &mut Session, known: &Schedule, deadline: Deadline) -> Result<Schedule, SqlError> {
+async fn current_events(session: &mut Session, known: &Schedule, deadline: Deadline) -> Result<Schedule, SqlError> {
     let sql = "SELECT EVENT_SCHEMA, EVENT_NAME, STATUS FROM information_schema.EVENTS";
     let rows = session.rows(OPERATION, sql, deadline.left()).await?;
     let entries = rows.iter().filter_map(|row| {
@@ -118,10 +118,10 @@ async fn write(session: &mut Session, record: &Record, deadline: Deadline) -> Re
         detail: error.to_string(),
     })?;
     let sql = format!(
-        "{LENIENTLY} REPLACE INTO quorate.schedule (id, position, events) VALUES (1, {}, {})",
+        "{WITHOUT_STRICT_MODE} REPLACE INTO quorate.schedule (id, position, events) VALUES (1, {}, {})",
         literal(&record.position.to_string()),
         literal(&events)
     );
-    session.write_history(OPERATION, deadline.left()).await?;
+    session.enable_binlog(OPERATION, deadline.left()).await?;
     session.execute(OPERATION, &sql, deadline.left()).await
 }

@@ -20,7 +20,7 @@ pub struct Resumed {
     /// The number of events that were enabled.
     pub enabled: usize,
     /// Events that run nowhere, and why.
-    pub left: Vec<String>,
+    pub skipped: Vec<String>,
 }
 
 /// Enables exactly the events that were enabled on the previous primary, keeping their definer, SQL mode and character
@@ -58,13 +58,13 @@ pub async fn resume_events(connector: &Connector, binlog_index: &Path, limit: Du
         let Some(enabled) = schedule.0.get(&event.key()).copied() else {
             let name = event.name();
             resumed
-                .left
+                .skipped
                 .push(format!("{name}: it is not known whether it was enabled"));
             continue;
         };
         match event.alter(session, enabled, deadline).await {
             Ok(()) => resumed.enabled += usize::from(enabled),
-            Err(error) if error.server_code().is_some() => resumed.left.push(format!("{}: {error}", event.name())),
+            Err(error) if error.server_code().is_some() => resumed.skipped.push(format!("{}: {error}", event.name())),
             Err(error) => return Err(error),
         }
     }

@@ -34,15 +34,15 @@ pub(super) fn change(text: &str, schema: &str) -> Option<Change> {
     let mut words = Words::new(text);
     match words.word()?.as_str() {
         "CREATE" => {
-            let replaces = words.passes(&["OR", "REPLACE"]);
-            if words.passes(&["DATABASE"]) || words.passes(&["SCHEMA"]) {
+            let replaces = words.consume(&["OR", "REPLACE"]);
+            if words.consume(&["DATABASE"]) || words.consume(&["SCHEMA"]) {
                 return replaces.then(|| words.name()).flatten().map(Change::SchemaDropped);
             }
             skip_definer(&mut words);
-            if !words.passes(&["EVENT"]) {
+            if !words.consume(&["EVENT"]) {
                 return None;
             }
-            let unless_exists = words.passes(&["IF", "NOT", "EXISTS"]);
+            let unless_exists = words.consume(&["IF", "NOT", "EXISTS"]);
             let event = event(&mut words, schema)?;
             let (_, enabled) = clauses(&mut words, schema);
             Some(Change::Created {
@@ -53,7 +53,7 @@ pub(super) fn change(text: &str, schema: &str) -> Option<Change> {
         }
         "ALTER" => {
             skip_definer(&mut words);
-            if !words.passes(&["EVENT"]) {
+            if !words.consume(&["EVENT"]) {
                 return None;
             }
             let event = event(&mut words, schema)?;
@@ -65,12 +65,12 @@ pub(super) fn change(text: &str, schema: &str) -> Option<Change> {
             })
         }
         "DROP" => {
-            let schema_goes = words.passes(&["DATABASE"]) || words.passes(&["SCHEMA"]);
-            if !schema_goes && !words.passes(&["EVENT"]) {
+            let drops_schema = words.consume(&["DATABASE"]) || words.consume(&["SCHEMA"]);
+            if !drops_schema && !words.consume(&["EVENT"]) {
                 return None;
             }
-            words.passes(&["IF", "EXISTS"]);
-            if schema_goes {
+            words.consume(&["IF", "EXISTS"]);
+            if drops_schema {
                 return words.name().map(Change::SchemaDropped);
             }
             event(&mut words, schema).map(Change::Dropped)
@@ -81,22 +81,22 @@ pub(super) fn change(text: &str, schema: &str) -> Option<Change> {
 
 /// `DEFINER = user@host`, or `CURRENT_USER`, with or without parentheses.
 fn skip_definer(words: &mut Words<'_>) {
-    if !words.passes(&["DEFINER"]) {
+    if !words.consume(&["DEFINER"]) {
         return;
     }
-    words.passes_symbol('=');
+    words.consume_symbol('=');
     words.name();
-    if words.passes_symbol('@') {
+    if words.consume_symbol('@') {
         words.name();
     }
-    if words.passes_symbol('(') {
-        words.passes_symbol(')');
+    if words.consume_symbol('(') {
+        words.consume_symbol(')');
     }
 }
 
 fn event(words: &mut Words<'_>, schema: &str) -> Option<EventName> {
     let first = words.name()?;
-    Some(if words.passes_symbol('.') {
+    Some(if words.consume_symbol('.') {
         EventName::new(&first, &words.name()?)
     } else {
         EventName::new(schema, &first)
@@ -112,7 +112,7 @@ fn clauses(words: &mut Words<'_>, schema: &str) -> (Option<EventName>, Option<bo
             "DO" => break,
             "ENABLE" => enabled = Some(true),
             "DISABLE" => enabled = Some(false),
-            "RENAME" if words.passes(&["TO"]) => renamed = event(words, schema),
+            "RENAME" if words.consume(&["TO"]) => renamed = event(words, schema),
             _ => {}
         }
     }

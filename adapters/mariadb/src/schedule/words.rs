@@ -47,7 +47,7 @@ impl<'a> Words<'a> {
     }
 
     /// Consumes these keywords if all of them come next. Returns whether it did.
-    pub fn passes(&mut self, keywords: &[&str]) -> bool {
+    pub fn consume(&mut self, keywords: &[&str]) -> bool {
         let before = self.clone();
         let all = keywords
             .iter()
@@ -59,7 +59,7 @@ impl<'a> Words<'a> {
     }
 
     /// Consumes this symbol if it comes next. Returns whether it did.
-    pub fn passes_symbol(&mut self, symbol: char) -> bool {
+    pub fn consume_symbol(&mut self, symbol: char) -> bool {
         let before = self.clone();
         let found = self.next() == Some(Token::Symbol(symbol));
         if !found {

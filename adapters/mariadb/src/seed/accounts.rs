@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::STATEMENT_MAX;
 use crate::doctor::definers::host_matches;
 use crate::error::SqlError;
-use crate::install::stored;
+use crate::install::native_password_hash;
 use crate::secrets::{Account, Secrets};
 use crate::session::{Session, cell};
 use crate::sql::literal;
@@ -53,7 +53,7 @@ fn identified(account: &Account) -> String {
     format!(
         "{}@localhost IDENTIFIED VIA {NATIVE} USING '{}'",
         literal(&account.user),
-        stored(&account.password)
+        native_password_hash(&account.password)
     )
 }
 
@@ -105,7 +105,7 @@ fn plan(rows: &[Row], secrets: &Secrets) -> Changes {
     }
     let (admin, app) = (&secrets.admin, &secrets.app);
     let name = format!("{}@'localhost'", literal(&admin.user));
-    let hash = stored(&admin.password);
+    let hash = native_password_hash(&admin.password);
     if rows
         .iter()
         .any(|row| row.user == admin.user && row.privileges[HASH] != hash.as_str())

@@ -37,7 +37,7 @@ pub async fn convert(adoption: &Adoption<'_>, secrets: &Secrets, is_backup: bool
         password: secrets.agent.password.clone(),
     };
     let config = ServerConfig {
-        at_start: accounts::setup_script(&account),
+        init_sql: accounts::setup_script(&account),
         ..adoption.config.clone()
     };
     let setup = Adoption {

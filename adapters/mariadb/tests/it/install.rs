@@ -18,7 +18,7 @@ async fn a_foreign_directory_is_refused_and_left_alone() {
     fs::create_dir(&datadir).unwrap();
     fs::write(datadir.join("precious"), "x").unwrap();
     let error = prepare(&binaries(), &spec(&datadir, "m1", 1), LIMIT).await.unwrap_err();
-    assert!(matches!(error, InstallError::NotOurs { .. }), "{error}");
+    assert!(matches!(error, InstallError::Unmanaged { .. }), "{error}");
     assert_eq!(fs::read_to_string(datadir.join("precious")).unwrap(), "x");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 }

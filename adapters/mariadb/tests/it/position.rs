@@ -1,7 +1,7 @@
 //! What clients do to `mysql.gtid_slave_pos`, with a dump of all databases for instance, changes no node's position.
 
 use mysql_async::prelude::Queryable as _;
-use quorate_mariadb::act::{forget_source, own_position};
+use quorate_mariadb::act::{forget_source, repair_slave_position};
 use quorate_mariadb::doctor::{Role, examine};
 
 use crate::support::{Cluster, LIMIT, Relay, secrets};
@@ -41,7 +41,7 @@ async fn a_dump_with_another_servers_position_moves_no_node() {
         !primary.binlog_pos.covers(&claims),
         "this start shows no danger: {claims}"
     );
-    own_position(nodes[0].session(), LIMIT).await.unwrap();
+    repair_slave_position(nodes[0].session(), LIMIT).await.unwrap();
     assert_eq!(nodes[0].facts().await.applied(), primary.binlog_pos);
 
     // And follows the next one.
@@ -63,7 +63,7 @@ async fn a_primary_that_lost_its_table_of_positions_can_follow_another() {
     nodes[1].caught_up(&primary).await;
     nodes[0].kill().await;
     nodes[0].start().await;
-    own_position(nodes[0].session(), LIMIT).await.unwrap();
+    repair_slave_position(nodes[0].session(), LIMIT).await.unwrap();
     assert_eq!(nodes[0].facts().await.applied(), primary.binlog_pos);
     drop(relays);
     forget_source(nodes[1].session(), LIMIT).await.unwrap();

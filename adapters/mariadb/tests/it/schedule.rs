@@ -24,7 +24,7 @@ async fn without_a_record_the_binlog_tells_which_events_were_enabled() {
     nodes[1].caught_up(&facts).await;
     let index = nodes[1].layout.binlog_index();
     let resumed = resume_events(&nodes[1].connector, &index, LIMIT).await.unwrap();
-    assert_eq!((resumed.enabled, resumed.left), (1, Vec::new()));
+    assert_eq!((resumed.enabled, resumed.skipped), (1, Vec::new()));
     let states = "SELECT EVENT_NAME, STATUS FROM information_schema.EVENTS ORDER BY 1";
     let states: Vec<(String, String)> = nodes[1].admin().await.query(states).await.unwrap();
     let expected = [("rests", "DISABLED"), ("runs", "ENABLED")];

@@ -57,7 +57,7 @@ async fn a_definition_is_not_cut_off() {
     ])
     .await;
     let index = node.layout.binlog_index();
-    assert_eq!(cut(&index, &ends[2]).unwrap(), Tail::Lasting);
+    assert_eq!(cut(&index, &ends[2]).unwrap(), Tail::NonTransactional);
     assert_eq!(binlog_end(&index).unwrap(), ends[4], "nothing was taken away");
 }
 

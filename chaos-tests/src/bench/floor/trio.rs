@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::config::{ServerConfig, Tuning};
 use quorate_mariadb::identity::Identity;
-use quorate_mariadb::install::{InstallSpec, clone_initialised, prepare, restore};
+use quorate_mariadb::install::{InstallSpec, clone_initialised, init_file_sql, prepare};
 use quorate_mariadb::process::{Launch, Server};
 use quorate_mariadb::secrets::{Password, Secrets};
 use quorate_mariadb::{Connector, Layout, Session};
@@ -65,7 +65,7 @@ pub(super) async fn trio() -> Result<Vec<HandNode>> {
             report_host: name.clone(),
             tuning: Tuning::lab(),
             include: None,
-            at_start: restore(&secrets),
+            init_sql: init_file_sql(&secrets),
         };
         config.write()?;
         let mut node = HandNode {

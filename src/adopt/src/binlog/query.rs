@@ -56,20 +56,20 @@ impl Query {
         let text = String::from_utf8_lossy(&self.text);
         let mut words = Words::new(&text);
         let mut verb = keyword(&mut words);
-        while verb == "SET" && words.passes(&["STATEMENT"]) {
+        while verb == "SET" && words.consume(&["STATEMENT"]) {
             while !matches!(keyword(&mut words).as_str(), "FOR" | "") {}
             verb = keyword(&mut words);
         }
         match verb.as_str() {
             "COMMIT" => Class::Commit,
-            "ROLLBACK" if !words.passes(&["TO"]) => Class::Rollback,
+            "ROLLBACK" if !words.consume(&["TO"]) => Class::Rollback,
             "ROLLBACK" | "SAVEPOINT" => Class::Savepoint,
             // SET PASSWORD and SET DEFAULT ROLE.
             "GRANT" | "REVOKE" | "SET" => Class::Account,
-            "FLUSH" if words.passes(&["PRIVILEGES"]) => Class::Account,
+            "FLUSH" if words.consume(&["PRIVILEGES"]) => Class::Account,
             "FLUSH" | "BEGIN" | "" => Class::Skipped,
             "TRUNCATE" => {
-                words.passes(&["TABLE"]);
+                words.consume(&["TABLE"]);
                 self.class_of_name(scope, &mut words)
             }
             "CREATE" | "ALTER" | "DROP" | "RENAME" | "ANALYZE" | "OPTIMIZE" | "REPAIR" => {
@@ -82,9 +82,9 @@ impl Query {
     fn class_of_object(&self, scope: &Scope, words: &mut Words<'_>) -> Class {
         loop {
             match keyword(words).as_str() {
-                "DEFINER" if words.passes_symbol('=') => {
+                "DEFINER" if words.consume_symbol('=') => {
                     words.name();
-                    if words.passes_symbol('@') {
+                    if words.consume_symbol('@') {
                         words.name();
                     }
                 }
@@ -105,9 +105,9 @@ impl Query {
     }
 
     fn class_of_name(&self, scope: &Scope, words: &mut Words<'_>) -> Class {
-        words.passes(&["IF", "EXISTS"]);
-        words.passes(&["IF", "NOT", "EXISTS"]);
-        let qualifier = words.name().filter(|_| words.passes_symbol('.'));
+        words.consume(&["IF", "EXISTS"]);
+        words.consume(&["IF", "NOT", "EXISTS"]);
+        let qualifier = words.name().filter(|_| words.consume_symbol('.'));
         class_of_database(scope, qualifier.as_deref().unwrap_or(&self.database))
     }
 }

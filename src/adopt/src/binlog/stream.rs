@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use quorate_copy::{CONNECT_TIMEOUT, PACKET_MAX_BYTES};
-use quorate_mariadb::raw::Raw;
+use quorate_mariadb::raw::RawConnection;
 use quorate_model::mariadb::GtidSet;
 use tokio::io::{AsyncReadExt as _, BufReader};
 use tokio::net::{TcpStream, UnixStream};
@@ -45,9 +45,9 @@ impl Stream {
                 Address::Tcp(host, port) => Either::Left(TcpStream::connect((host.as_str(), *port)).await?),
                 Address::Socket(path) => Either::Right(UnixStream::connect(path).await?),
             };
-            Raw::over(socket, &endpoint.user, &endpoint.password)
+            RawConnection::over(socket, &endpoint.user, &endpoint.password)
                 .await?
-                .ask(&settings, &command)
+                .send_command(&settings, &command)
                 .await
         };
         let socket = timeout(CONNECT_TIMEOUT, connect)

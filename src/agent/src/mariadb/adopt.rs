@@ -11,7 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use quorate_mariadb::Layout;
 use quorate_mariadb::backup::{Adoption, BackupError, Tools, adopt, seal};
 use quorate_mariadb::config::{Include, ServerConfig};
-use quorate_mariadb::install::restore;
+use quorate_mariadb::install::init_file_sql;
 use quorate_mariadb::process::Launch;
 use quorate_mariadb::secrets::Secrets;
 use quorate_mariadb::seed::{SourceDirectory, convert};
@@ -177,7 +177,7 @@ async fn run(config: &Config, source: &Path, mode: Mode) -> Result<Adopted, Adop
     } else {
         layout.with_socket(server.layout.socket())
     };
-    server.at_start = restore(&secrets);
+    server.init_sql = init_file_sql(&secrets);
     let copy = server.layout.datadir();
     blocking(&copy, move |path| source.copy_to(path, mode == Mode::Move)).await?;
     let launch = Launch {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_api::link::{LinkError, Purpose, receive, send};
 use quorate_mariadb::act::{ActError, drain};
-use quorate_mariadb::memory_tables::{Locked, begin_to_fill, fill};
+use quorate_mariadb::memory_tables::{LockedTables, begin_to_fill, fill};
 use quorate_mariadb::{Connector, Layout, SqlError};
 use quorate_model::mariadb::GtidSet;
 use serde::{Deserialize, Serialize};
@@ -67,7 +67,7 @@ pub(crate) async fn send_rows(
     mut to: impl AsyncRead + AsyncWrite + Unpin,
 ) -> Result<(), LinkError> {
     let transfer = async {
-        let mut locked = Locked::on(connector, layout, LIMIT).await?;
+        let mut locked = LockedTables::on(connector, layout, LIMIT).await?;
         let held = PrimaryMessage::Held {
             position: locked.position.clone(),
             left_out: std::mem::take(&mut locked.left_out),

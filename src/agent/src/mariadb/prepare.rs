@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::Identity;
-use quorate_mariadb::install::{InstallError, InstallSpec, clone_initialised, prepare, restore};
+use quorate_mariadb::install::{InstallError, InstallSpec, clone_initialised, init_file_sql, prepare};
 use quorate_mariadb::process::Launch;
 use quorate_mariadb::secrets::Secrets;
 use quorate_model::mariadb::ServerVersion;
@@ -69,7 +69,7 @@ pub(crate) async fn prepare_server(config: &Config, secrets: &Secrets) -> Result
     let durable = store.load_or_create(datadir.exists()).map_err(Error::StateFile)?;
     let identity = install(config, &binaries, secrets, &datadir).await?;
     server_config.server_id = identity.server_id;
-    server_config.at_start = restore(secrets);
+    server_config.init_sql = init_file_sql(secrets);
     // Only a warning: released versions start with a file that the server ignores.
     let conflicts = tuning::apply_include(config, &binaries.server, &mut server_config).await;
     for warning in conflicts.unwrap_or_else(|error| vec![error.to_string()]) {

@@ -44,7 +44,7 @@ pub(crate) fn server_config(config: &Config) -> ServerConfig {
         report_host: config.node.clone(),
         tuning: Merge::new(&Include::default()).sizes(&server.sizes, None),
         include: server.include.clone(),
-        at_start: String::new(),
+        init_sql: String::new(),
     }
 }
 
@@ -143,7 +143,7 @@ impl<'a> Merge<'a> {
             redo_log_mib: redo_log.map_or(default.redo_log_mib, mib),
             connections_max: connections.map_or(default.connections_max, narrow),
             binlog_mib: binlog.map_or(default.binlog_mib, mib),
-            binlog_kept: retention.map_or(default.binlog_kept, Duration::from_secs),
+            binlog_retention: retention.map_or(default.binlog_retention, Duration::from_secs),
             overridden: Vec::new(),
         }
     }
@@ -198,7 +198,10 @@ impl<'a> Merge<'a> {
             let why = match (rule.variable, value) {
                 ("log_bin", "binlog") => continue,
                 ("log_bin", name) if name != "OFF" => "the binlog is always `binlog` in the data directory".to_owned(),
-                _ => format!("the server must start with `{}`, otherwise {}", rule.value, rule.lost),
+                _ => format!(
+                    "the server must start with `{}`, otherwise {}",
+                    rule.value, rule.consequence
+                ),
             };
             self.ignored(rule.variable, value, &format!("{why}. Remove the line"));
         }
@@ -246,7 +249,7 @@ mod tests {
         let expected = Tuning {
             connections_max: 2048,
             buffer_pool_mib: 256,
-            binlog_kept: Duration::from_secs(12 * 3600),
+            binlog_retention: Duration::from_secs(12 * 3600),
             ..Tuning::lab()
         };
         assert_eq!(merged(options, &Sizes::default()), (expected, Vec::new()));

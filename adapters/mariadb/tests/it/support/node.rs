@@ -6,7 +6,7 @@ use mysql_async::prelude::{FromRow, Queryable};
 use mysql_async::{Conn, OptsBuilder};
 use quorate_mariadb::act::{Backlog, EpochRow, Events, Source, arm, attach, open_writes, write_epoch_row};
 use quorate_mariadb::config::{ServerConfig, Tuning};
-use quorate_mariadb::install::{clone_initialised, restore};
+use quorate_mariadb::install::{clone_initialised, init_file_sql};
 use quorate_mariadb::process::{Launch, ProcessError, Server};
 use quorate_mariadb::{Connector, Facts, Layout, Session, observe};
 use quorate_model::Epoch;
@@ -42,7 +42,7 @@ impl Node {
             report_host: name.to_owned(),
             tuning,
             include: None,
-            at_start: restore(&secrets()),
+            init_sql: init_file_sql(&secrets()),
         };
         let connector = Connector::new(&layout, &secrets().agent);
         Self {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::binlog::{KEYS_MAX, Search, dump_after, refusal, show};
 use quorate_api::link::{LinkError, receive};
 use quorate_mariadb::active_binlog::Position;
-use quorate_mariadb::raw::Raw;
+use quorate_mariadb::raw::RawConnection;
 use quorate_mariadb::secrets::Account;
 use quorate_model::RouterId;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -81,7 +81,7 @@ impl Searches {
     ) -> io::Result<()> {
         let socket = context.config.layout.socket();
         // Log in concurrently: routers connect before they send the search, and clients wait for its result.
-        let (server, search) = tokio::join!(Raw::log_in(socket, &self.account), receive(&mut router_side));
+        let (server, search) = tokio::join!(RawConnection::log_in(socket, &self.account), receive(&mut router_side));
         let Search { after, keys } = match search {
             Ok(search) => search,
             // The router closed the connection without searching.
@@ -97,7 +97,7 @@ impl Searches {
         // The router returns OK for a commit that it finds.
         context.durability.barrier.wait(Position::START, None).await;
         let (sql, command) = dump_after(after);
-        let binlog = async { server?.ask(&sql, &command).await };
+        let binlog = async { server?.send_command(&sql, &command).await };
         match binlog.await {
             Ok(mut binlog) => show(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?,
             Err(error) => {

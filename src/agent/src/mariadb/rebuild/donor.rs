@@ -225,11 +225,11 @@ impl Donor {
         let held = held_too_long(stage.clone(), is_primary);
         let watched = async {
             Ok(tokio::select! {
-                ended = backup.attend() => ended,
+                ended = backup.wait() => ended,
                 // Dropping the backup releases its locks. Buffered chunks are still sent.
                 error = held => Err(error),
                 error = stalled, if recipient == Recipient::Worker => Err(error),
-                () = self.abort.notified() => Err(BackupError::GaveWay),
+                () = self.abort.notified() => Err(BackupError::Preempted),
             })
         };
         let widened = widen(stage.clone(), &buffer);
@@ -283,7 +283,7 @@ fn packing(stream: OwnedFd, recipient: Recipient, buffer: Arc<Semaphore>) -> mps
 }
 
 const fn is_locked(stage: Stage) -> bool {
-    matches!(stage, Stage::DefinitionsWait | Stage::CommitsWait)
+    matches!(stage, Stage::BlockingDdl | Stage::BlockingCommits)
 }
 
 /// Enlarges the buffer when the backup takes locks. Never returns.
@@ -307,23 +307,23 @@ async fn stalled_while_locked(
             stalled += POLL_EVERY;
         }
     }
-    BackupError::HeldUp {
+    BackupError::BlockedCommits {
         after: LOCKED_STALL_MAX,
     }
 }
 
 /// Ends when commits have been held up for too long. A replica may become the primary meanwhile.
 async fn held_too_long(mut stage: watch::Receiver<Stage>, is_primary: &impl Fn() -> bool) -> BackupError {
-    if stage.wait_for(|stage| *stage == Stage::CommitsWait).await.is_ok() {
+    if stage.wait_for(|stage| *stage == Stage::BlockingCommits).await.is_ok() {
         let since = Instant::now();
-        while *stage.borrow() == Stage::CommitsWait {
+        while *stage.borrow() == Stage::BlockingCommits {
             let limit = if is_primary() {
                 PRIMARY_HELD_MAX
             } else {
                 REPLICA_HELD_MAX
             };
             if since.elapsed() > limit {
-                return BackupError::HeldUp { after: limit };
+                return BackupError::BlockedCommits { after: limit };
             }
             sleep(POLL_EVERY).await;
         }

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::Layout;
-use quorate_mariadb::backup::{Adoption, BackupError, Lost, Tools, adopt, find_lost, prepare, seal, write_lost};
+use quorate_mariadb::backup::{
+    Adoption, BackupError, LostTransactions, Tools, adopt, find_lost, prepare, seal, write_lost,
+};
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::{IDENTITY_FILE, Identity};
 use quorate_mariadb::process::Launch;
@@ -161,7 +163,7 @@ impl Worker {
         reporter.step = RebuildStep::Placing;
         reporter.report().await;
         blocking(move || place(&home).map_err(RebuildError::files(&home))).await?;
-        self.context.connector.forget_data().await;
+        self.context.connector.reset_log_state().await;
         tracing::info!(%incarnation, "the new data directory is in place");
         Ok(Outcome::Placed(identity))
     }
@@ -293,7 +295,7 @@ impl Worker {
     }
 }
 
-fn why(job: &RebuildJob, lost: Option<&Lost>) -> String {
+fn why(job: &RebuildJob, lost: Option<&LostTransactions>) -> String {
     let holds = match lost {
         None => "It may hold errant transactions, so it is never deleted automatically.".to_owned(),
         Some(lost) if lost.is_empty() => {

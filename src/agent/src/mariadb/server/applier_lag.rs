@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::applier::{Obstacle, Work, work as applier_work};
+use quorate_mariadb::applier::{ApplierWork, Obstacle, current_work as applier_work};
 use quorate_mariadb::locks::Culprit;
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
@@ -63,7 +63,7 @@ struct Reason {
 }
 
 impl Reason {
-    fn of(work: &Work) -> Self {
+    fn of(work: &ApplierWork) -> Self {
         Self {
             thread: work.thread,
             statement: work.statement.clone(),
@@ -78,7 +78,7 @@ impl Reason {
     }
 }
 
-async fn read_applier_work(context: &ServerContext, session: &mut Option<Session>) -> Option<Work> {
+async fn read_applier_work(context: &ServerContext, session: &mut Option<Session>) -> Option<ApplierWork> {
     let found = applier_work(
         ensure_session(context, session).await?,
         &context.secrets.agent.user,
@@ -90,7 +90,7 @@ async fn read_applier_work(context: &ServerContext, session: &mut Option<Session
         .ok()?
 }
 
-fn finding(work: &Work) -> Finding {
+fn finding(work: &ApplierWork) -> Finding {
     let statement = match &work.statement {
         Some(text) => format!("`{text}`"),
         None => "a transaction".to_owned(),

@@ -139,7 +139,7 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
             let marked = context
                 .connector
                 .local_log()
-                .suspect(DataMark::UnloggedCommits.encode())
+                .mark_diverged(DataMark::UnloggedCommits.encode())
                 .await;
             if let Err(error) = marked {
                 tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
@@ -148,7 +148,7 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
         }
         if context.binlog.has_skipped.swap(false, Ordering::AcqRel) {
             tracing::error!("the applier skipped transactions: the data has diverged");
-            if let Err(error) = context.connector.local_log().suspect(SKIPPED_REASON).await {
+            if let Err(error) = context.connector.local_log().mark_diverged(SKIPPED_REASON).await {
                 tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
                 context.binlog.has_skipped.store(true, Ordering::Release);
             }

@@ -81,7 +81,7 @@ async fn restore_max_connections(context: &ServerContext, open_session: &mut Ses
     if classify(now, configured) != ConnectionExhaustion::Lowered {
         return;
     }
-    match Connections::allow(open_session, configured, LOGIN_MAX).await {
+    match Connections::set_max(open_session, configured, LOGIN_MAX).await {
         Ok(()) => tracing::warn!(
             was = now.max,
             configured,

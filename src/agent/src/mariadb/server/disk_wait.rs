@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::locks::waits_for_room;
+use quorate_mariadb::locks::waits_for_disk_space;
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -34,7 +34,7 @@ pub(super) async fn work(context: Arc<ServerContext>, boot: u64) {
                 }
             },
         };
-        let sleeps = waits_for_room(&mut open, LIMIT).await;
+        let sleeps = waits_for_disk_space(&mut open, LIMIT).await;
         session = Some(open).filter(|open| !open.is_broken());
         if sleeps.is_ok_and(|sleeps| sleeps) {
             tracing::warn!("disk space is available again, but the server is still blocked");

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::doctor::{Connections, PREPARED, Role, binlog_filter, examine, give_back, restore, settings};
+use quorate_mariadb::doctor::{
+    Connections, PREPARED, Role, binlog_filter, examine, restore, restore_system_objects, settings,
+};
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::locks::Culprit;
 use quorate_mariadb::metadata_locks::blocker;
@@ -118,7 +120,7 @@ async fn repair_system_objects(context: &ServerContext, session: &mut Session, r
     let Some(Identity { server_id, .. }) = identity else {
         return;
     };
-    match give_back(session, role, server_id, LIMIT).await {
+    match restore_system_objects(session, role, server_id, LIMIT).await {
         Ok(given) if given.is_empty() => {}
         Ok(given) => tracing::warn!(?given, "changed or dropped system objects were restored"),
         Err(error) => tracing::warn!(%error, "changed or dropped system objects cannot be restored"),

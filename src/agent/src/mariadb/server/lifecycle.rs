@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_mariadb::act::own_position;
+use quorate_mariadb::act::repair_slave_position;
 use quorate_mariadb::observe;
 use quorate_mariadb::parse::groups::binlog_end;
 use quorate_mariadb::process::{ProcessError, Server};
@@ -91,7 +91,7 @@ impl Lifecycle {
                 if let Some(truncation) = truncation {
                     start::verify_cut(&self.context, truncation).await;
                 }
-                if let Err(error) = own_position(&mut session, FIRST_QUERY_TIMEOUT).await {
+                if let Err(error) = repair_slave_position(&mut session, FIRST_QUERY_TIMEOUT).await {
                     tracing::error!(error = %chain(&error), "cannot read the replication position");
                 }
                 if let Ok(facts) = observe(&mut session, FIRST_QUERY_TIMEOUT).await {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use quorate_api::clock::Clock;
 use quorate_mariadb::Session;
-use quorate_mariadb::applier::{Obstacle, work as applier_work};
-use quorate_mariadb::locks::{Culprit, culprit, end};
+use quorate_mariadb::applier::{Obstacle, current_work as applier_work};
+use quorate_mariadb::locks::{Culprit, culprit, kill};
 use quorate_model::{Finding, Moment, Severity};
 use tokio::time::sleep;
 
@@ -76,7 +76,7 @@ async fn unlock(context: &ServerContext, session: &mut Option<Session>, waited: 
     };
     for culprit in &culprits {
         let Culprit { connection, who, .. } = culprit;
-        match end(open, culprit, LIMIT).await {
+        match kill(open, culprit, LIMIT).await {
             Ok(()) => tracing::warn!(connection, who, what = culprit.what, "ended: {why}"),
             Err(error) => tracing::debug!(%error, connection, "it cannot be ended"),
         }

@@ -54,7 +54,7 @@ fn trim_error_log(path: &Path) -> io::Result<()> {
 
 async fn purge(context: &ServerContext) -> io::Result<()> {
     // The operator has turned the expiry off.
-    if context.config.tuning.binlog_kept.is_zero() {
+    if context.config.tuning.binlog_retention.is_zero() {
         return Ok(());
     }
     let layout = context.config.layout.clone();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_mariadb::filters::lift;
+use quorate_mariadb::filters::clear_while_replicating;
 use quorate_mariadb::probe::newest_heartbeat;
 use quorate_mariadb::{Session, observe};
 use tokio::time::{sleep, timeout};
@@ -48,11 +48,11 @@ pub(super) async fn facts(context: Arc<ServerContext>, boot: u64) {
                 let facts = found.report(context.snapshot.lag());
                 let filter = found.replication.as_ref().filter(|replication| replication.applier);
                 if filter.is_some_and(|replication| replication.filter.is_some())
-                    && let Err(error) = lift(&mut open, QUERY_TIMEOUT).await
+                    && let Err(error) = clear_while_replicating(&mut open, QUERY_TIMEOUT).await
                 {
                     tracing::warn!(%error, "cannot remove a replication filter");
                 }
-                if found.forgives
+                if found.ignores_conflicts
                     && let Err(error) = end_idempotent_mode(&context, &mut open, found.replication.is_some()).await
                 {
                     tracing::warn!(error = %chain(&error), "the applier still skips conflicting changes");

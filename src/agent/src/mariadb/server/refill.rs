@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::chain;
-use quorate_mariadb::memory_tables::{empty_everywhere, listed, tolerate, tolerates};
+use quorate_mariadb::memory_tables::{empty_everywhere, is_idempotent, listed, set_idempotent};
 use quorate_mariadb::{Session, SqlError};
 use quorate_model::{Finding, Severity};
 use tokio::time::sleep;
@@ -57,7 +57,7 @@ async fn switch_idempotent_mode(context: &ServerContext, session: &mut Session, 
     if on {
         context.snapshot.set_idempotent_mode(true);
     }
-    tolerate(session, on, LIMIT).await?;
+    set_idempotent(session, on, LIMIT).await?;
     context.snapshot.set_idempotent_mode(on);
     Ok(())
 }
@@ -70,15 +70,16 @@ pub(super) async fn end_idempotent_mode(
     replicates: bool,
 ) -> Result<(), SqlError> {
     // Check again, because the agent may have changed the mode since the observation.
-    if context.snapshot.idempotent_mode() || !tolerates(session, LIMIT).await? || context.snapshot.idempotent_mode() {
+    if context.snapshot.idempotent_mode() || !is_idempotent(session, LIMIT).await? || context.snapshot.idempotent_mode()
+    {
         return Ok(());
     }
     if replicates {
         tracing::error!("the applier was set to skip conflicting changes: this node may have diverged");
         let log = context.connector.local_log();
-        log.suspect(IDEMPOTENT_REASON).await.map_err(SqlError::LocalLog)?;
+        log.mark_diverged(IDEMPOTENT_REASON).await.map_err(SqlError::LocalLog)?;
     }
-    tolerate(session, false, LIMIT).await
+    set_idempotent(session, false, LIMIT).await
 }
 
 /// Before a new primary opens, empties its unfilled MEMORY tables on all servers so that they agree.

@@ -42,7 +42,7 @@ pub(super) fn load(layout: &Layout) -> io::Result<GtidPosition> {
 
 /// The binlog expiry that the server should have now. Blocks on file IO.
 pub(super) fn expiry(context: &ServerContext) -> Duration {
-    let configured = context.config.tuning.binlog_kept;
+    let configured = context.config.tuning.binlog_retention;
     let layout = &context.config.layout;
     match unarchived_age(layout).and_then(|age| Ok((age, disk_space(&layout.datadir())?))) {
         Ok((Some(age), disk)) => extend(configured, age, &disk),
@@ -70,7 +70,7 @@ fn extend(configured: Duration, unarchived_age: Duration, disk: &DiskSpace) -> D
 
 /// Adjusts the running server. It leaves the variable alone on a node that is not backed up.
 pub(super) async fn work(context: Arc<ServerContext>) {
-    let configured = context.config.tuning.binlog_kept;
+    let configured = context.config.tuning.binlog_retention;
     let may_be_extended = context.config.layout.home().join(FILE).exists();
     let mut applied = (!may_be_extended).then_some(configured);
     loop {

@@ -31,7 +31,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                 if resumed.enabled > 0 {
                     tracing::info!(events = resumed.enabled, "scheduled events run here now");
                 }
-                for event in resumed.left {
+                for event in resumed.skipped {
                     tracing::warn!(event, "a scheduled event runs nowhere");
                 }
                 break;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use quorate_mariadb::config::ServerConfig;
 use quorate_mariadb::identity::Identity;
-use quorate_mariadb::parse::groups::Place;
+use quorate_mariadb::parse::groups::LogOffset;
 use quorate_mariadb::process::{ProcessError, Server};
 use quorate_mariadb::tail::{self, Tail, engine_end, is_within};
 use quorate_model::legacy::DataMark;
@@ -27,7 +27,7 @@ pub(super) const ERROR_LOG_MAX: u64 = 16 * 1024 * 1024;
 /// A binlog truncation that has yet to be verified: InnoDB must not have committed anything beyond it.
 #[derive(Debug)]
 pub(super) struct UnverifiedCut {
-    cut: Place,
+    cut: LogOffset,
     /// Where the error log ended before the start.
     log_from: u64,
 }
@@ -84,7 +84,7 @@ pub(super) async fn start(
 /// Truncates the binlog if required. Returns whether the server must keep the rest, and the truncation point. If that
 /// is not possible, the server's own truncation applies, and this node may then lack transactions that others have
 /// received.
-async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool, Option<Place>) {
+async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool, Option<LogOffset>) {
     let end = match binlog {
         BinlogRecovery::Truncated => return (false, None),
         BinlogRecovery::Kept => {
@@ -95,7 +95,10 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
     };
     // Mark the data first, so that a crash of the agent before the verification leaves it suspect.
     let log = context.connector.local_log();
-    if !matches!(log.suspect(DataMark::UnverifiedTruncation.encode()).await, Ok(true)) {
+    if !matches!(
+        log.mark_diverged(DataMark::UnverifiedTruncation.encode()).await,
+        Ok(true)
+    ) {
         return (false, None);
     }
     let index = context.config.layout.binlog_index();
@@ -110,7 +113,7 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
             clear_suspect_mark(context).await;
             return (true, None);
         }
-        Ok(Ok(Tail::Lasting)) => {
+        Ok(Ok(Tail::NonTransactional)) => {
             // The server cannot truncate this tail either, and would refuse to start. Keeping it makes the divergence
             // visible.
             tracing::info!("cannot roll back unreplicated transactions; the node needs a rebuild");
@@ -128,7 +131,7 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
 }
 
 async fn clear_suspect_mark(context: &ServerContext) {
-    if let Err(error) = context.connector.local_log().adopt().await {
+    if let Err(error) = context.connector.local_log().clear_divergence().await {
         tracing::warn!(error = %chain(&error), "the data stays marked as diverged");
     }
 }
@@ -165,7 +168,7 @@ fn prepare(context: &ServerContext, keeps_binlog: bool) -> io::Result<u64> {
         return Err(io::Error::other(DataMissing { datadir }));
     }
     match tail::trim(&context.config.layout.binlog_index()) {
-        Ok(Some(Place { file, offset })) => {
+        Ok(Some(LogOffset { file, offset })) => {
             tracing::warn!(file = %file.display(), offset, "truncated a partially written transaction");
         }
         Ok(None) => {}
@@ -177,7 +180,7 @@ fn prepare(context: &ServerContext, keeps_binlog: bool) -> io::Result<u64> {
         server_id: found.map_or(context.config.server_id, |identity| identity.server_id),
         ..context.config.clone()
     };
-    config.tuning.binlog_kept = super::retention::expiry(context);
+    config.tuning.binlog_retention = super::retention::expiry(context);
     if keeps_binlog {
         config.write_keeping_binlog()?;
     } else {

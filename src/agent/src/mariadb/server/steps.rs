@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_mariadb::act::{
     self, ActError, Backlog, EpochRow, Events, Frozen, Source, arm, attach, drain, forget_source, lift_delay,
-    open_writes, protect, resume, salvage, set_strict, stop_receiving, write_epoch_row,
+    open_writes, resume, salvage, set_semi_sync, set_strict, stop_receiving, write_epoch_row,
 };
-use quorate_mariadb::filters::forestall;
+use quorate_mariadb::filters::clear_before_start;
 use quorate_mariadb::{Session, SqlError, observe};
 use quorate_model::mariadb::{GtidSet, ServerFacts, StuckCode, StuckReason};
 use tokio::sync::mpsc;
@@ -99,7 +99,7 @@ impl Worker {
         let context = self.context.clone();
         if let Ok(session) = self.session().await {
             refill::begin(&context, session).await;
-            if let Err(error) = forestall(session, LIMIT).await {
+            if let Err(error) = clear_before_start(session, LIMIT).await {
                 tracing::warn!(error = %chain(&error), "a filter may leave out what the primary does");
             }
         }
@@ -177,7 +177,7 @@ impl Worker {
             }
             Step::Protect { on } => {
                 self.context.durability.barrier.enforce(on);
-                protect(self.session().await?, on, LIMIT).await?;
+                set_semi_sync(self.session().await?, on, LIMIT).await?;
                 self.protected = on;
             }
             Step::Unlock => {

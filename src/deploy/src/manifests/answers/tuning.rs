@@ -113,7 +113,7 @@ fn refuse_mariadb(name: &str) -> Option<&'static str> {
         report_host: String::new(),
         tuning: Tuning::lab(),
         include: None,
-        at_start: String::new(),
+        init_sql: String::new(),
     };
     let mut managed = vec!["binlog_do_db", "binlog_ignore_db"];
     managed.extend(server.managed().into_iter().map(|(name, _)| name));

@@ -10,9 +10,9 @@ use crate::session::{Deadline, Session, cell};
 pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<BTreeMap<String, String>, SqlError> {
     let columns: Vec<String> = UNIFORM_SETTINGS
         .iter()
-        .map(|alike| match alike.expression {
+        .map(|setting| match setting.expression {
             Some(expression) => expression.to_owned(),
-            None => format!("CAST(@@GLOBAL.{} AS CHAR)", alike.variable),
+            None => format!("CAST(@@GLOBAL.{} AS CHAR)", setting.variable),
         })
         .collect();
     let sql = format!("SELECT {}", columns.join(", "));
@@ -22,6 +22,6 @@ pub(super) async fn read(session: &mut Session, deadline: Deadline) -> Result<BT
     Ok(UNIFORM_SETTINGS
         .iter()
         .enumerate()
-        .filter_map(|(at, alike)| Some((alike.variable.to_owned(), cell::<String>(&row, at)?)))
+        .filter_map(|(at, setting)| Some((setting.variable.to_owned(), cell::<String>(&row, at)?)))
         .collect())
 }
