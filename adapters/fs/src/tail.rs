@@ -7,9 +7,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 /// The subdirectory that keeps removed tails.
-const KEPT_IN: &str = "torn";
+const SAVED_TAILS_DIR: &str = "torn";
 /// The number of saved tails. Older ones are deleted.
-const KEPT_MAX: usize = 256;
+const SAVED_TAILS_MAX: usize = 256;
 const BLOCK_BYTES: u64 = 64 << 10;
 
 /// The length of a file without its trailing zeros.
@@ -35,7 +35,7 @@ pub fn length_without_zeros(file: &File) -> io::Result<u64> {
 /// # Errors
 /// The copy or the truncation fails. The file is not truncated without a copy.
 pub fn cut_tail(path: &Path, length: u64, home: &Path) -> io::Result<PathBuf> {
-    let directory = home.join(KEPT_IN);
+    let directory = home.join(SAVED_TAILS_DIR);
     fs::create_dir_all(&directory)?;
     remove_oldest(&directory)?;
     let mut file = File::options().read(true).write(true).open(path)?;
@@ -60,7 +60,7 @@ fn remove_oldest(directory: &Path) -> io::Result<()> {
     kept.sort();
     kept.iter()
         .rev()
-        .skip(KEPT_MAX - 1)
+        .skip(SAVED_TAILS_MAX - 1)
         .try_for_each(|(_, path)| fs::remove_file(path))
 }
 

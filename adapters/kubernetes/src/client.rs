@@ -35,7 +35,7 @@ impl Kubernetes {
     pub fn in_cluster() -> Result<Self, KubernetesError> {
         let config = Config::incluster().map_err(KubernetesError::NotInCluster)?;
         let namespace = config.default_namespace.clone();
-        let client = Client::try_from(config).map_err(|error| refused("make a client", error))?;
+        let client = Client::try_from(config).map_err(|error| classify_error("make a client", error))?;
         Ok(Self { client, namespace })
     }
 
@@ -43,10 +43,10 @@ impl Kubernetes {
     ///
     /// # Errors
     /// [`KubernetesError::NotConfigured`] if `kubectl` would not work either.
-    pub async fn of_user(namespace: &str) -> Result<Self, KubernetesError> {
+    pub async fn from_kubeconfig(namespace: &str) -> Result<Self, KubernetesError> {
         let config = Config::infer().await;
         let config = config.map_err(|error| KubernetesError::NotConfigured(Box::new(error)))?;
-        let client = Client::try_from(config).map_err(|error| refused("make a client", error))?;
+        let client = Client::try_from(config).map_err(|error| classify_error("make a client", error))?;
         Ok(Self {
             client,
             namespace: namespace.to_owned(),
@@ -61,12 +61,12 @@ impl Kubernetes {
 }
 
 /// Runs a request with `REQUEST_TIMEOUT`.
-pub(crate) async fn within<T>(
+pub(crate) async fn with_timeout<T>(
     operation: &'static str,
     request: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, KubernetesError> {
     match timeout(REQUEST_TIMEOUT, request).await {
-        Ok(answer) => answer.map_err(|error| refused(operation, error)),
+        Ok(answer) => answer.map_err(|error| classify_error(operation, error)),
         Err(_) => Err(KubernetesError::Timeout {
             operation,
             after: REQUEST_TIMEOUT,
@@ -75,14 +75,14 @@ pub(crate) async fn within<T>(
 }
 
 /// Distinguishes an outage (a transport error or status 5xx) from a refusal.
-fn refused(operation: &'static str, source: kube::Error) -> KubernetesError {
-    let is_away = match &source {
+fn classify_error(operation: &'static str, source: kube::Error) -> KubernetesError {
+    let is_outage = match &source {
         kube::Error::Api(answer) => answer.code >= 500,
         kube::Error::HyperError(_) | kube::Error::Service(_) => true,
         _ => false,
     };
     let source = Box::new(source);
-    if is_away {
+    if is_outage {
         KubernetesError::Unreachable { operation, source }
     } else {
         KubernetesError::Refused { operation, source }
@@ -90,10 +90,10 @@ fn refused(operation: &'static str, source: kube::Error) -> KubernetesError {
 }
 
 /// Treats one HTTP status as success: 404 for an object that is already deleted, or 409 for one that already exists.
-pub(crate) fn done_if<T>(status: StatusCode, answer: Result<T, KubernetesError>) -> Result<(), KubernetesError> {
-    let is_it = |error: &kube::Error| matches!(error, kube::Error::Api(answer) if status == answer.code);
+pub(crate) fn ignore_status<T>(status: StatusCode, answer: Result<T, KubernetesError>) -> Result<(), KubernetesError> {
+    let has_status = |error: &kube::Error| matches!(error, kube::Error::Api(answer) if status == answer.code);
     match answer {
-        Err(KubernetesError::Refused { source, .. }) if is_it(&source) => Ok(()),
+        Err(KubernetesError::Refused { source, .. }) if has_status(&source) => Ok(()),
         other => other.map(drop),
     }
 }

@@ -6,7 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ObjectMeta, PostParams};
 
-use crate::client::{Kubernetes, done_if, within};
+use crate::client::{Kubernetes, ignore_status, with_timeout};
 use crate::error::KubernetesError;
 use crate::pod::Object;
 
@@ -62,7 +62,7 @@ impl Kubernetes {
             ..v1::Event::default()
         };
         let events: Api<v1::Event> = Api::namespaced(self.client.clone(), &self.namespace);
-        let answer = within("publish an event", events.create(&PostParams::default(), &event)).await;
-        done_if(StatusCode::CONFLICT, answer)
+        let answer = with_timeout("publish an event", events.create(&PostParams::default(), &event)).await;
+        ignore_status(StatusCode::CONFLICT, answer)
     }
 }

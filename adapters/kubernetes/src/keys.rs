@@ -5,7 +5,7 @@ use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use serde::Deserialize;
 
-use crate::client::{Kubernetes, within};
+use crate::client::{Kubernetes, with_timeout};
 use crate::error::KubernetesError;
 use crate::token::PodIdentity;
 
@@ -41,7 +41,7 @@ impl Kubernetes {
         let mut request = Request::new(Vec::new());
         *request.uri_mut() = Uri::from_static("/openid/v1/jwks");
         Ok(TokenKeys(
-            within("return its token signing keys", self.client.request(request)).await?,
+            with_timeout("return its token signing keys", self.client.request(request)).await?,
         ))
     }
 }

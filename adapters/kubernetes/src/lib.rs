@@ -20,7 +20,7 @@ pub use client::Kubernetes;
 pub use error::KubernetesError;
 pub use event::Event;
 pub use keys::TokenKeys;
-pub use machine::{Bound, Machine, Whereabouts};
+pub use machine::{BoundPod, Machine, PodPlacement};
 pub use pod::{Object, PodView};
 pub use secret::Secret;
 pub use token::PodIdentity;

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim, 
 use kube::api::{Api, DeleteParams, ListParams};
 
 use crate::Kubernetes;
-use crate::client::{done_if, within};
+use crate::client::{ignore_status, with_timeout};
 use crate::error::KubernetesError;
 use crate::pod::is_ready;
 
@@ -20,14 +20,14 @@ pub struct Machine {
     /// The node's `Ready` condition. `None` if the node does not exist.
     pub ready: Option<bool>,
     /// The pods with a volume on the node.
-    pub bound: Vec<Bound>,
+    pub bound: Vec<BoundPod>,
     /// For each `StatefulSet` of those pods, the number of its other pods: `(ready, total)`.
     pub others: BTreeMap<String, (usize, usize)>,
 }
 
 /// A pod that a local volume ties to the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bound {
+pub struct BoundPod {
     /// The pod's name.
     pub pod: String,
     /// The `StatefulSet` that recreates the pod.
@@ -40,13 +40,13 @@ pub struct Bound {
 
 /// The scheduling state of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Whereabouts {
+pub enum PodPlacement {
     /// The pod does not exist or is being deleted.
     Gone,
     /// The pod is not scheduled yet, for this reason from the scheduler.
-    Waits(String),
+    Pending(String),
     /// The pod is starting on this node.
-    Starts(String),
+    Starting(String),
     /// The pod is ready on this node.
     Ready(String),
 }
@@ -58,15 +58,15 @@ impl Kubernetes {
     /// If the permission to list nodes, volumes, claims or pods is missing, or the API server does not respond.
     pub async fn machine(&self, name: &str, label: &str) -> Result<Machine, KubernetesError> {
         let nodes: Api<Node> = Api::all(self.client.clone());
-        let node = within("find the machine", nodes.get_opt(name)).await?;
+        let node = with_timeout("find the machine", nodes.get_opt(name)).await?;
         let host = node
             .as_ref()
             .and_then(|node| node.metadata.labels.as_ref()?.get(HOSTNAME));
         let host = host.map_or(name, String::as_str);
         let all = ListParams::default();
         let volumes: Api<PersistentVolume> = Api::all(self.client.clone());
-        let volumes = within("list volumes", volumes.list(&all)).await?.items;
-        let there: BTreeMap<String, String> = volumes
+        let volumes = with_timeout("list volumes", volumes.list(&all)).await?.items;
+        let local_volumes: BTreeMap<String, String> = volumes
             .iter()
             .filter(|volume| is_on(volume, host))
             .filter_map(|volume| {
@@ -75,8 +75,10 @@ impl Kubernetes {
                 Some((claim.name.clone().filter(|_| is_ours)?, volume.metadata.name.clone()?))
             })
             .collect();
-        let pods = within("list pods", self.pods().list(&all.labels(label))).await?.items;
-        let bound: Vec<Bound> = pods.iter().filter_map(|pod| bound(pod, &there)).collect();
+        let pods = with_timeout("list pods", self.pods().list(&all.labels(label)))
+            .await?
+            .items;
+        let bound: Vec<BoundPod> = pods.iter().filter_map(|pod| bound(pod, &local_volumes)).collect();
         let mut others = BTreeMap::new();
         for pod in &pods {
             let (Some(set), Some(name)) = (set(pod), &pod.metadata.name) else {
@@ -88,7 +90,7 @@ impl Kubernetes {
             }
         }
         Ok(Machine {
-            ready: node.as_ref().map(is_well),
+            ready: node.as_ref().map(is_node_ready),
             bound,
             others,
         })
@@ -99,19 +101,19 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If the permission to delete claims or pods is missing, or the API server does not respond.
-    pub async fn free(&self, bound: &Bound) -> Result<(), KubernetesError> {
+    pub async fn free(&self, bound: &BoundPod) -> Result<(), KubernetesError> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &self.namespace);
         for claim in &bound.claims {
-            done_if(
+            ignore_status(
                 StatusCode::NOT_FOUND,
-                within("delete a claim", claims.delete(claim, &DeleteParams::default())).await,
+                with_timeout("delete a claim", claims.delete(claim, &DeleteParams::default())).await,
             )?;
         }
         // The kubelet is gone and would never confirm a graceful termination.
         let now = DeleteParams::default().grace_period(0);
-        done_if(
+        ignore_status(
             StatusCode::NOT_FOUND,
-            within("delete a pod", self.pods().delete(&bound.pod, &now)).await,
+            with_timeout("delete a pod", self.pods().delete(&bound.pod, &now)).await,
         )
     }
 
@@ -119,16 +121,16 @@ impl Kubernetes {
     ///
     /// # Errors
     /// If the permission to read pods is missing, or the API server does not respond.
-    pub async fn whereabouts(&self, pod: &str) -> Result<Whereabouts, KubernetesError> {
-        let Some(pod) = within("find a pod", self.pods().get_opt(pod)).await? else {
-            return Ok(Whereabouts::Gone);
+    pub async fn placement(&self, pod: &str) -> Result<PodPlacement, KubernetesError> {
+        let Some(pod) = with_timeout("find a pod", self.pods().get_opt(pod)).await? else {
+            return Ok(PodPlacement::Gone);
         };
         let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
         Ok(match machine {
-            _ if pod.metadata.deletion_timestamp.is_some() => Whereabouts::Gone,
-            Some(machine) if is_ready(&pod) => Whereabouts::Ready(machine),
-            Some(machine) => Whereabouts::Starts(machine),
-            None => Whereabouts::Waits(why(&pod)),
+            _ if pod.metadata.deletion_timestamp.is_some() => PodPlacement::Gone,
+            Some(machine) if is_ready(&pod) => PodPlacement::Ready(machine),
+            Some(machine) => PodPlacement::Starting(machine),
+            None => PodPlacement::Pending(unscheduled_reason(&pod)),
         })
     }
 }
@@ -154,14 +156,14 @@ fn set(pod: &Pod) -> Option<String> {
     Some(set.name.clone())
 }
 
-fn bound(pod: &Pod, there: &BTreeMap<String, String>) -> Option<Bound> {
+fn bound(pod: &Pod, local_volumes: &BTreeMap<String, String>) -> Option<BoundPod> {
     let volumes = pod.spec.as_ref()?.volumes.iter().flatten();
     let claims = volumes.filter_map(|volume| Some(volume.persistent_volume_claim.as_ref()?.claim_name.clone()));
     let (claims, volumes): (Vec<String>, Vec<String>) = claims
-        .filter_map(|claim| there.get(&claim).map(|volume| (claim.clone(), volume.clone())))
+        .filter_map(|claim| local_volumes.get(&claim).map(|volume| (claim.clone(), volume.clone())))
         .unzip();
     (!claims.is_empty()).then_some(())?;
-    Some(Bound {
+    Some(BoundPod {
         pod: pod.metadata.name.clone()?,
         set: set(pod)?,
         claims,
@@ -169,17 +171,17 @@ fn bound(pod: &Pod, there: &BTreeMap<String, String>) -> Option<Bound> {
     })
 }
 
-fn is_well(node: &Node) -> bool {
+fn is_node_ready(node: &Node) -> bool {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     conditions
         .filter(|condition| condition.type_ == "Ready")
         .any(|condition| condition.status == "True")
 }
 
-fn why(pod: &Pod) -> String {
+fn unscheduled_reason(pod: &Pod) -> String {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
-    let said = conditions
+    let message = conditions
         .filter(|condition| condition.type_ == "PodScheduled")
         .find_map(|it| it.message.clone());
-    said.unwrap_or_else(|| "the scheduler has not processed it yet".to_owned())
+    message.unwrap_or_else(|| "the scheduler has not processed it yet".to_owned())
 }

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
-use crate::client::{Kubernetes, done_if, within};
+use crate::client::{Kubernetes, ignore_status, with_timeout};
 use crate::error::KubernetesError;
 
 /// An object of the namespace, as events refer to it.
@@ -47,7 +47,7 @@ impl Kubernetes {
     /// If the permission to list pods is missing, or the API server does not respond.
     pub async fn discover(&self, label: &str) -> Result<Vec<PodView>, KubernetesError> {
         let wanted = ListParams::default().labels(label).match_any();
-        let pods = within("list pods", self.pods().list(&wanted)).await?;
+        let pods = with_timeout("list pods", self.pods().list(&wanted)).await?;
         Ok(pods.into_iter().map(view).collect())
     }
 
@@ -58,8 +58,8 @@ impl Kubernetes {
     pub async fn label(&self, pod: &str, label: &str, value: &str) -> Result<(), KubernetesError> {
         let patch = Patch::Merge(json!({"metadata": {"labels": {label: value}}}));
         let (pods, params) = (self.pods(), PatchParams::default());
-        let answer = within("label a pod", pods.patch_metadata(pod, &params, &patch)).await;
-        done_if(StatusCode::NOT_FOUND, answer)
+        let answer = with_timeout("label a pod", pods.patch_metadata(pod, &params, &patch)).await;
+        ignore_status(StatusCode::NOT_FOUND, answer)
     }
 
     /// Removes a pod from its Services, as Kubernetes itself does once it detects the loss of the node. A live kubelet
@@ -71,8 +71,8 @@ impl Kubernetes {
         let condition = json!({"type": "Ready", "status": "False", "reason": "Silent", "message": why});
         let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
         let (pods, params) = (self.pods(), PatchParams::default());
-        let answer = within("mark a pod as not ready", pods.patch_status(pod, &params, &patch)).await;
-        done_if(StatusCode::NOT_FOUND, answer)
+        let answer = with_timeout("mark a pod as not ready", pods.patch_status(pod, &params, &patch)).await;
+        ignore_status(StatusCode::NOT_FOUND, answer)
     }
 
     pub(crate) fn pods(&self) -> Api<Pod> {

@@ -7,7 +7,7 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1;
 use kube::api::{Api, ObjectMeta, PostParams};
 
-use crate::client::{Kubernetes, within};
+use crate::client::{Kubernetes, with_timeout};
 use crate::error::KubernetesError;
 
 /// A Secret as it was read.
@@ -33,7 +33,7 @@ impl Kubernetes {
     /// # Errors
     /// If the permission to read it is missing, or the API server does not respond.
     pub async fn secret(&self, name: &str) -> Result<Secret, KubernetesError> {
-        let found = within("read a secret", self.secrets().get_opt(name)).await?;
+        let found = with_timeout("read a secret", self.secrets().get_opt(name)).await?;
         let mut secret = found.unwrap_or_default();
         secret.metadata.name = Some(name.to_owned());
         let files = secret.data.into_iter().flatten();
@@ -62,8 +62,8 @@ impl Kubernetes {
         };
         let (secrets, params) = (self.secrets(), PostParams::default());
         match (&secret.metadata.name, &secret.metadata.resource_version) {
-            (Some(name), Some(_)) => within("change a secret", secrets.replace(name, &params, &secret)).await?,
-            _ => within("make a secret", secrets.create(&params, &secret)).await?,
+            (Some(name), Some(_)) => with_timeout("change a secret", secrets.replace(name, &params, &secret)).await?,
+            _ => with_timeout("make a secret", secrets.create(&params, &secret)).await?,
         };
         Ok(())
     }

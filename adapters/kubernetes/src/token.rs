@@ -3,7 +3,7 @@
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, UserInfo};
 use kube::api::{Api, PostParams};
 
-use crate::client::{Kubernetes, within};
+use crate::client::{Kubernetes, with_timeout};
 use crate::error::KubernetesError;
 
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
@@ -34,7 +34,7 @@ impl Kubernetes {
             ..TokenReview::default()
         };
         let reviews: Api<TokenReview> = Api::all(self.client.clone());
-        let answer = within("review a token", reviews.create(&PostParams::default(), &review)).await?;
+        let answer = with_timeout("review a token", reviews.create(&PostParams::default(), &review)).await?;
         let rejected = |why: &str| KubernetesError::Token(why.to_owned());
         let status = answer.status.ok_or_else(|| rejected("the answer has no status"))?;
         if status.authenticated != Some(true) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::future::LocalBoxFuture;
-use quorate_kubernetes::{Bound, Kubernetes, Machine, Whereabouts};
+use quorate_kubernetes::{BoundPod, Kubernetes, Machine, PodPlacement};
 use quorate_output::{Console, Exit, Problem, Progress};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -142,23 +142,23 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
 }
 
 /// Waits until all pods are ready again, and returns the node of each.
-async fn wait(console: Console, kubernetes: &Kubernetes, all: &[Bound]) -> anyhow::Result<BTreeMap<String, String>> {
+async fn wait(console: Console, kubernetes: &Kubernetes, all: &[BoundPod]) -> anyhow::Result<BTreeMap<String, String>> {
     let mut progress = Progress::new(console);
     let begun = Instant::now();
     loop {
         let (mut ready, mut stage) = (BTreeMap::new(), None);
         for bound in all {
             let pod = &bound.pod;
-            let said = match kubernetes.whereabouts(pod).await? {
-                Whereabouts::Ready(machine) => {
+            let said = match kubernetes.placement(pod).await? {
+                PodPlacement::Ready(machine) => {
                     ready.insert(pod.clone(), machine);
                     continue;
                 }
-                Whereabouts::Gone => format!("{pod}: waiting for its StatefulSet to recreate it"),
-                Whereabouts::Starts(machine) => {
+                PodPlacement::Gone => format!("{pod}: waiting for its StatefulSet to recreate it"),
+                PodPlacement::Starting(machine) => {
                     format!("{pod}: starts on {machine}, and gets its data from the others")
                 }
-                Whereabouts::Waits(why) => format!("{pod}: not scheduled: {why}"),
+                PodPlacement::Pending(why) => format!("{pod}: not scheduled: {why}"),
             };
             stage.get_or_insert(said);
         }
@@ -183,7 +183,7 @@ mod tests {
     fn machine(ready: Option<bool>, others: (usize, usize)) -> Machine {
         Machine {
             ready,
-            bound: vec![Bound {
+            bound: vec![BoundPod {
                 pod: "mariadb-2".to_owned(),
                 set: "mariadb".to_owned(),
                 claims: vec!["data-mariadb-2".to_owned()],

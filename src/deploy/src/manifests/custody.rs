@@ -71,7 +71,7 @@ pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> any
     let mut wanted = Vec::new();
     for secret in contents::secrets(answers) {
         let client = match &secret.namespace {
-            Some(namespace) => Kubernetes::of_user(namespace).await?,
+            Some(namespace) => Kubernetes::from_kubeconfig(namespace).await?,
             None => kubernetes.clone(),
         };
         let present = client.secret(&secret.name).await?;
