@@ -177,7 +177,7 @@ async fn open(lab: &Lab, leader: &str, count: usize, arrivals: &Arc<Arrivals>) -
         fs::copy(lab.dir().join("pki").join(file), folder.path().join(file))?;
     }
     let cluster = conf.cluster.clone();
-    let authority = Arc::new(Authority::load(folder.path())?.naming(cluster.as_str()));
+    let authority = Arc::new(Authority::load(folder.path())?.with_cluster(cluster.as_str()));
     let (mut dialling, mut links) = (JoinSet::new(), JoinSet::new());
     for nth in 0..count {
         if dialling.len() >= DIALS {

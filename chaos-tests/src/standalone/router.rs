@@ -69,7 +69,7 @@ impl Router {
     /// `configure` gets the addresses `store` and `cache`.
     fn launch(binary: &Path, configure: impl FnOnce(&mut Config, [&str; 2]) -> Result<()>) -> Result<Self> {
         let folder = tempfile::Builder::new().prefix("quorate-router-").tempdir()?;
-        let authority = Authority::create(&folder.path().join("pki"), "test")?.naming("test");
+        let authority = Authority::create(&folder.path().join("pki"), "test")?.with_cluster("test");
         let address = || anyhow::Ok(format!("127.0.0.1:{}", free_port()?));
         let (store, cache, admin) = (address()?, address()?, address()?);
         let mut config: Config = serde_json::from_value(json!({

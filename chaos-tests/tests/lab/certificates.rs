@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_api::client::Client;
-use quorate_api::pki::{Authority, Which};
+use quorate_api::pki::{Authority, RevocationTarget};
 use quorate_api::tls::{PeerName, Role};
 use quorate_chaos::lab::Lab;
 
@@ -38,7 +38,7 @@ async fn ended_certificates_are_renewed_while_clients_write() {
     let workload = alone.load().await;
     Authority::load(&lab.dir().join("pki"))
         .unwrap()
-        .lasting(0)
+        .with_days(0)
         .renew(true)
         .unwrap();
     for id in ["s1", "s2", "s3", "m1", "m2", "m3", "r1"] {
@@ -58,7 +58,7 @@ async fn ended_certificates_are_renewed_while_clients_write() {
 async fn a_primary_whose_certificate_is_revoked_is_replaced() {
     let alone = Alone::up(&[]);
     let (workload, name) = (alone.load().await, alone.primary());
-    let revoked = Which::Name(PeerName {
+    let revoked = RevocationTarget::Name(PeerName {
         role: Role::Agent,
         name: name.clone(),
     });

@@ -35,7 +35,7 @@ const PACKET_MAX: usize = 0xff_ffff;
 /// a 64 KiB list of status variables.
 const HEAD_MAX: usize = 80 * 1024;
 /// The buffer size for reading and writing.
-const PIECE_BYTES: usize = 64 * 1024;
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// The secret that proves ownership of a marker. Only the session's router knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +73,7 @@ pub fn leading_marker(text: &[u8]) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok()
 }
 
-/// A router's search request, sent after [`DoorWelcome::Searches`](crate::link::DoorWelcome::Searches).
+/// A router's search request, sent after [`ProxyWelcome::Searches`](crate::link::DoorWelcome::Searches).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Search {
     /// Begin after this transaction, which the server must have.
@@ -108,22 +108,22 @@ pub fn dump_after(gtid: Gtid) -> (String, Vec<u8>) {
 }
 
 /// Forwards a server's binlog stream, redacted for `keys`, up to its EOF or error packet. After `bytes_max` bytes of
-/// input it sends an error instead of the rest. `may` is checked before every write.
+/// input it sends an error instead of the rest. `may_send` is checked before every write.
 ///
 /// # Errors
-/// If either connection breaks, or `may` returns false.
-pub async fn show(
+/// If either connection breaks, or `may_send` returns false.
+pub async fn forward_redacted(
     from: &mut (impl AsyncRead + Unpin),
     to: &mut (impl AsyncWrite + Unpin),
     keys: &[Key],
     bytes_max: u64,
-    may: impl Fn() -> bool,
+    may_send: impl Fn() -> bool,
 ) -> io::Result<()> {
     let mut redactor = Redactor::new(keys.iter().map(|key| key.marker()).collect());
-    let mut from = BufReader::with_capacity(PIECE_BYTES, from);
-    let mut outlet = Outlet {
+    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
+    let mut output = Output {
         to,
-        may,
+        may_send,
         bytes: Vec::new(),
     };
     let (mut head, mut read) = (Vec::new(), 0_u64);
@@ -135,34 +135,34 @@ pub async fn show(
         let event = match head.split_first() {
             Some((0, event)) => event,
             Some((0xfe | 0xff, _)) => {
-                outlet.bytes.extend(header(packet.len, packet.seq));
-                outlet.bytes.extend_from_slice(&head);
-                return outlet.flush().await;
+                output.bytes.extend(header(packet.len, packet.seq));
+                output.bytes.extend_from_slice(&head);
+                return output.flush().await;
             }
             _ => return Err(io::Error::other("the server sends no binlog")),
         };
         let is_whole = packet.left == 0 && packet.len < PACKET_MAX;
         let passes = match redactor.view(event, is_whole) {
             View::Whole => {
-                outlet.bytes.extend(header(packet.len, packet.seq));
-                outlet.bytes.extend_from_slice(&head);
+                output.bytes.extend(header(packet.len, packet.seq));
+                output.bytes.extend_from_slice(&head);
                 true
             }
-            View::Only(event) => {
-                outlet.bytes.extend(header(event.len() + 1, 0));
-                outlet.bytes.push(0);
-                outlet.bytes.extend_from_slice(&event);
+            View::Redacted(event) => {
+                output.bytes.extend(header(event.len() + 1, 0));
+                output.bytes.push(0);
+                output.bytes.extend_from_slice(&event);
                 false
             }
             View::Nothing => false,
         };
-        read = read.saturating_add(packet.rest(&mut from, passes, &mut outlet).await?);
+        read = read.saturating_add(packet.rest(&mut from, passes, &mut output).await?);
         if read > bytes_max {
             let text = format!("more than {bytes_max} bytes of binlog were written since");
-            outlet.bytes.extend(refusal(&text));
-            return outlet.flush().await;
+            output.bytes.extend(refusal(&text));
+            return output.flush().await;
         }
-        outlet.flush_if_full().await?;
+        output.flush_if_full().await?;
     }
 }
 
@@ -195,31 +195,31 @@ impl Packet {
         mut self,
         from: &mut BufReader<R>,
         passes: bool,
-        outlet: &mut Outlet<'_, impl AsyncWrite + Unpin, impl Fn() -> bool>,
+        output: &mut Output<'_, impl AsyncWrite + Unpin, impl Fn() -> bool>,
     ) -> io::Result<u64> {
         let mut all = 0_u64;
         loop {
             all = all.saturating_add(self.len as u64);
             while self.left > 0 {
-                let there = from.fill_buf().await?;
-                let piece = there.get(..self.left).unwrap_or(there);
+                let buffered = from.fill_buf().await?;
+                let piece = buffered.get(..self.left).unwrap_or(buffered);
                 if piece.is_empty() {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
                 if passes {
-                    outlet.bytes.extend_from_slice(piece);
+                    output.bytes.extend_from_slice(piece);
                 }
                 let len = piece.len();
                 from.consume(len);
                 self.left -= len;
-                outlet.flush_if_full().await?;
+                output.flush_if_full().await?;
             }
             if self.len < PACKET_MAX {
                 return Ok(all);
             }
             self = Self::begin(from).await?;
             if passes {
-                outlet.bytes.extend(header(self.len, self.seq));
+                output.bytes.extend(header(self.len, self.seq));
             }
         }
     }
@@ -231,23 +231,23 @@ const fn header(len: usize, seq: u8) -> [u8; 4] {
 }
 
 /// The buffered output to the router.
-struct Outlet<'a, W, F> {
+struct Output<'a, W, F> {
     to: &'a mut W,
-    may: F,
+    may_send: F,
     /// Still to be sent.
     bytes: Vec<u8>,
 }
 
-impl<W: AsyncWrite + Unpin, F: Fn() -> bool> Outlet<'_, W, F> {
+impl<W: AsyncWrite + Unpin, F: Fn() -> bool> Output<'_, W, F> {
     async fn flush_if_full(&mut self) -> io::Result<()> {
-        if self.bytes.len() < PIECE_BYTES {
+        if self.bytes.len() < BUFFER_BYTES {
             return Ok(());
         }
         self.flush().await
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        if !(self.may)() {
+        if !(self.may_send)() {
             return Err(io::Error::other("the agent closed the connection"));
         }
         self.to.write_all(&self.bytes).await?;
@@ -295,7 +295,7 @@ mod tests {
         put(&mut server, &rows);
         server.extend([5, 0, 0, 9, 0xfe, 0, 0, 2, 0]);
         let mut shown = Vec::new();
-        show(&mut server.as_slice(), &mut shown, &[key], u64::MAX, || true)
+        forward_redacted(&mut server.as_slice(), &mut shown, &[key], u64::MAX, || true)
             .await
             .unwrap();
         assert!(shown[..theirs] == server[..theirs], "one's own is as it was");
@@ -306,11 +306,11 @@ mod tests {
         );
 
         let mut shown = Vec::new();
-        show(&mut server.as_slice(), &mut shown, &[], 1000, || true)
+        forward_redacted(&mut server.as_slice(), &mut shown, &[], 1000, || true)
             .await
             .unwrap();
         assert!(String::from_utf8_lossy(&shown).ends_with("more than 1000 bytes of binlog were written since"));
-        let closed = show(&mut server.as_slice(), &mut shown, &[], 1000, || false).await;
+        let closed = forward_redacted(&mut server.as_slice(), &mut shown, &[], 1000, || false).await;
         assert!(closed.is_err());
     }
 }

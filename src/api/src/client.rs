@@ -163,7 +163,7 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn switchover(&self, request: &SwitchoverRequest) -> Result<ActionReply, ClientError> {
         let request = SwitchoverRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         };
         self.call(&Method::POST, "/v1/switchover", Some(&request)).await
@@ -176,7 +176,7 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn rebuild(&self, request: &RebuildRequest) -> Result<ActionReply, ClientError> {
         let request = RebuildRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         };
         self.call(&Method::POST, "/v1/rebuild", Some(&request)).await
@@ -188,7 +188,7 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn pause(&self, request: &PauseRequest) -> Result<ActionReply, ClientError> {
         let request = PauseRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         };
         self.call(&Method::POST, "/v1/pause", Some(&request)).await
@@ -233,13 +233,13 @@ impl Client {
 
     fn reason(&self, request: &ReasonRequest) -> ReasonRequest {
         ReasonRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         }
     }
 
     /// The cluster that a request names, or this client's.
-    fn meant(&self, named: &Option<String>) -> Option<String> {
+    fn cluster_or_default(&self, named: &Option<String>) -> Option<String> {
         named.clone().or_else(|| self.cluster.clone())
     }
 

@@ -14,7 +14,7 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(8);
 
 /// Consecutive failed dials, by peer.
 #[derive(Debug)]
-pub struct Dials<P = NodeId>(Mutex<BTreeMap<P, Failing>>);
+pub struct DialFailures<P = NodeId>(Mutex<BTreeMap<P, Failing>>);
 
 #[derive(Debug)]
 struct Failing {
@@ -23,13 +23,13 @@ struct Failing {
     why: String,
 }
 
-impl<P> Default for Dials<P> {
+impl<P> Default for DialFailures<P> {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<P: Ord + Clone> Dials<P> {
+impl<P: Ord + Clone> DialFailures<P> {
     /// Records a dial. `failure` is `None` if it succeeded.
     pub fn note(&self, node: &P, failure: Option<String>, now: Moment) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn only_failures_that_last_are_reported() {
-        let (dials, m1) = (Dials::default(), NodeId::new("m1"));
+        let (dials, m1) = (DialFailures::default(), NodeId::new("m1"));
         let at = |seconds: u64| Moment::from_micros(seconds * 1_000_000);
         for (second, fails, reported) in [(1, true, 0), (4, true, 1), (5, false, 0), (6, true, 0), (9, true, 1)] {
             dials.note(&m1, fails.then(|| "refused".to_owned()), at(second));

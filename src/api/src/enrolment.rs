@@ -101,7 +101,10 @@ mod tests {
     #[tokio::test]
     async fn an_ended_certificate_is_better_than_none() {
         let dir = tempfile::tempdir().unwrap();
-        let ended = Authority::create(dir.path(), "test").unwrap().naming("prod").lasting(0);
+        let ended = Authority::create(dir.path(), "test")
+            .unwrap()
+            .with_cluster("prod")
+            .with_days(0);
         let files = ended.issue(Role::Router, "apps-web-1", &[]).unwrap();
         let nobody = Enrolment {
             api: vec!["https://127.0.0.1:1".to_owned()],

@@ -5,7 +5,7 @@
 //! carries raw bytes. A peer's name is the name in its certificate.
 //!
 //! - [`pki`] issues the certificates, and [`enrolment`] obtains one for a router in a pod.
-//! - [`strangers`] limits connections that have not authenticated yet, and [`open_port`] those on ports without authentication.
+//! - [`preauth_limit`] limits connections that have not authenticated yet, and [`open_port`] those on ports without authentication.
 //! - [`binlog`] is the redacted binlog that an agent streams to a router, and [`login`] checks the passwords of a router's clients.
 //! - [`rest`] has the types of the operators' REST API, and [`client`] is its client.
 //! - [`clock`] is the only module that reads a clock.
@@ -31,9 +31,9 @@ pub mod login;
 pub mod open_port;
 pub mod page;
 pub mod pki;
+pub mod preauth_limit;
 pub mod redis;
 pub mod rest;
-pub mod strangers;
 pub mod tls;
 pub mod uplink;
 

@@ -167,7 +167,8 @@ pub enum FromSupervisor {
     /// To an agent or a router: the renewal of its certificate, as PEM.
     Certificate(String),
     /// To an agent: the `host:port` of every node's proxy, so that it can report the ones that it cannot reach.
-    Doors(BTreeMap<NodeId, String>),
+    #[serde(rename = "doors")]
+    ProxyAddresses(BTreeMap<NodeId, String>),
     /// To a router: the committed maps of the Redis Clusters.
     Redis(redis::PublishedMaps),
     /// To a Redis agent.
@@ -205,7 +206,7 @@ impl RefusalCode {
 
     /// Whether the refusal persists until an operator changes a configuration, a certificate or a version.
     #[must_use]
-    pub const fn is_lasting(self) -> bool {
+    pub const fn is_permanent(self) -> bool {
         matches!(
             self,
             Self::Protocol | Self::ForeignCluster | Self::WrongName | Self::UnknownPeer
@@ -215,7 +216,7 @@ impl RefusalCode {
 
 /// The first frame of a connection to an agent's proxy port.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DoorHello {
+pub struct ProxyHello {
     /// [`PROTOCOL`].
     pub protocol: u32,
     /// The deployment that the peer belongs to.
@@ -243,15 +244,15 @@ pub enum Purpose {
         /// The kind of login that follows. Older routers omit this.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         login: Option<LoginAs>,
-        /// Requests a binlog search. Agents that support it answer [`DoorWelcome::Searches`]; older ones treat the
+        /// Requests a binlog search. Agents that support it answer [`ProxyWelcome::Searches`]; older ones treat the
         /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         searches: bool,
-        /// Requests account information. Agents that support it answer [`DoorWelcome::Accounts`]; older ones treat the
+        /// Requests account information. Agents that support it answer [`ProxyWelcome::Accounts`]; older ones treat the
         /// connection as a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         accounts: bool,
-        /// Sends [`PositionRequest`]s. Agents that support them answer [`DoorWelcome::Positions`]; for the others it is a login.
+        /// Sends [`PositionRequest`]s. Agents that support them answer [`ProxyWelcome::Positions`]; for the others it is a login.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         positions: bool,
     },
@@ -275,7 +276,7 @@ pub enum Purpose {
         /// The replica.
         node: NodeId,
     },
-    /// A primary requests a failsafe lease: [`FailsafeAsk`] and [`FailsafeGrant`] frames follow.
+    /// A primary requests a failsafe lease: [`FailsafeRequest`] and [`FailsafeGrant`] frames follow.
     Failsafe {
         /// The primary.
         node: NodeId,
@@ -295,10 +296,10 @@ pub enum LoginAs {
     },
 }
 
-/// Answer to [`DoorHello`].
+/// Answer to [`ProxyHello`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "welcome")]
-pub enum DoorWelcome {
+pub enum ProxyWelcome {
     /// Raw bytes (or failsafe frames) follow.
     Admitted {
         /// The agent's epoch.
@@ -349,7 +350,7 @@ pub struct PositionReply {
 
 /// A primary's request that an ack set member confirm no revocation for a limited time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FailsafeAsk {
+pub struct FailsafeRequest {
     /// The primary's epoch.
     pub epoch: Epoch,
     /// The request's number. The primary counts the lease from the time it sent this request.

@@ -15,13 +15,13 @@ const SOURCES_MAX: usize = 256;
 #[derive(Debug)]
 pub struct LogLimit<K> {
     every: Duration,
-    said: Mutex<HashMap<K, Said>>,
+    logged: Mutex<HashMap<K, LastLogged>>,
 }
 
 #[derive(Debug)]
-struct Said {
+struct LastLogged {
     at: Moment,
-    left_out: u64,
+    suppressed: u64,
 }
 
 impl<K: Eq + Hash> LogLimit<K> {
@@ -30,28 +30,28 @@ impl<K: Eq + Hash> LogLimit<K> {
     pub fn new(every: Duration) -> Self {
         Self {
             every,
-            said: Mutex::default(),
+            logged: Mutex::default(),
         }
     }
 
     /// If a message about `source` may be logged, returns how many were suppressed since the last one.
     pub fn due(&self, source: K, now: Moment) -> Option<u64> {
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(before) = said.get_mut(&source) {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(before) = logged.get_mut(&source) {
             if now.since(before.at) < self.every {
-                before.left_out = before.left_out.saturating_add(1);
+                before.suppressed = before.suppressed.saturating_add(1);
                 return None;
             }
             before.at = now;
-            return Some(std::mem::take(&mut before.left_out));
+            return Some(std::mem::take(&mut before.suppressed));
         }
-        if said.len() >= SOURCES_MAX {
-            said.retain(|_, said| now.since(said.at) < self.every);
+        if logged.len() >= SOURCES_MAX {
+            logged.retain(|_, logged| now.since(logged.at) < self.every);
         }
-        if said.len() >= SOURCES_MAX {
+        if logged.len() >= SOURCES_MAX {
             return None;
         }
-        said.insert(source, Said { at: now, left_out: 0 });
+        logged.insert(source, LastLogged { at: now, suppressed: 0 });
         Some(0)
     }
 }

@@ -12,10 +12,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, Sleep, sleep};
 
-use crate::strangers::{Evictable, Places, Stranger, Strangers};
+use crate::preauth_limit::{Evictable, PreAuthLimiter, PreAuthLimits, PreAuthPermit};
 
 /// Probes and monitoring systems need few connections. At the limit, a new connection evicts the oldest.
-const PLACES: Places = Places {
+const LIMITS: PreAuthLimits = PreAuthLimits {
     total: 64,
     per_address: 32,
 };
@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct OpenPort {
     listener: TcpListener,
-    visitors: Arc<Strangers>,
+    limiter: Arc<PreAuthLimiter>,
     idle_max: Duration,
 }
 
@@ -38,27 +38,27 @@ impl OpenPort {
     pub fn new(listener: TcpListener) -> Self {
         Self {
             listener,
-            visitors: Strangers::new(PLACES),
+            limiter: PreAuthLimiter::new(LIMITS),
             idle_max: IDLE_MAX,
         }
     }
 }
 
 impl axum::serve::Listener for OpenPort {
-    type Io = Visit;
+    type Io = LimitedConnection;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Visit, SocketAddr) {
+    async fn accept(&mut self) -> (LimitedConnection, SocketAddr) {
         loop {
             let Ok((stream, from)) = self.listener.accept().await else {
                 sleep(PAUSE).await;
                 continue;
             };
             // No connection here is ever authenticated, so one can always be evicted.
-            if let Some(place) = self.visitors.admit(from.ip()) {
-                let visit = Visit {
-                    stream: Evictable::new(stream, &place),
-                    _place: place,
+            if let Some(permit) = self.limiter.admit(from.ip()) {
+                let visit = LimitedConnection {
+                    stream: Evictable::new(stream, &permit),
+                    _permit: permit,
                     idle: Box::pin(sleep(self.idle_max)),
                     idle_max: self.idle_max,
                 };
@@ -74,37 +74,41 @@ impl axum::serve::Listener for OpenPort {
 
 /// A connection that fails when it is evicted or has been idle for too long.
 #[derive(Debug)]
-pub struct Visit {
+pub struct LimitedConnection {
     stream: Evictable<TcpStream>,
-    _place: Stranger,
+    _permit: PreAuthPermit,
     idle: Pin<Box<Sleep>>,
     idle_max: Duration,
 }
 
-impl Visit {
+impl LimitedConnection {
     /// Resets the idle timer if the I/O is ready, and fails once the timer expires.
-    fn watched<T>(&mut self, context: &mut Context<'_>, moved: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if moved.is_ready() {
+    fn with_idle_timeout<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        progress: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if progress.is_ready() {
             let until = Instant::now() + self.idle_max;
             self.idle.as_mut().reset(until);
-            return moved;
+            return progress;
         }
         ready!(self.idle.as_mut().poll(context));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
-impl AsyncRead for Visit {
+impl AsyncRead for LimitedConnection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let moved = Pin::new(&mut self.stream).poll_read(context, into);
-        self.watched(context, moved)
+        let progress = Pin::new(&mut self.stream).poll_read(context, into);
+        self.with_idle_timeout(context, progress)
     }
 }
 
-impl AsyncWrite for Visit {
+impl AsyncWrite for LimitedConnection {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let moved = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.watched(context, moved)
+        let progress = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.with_idle_timeout(context, progress)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -136,7 +140,7 @@ mod tests {
         let mut port = port(IDLE_MAX).await;
         let address = port.local_addr().unwrap();
         let (mut silent, mut visits) = (Vec::new(), Vec::new());
-        for _ in 0..=PLACES.per_address {
+        for _ in 0..=LIMITS.per_address {
             silent.push(TcpStream::connect(address).await.unwrap());
             visits.push(port.accept().await.0);
         }

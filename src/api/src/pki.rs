@@ -23,7 +23,7 @@ use rustls_pki_types::pem::PemObject as _;
 use thiserror::Error;
 
 use crate::clock::Clock;
-use crate::tls::{Age, Certificate, Life, Role, TlsError, TlsFiles, cluster_name};
+use crate::tls::{Age, Certificate, Role, TlsError, TlsFiles, Validity, cluster_name};
 
 mod renewal;
 mod renewer;
@@ -32,7 +32,7 @@ mod routers;
 
 pub use renewal::{Renewal, Renewed};
 pub use renewer::Renewer;
-pub use revocation::Which;
+pub use revocation::RevocationTarget;
 pub use routers::{ROUTERS_CERT, ROUTERS_KEY, RouterAuthority, is_due};
 
 /// File of the root certificate in an authority's folder.
@@ -148,7 +148,10 @@ impl Authority {
         let key = KeyPair::from_pem(&key).map_err(failed)?;
         let issuer = Issuer::from_ca_cert_pem(&cert, key).map_err(failed)?;
         let life = CertificateDer::from_pem_slice(cert.as_bytes()).ok();
-        let ends = life.as_ref().and_then(Life::read).map_or(u64::MAX, |life| life.ends);
+        let ends = life
+            .as_ref()
+            .and_then(Validity::read)
+            .map_or(u64::MAX, |life| life.ends);
         Ok(Self::new(dir, issuer, ends))
     }
 
@@ -164,20 +167,20 @@ impl Authority {
 
     /// Sets the cluster that the next certificates name. A component rejects peers of another cluster.
     #[must_use]
-    pub fn naming(self, cluster: &str) -> Self {
-        self.naming_all([cluster])
+    pub fn with_cluster(self, cluster: &str) -> Self {
+        self.with_clusters([cluster])
     }
 
     /// Sets the clusters that the next certificates name. Supervisors may manage several.
     #[must_use]
-    pub fn naming_all(mut self, clusters: impl IntoIterator<Item = impl Into<String>>) -> Self {
+    pub fn with_clusters(mut self, clusters: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.clusters = clusters.into_iter().map(Into::into).collect();
         self
     }
 
     /// Sets the lifetime of the next certificates in days. They never outlive the root.
     #[must_use]
-    pub const fn lasting(mut self, days: u32) -> Self {
+    pub const fn with_days(mut self, days: u32) -> Self {
         self.days = days;
         self
     }
@@ -196,7 +199,7 @@ impl Authority {
         };
         let mut params = leaf(role, name, &self.clusters, hosts).map_err(failed)?;
         let life = life(self.days, self.ends);
-        limit(&mut params, life);
+        set_validity(&mut params, life);
         let key = KeyPair::generate().map_err(failed)?;
         let cert = params.signed_by(&key, &self.issuer).map_err(failed)?;
         let unusable = |error: TlsError| PkiError::Unusable {
@@ -220,7 +223,7 @@ impl Authority {
 
 /// Whether a certificate should be reissued: it is due for renewal, has no expiry, or has the former default lifetime.
 #[must_use]
-pub fn is_outdated(life: Life, now: UnixMillis) -> bool {
+pub fn is_outdated(life: Validity, now: UnixMillis) -> bool {
     // Validity starts at the beginning of the day before issuance.
     life.age(now) != Age::Young || (life.ends.saturating_sub(life.begins) + 1) / DAY_S == FORMER_DAYS + 1
 }
@@ -243,7 +246,7 @@ fn leaf(role: Role, name: &str, clusters: &[String], hosts: &[String]) -> Result
 }
 
 /// The parameters and validity period of a root certificate.
-fn root(name: &str, key: &KeyPair) -> (CertificateParams, Life) {
+fn root(name: &str, key: &KeyPair) -> (CertificateParams, Validity) {
     let mut params = CertificateParams::default();
     // The key ID makes the name unique, because revocation lists are matched to their authority by name.
     let id = params.key_identifier(key);
@@ -254,24 +257,24 @@ fn root(name: &str, key: &KeyPair) -> (CertificateParams, Life) {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let life = life(AUTHORITY_DAYS, u64::MAX);
-    limit(&mut params, life);
+    set_validity(&mut params, life);
     (params, life)
 }
 
 /// A validity period from the start of yesterday, to tolerate clock skew, until `days` from now. With 0 days it is
 /// already expired, for tests.
-fn life(days: u32, ends_max: u64) -> Life {
+fn life(days: u32, ends_max: u64) -> Validity {
     let UnixMillis(now) = Clock.unix();
     let now = now / 1000;
     let ends = now.saturating_add(u64::from(days.min(DAYS_MAX)).saturating_mul(DAY_S));
     let ends = ends.saturating_sub(1);
-    Life {
+    Validity {
         begins: (now / DAY_S).saturating_sub(1).saturating_mul(DAY_S),
         ends: ends.min(ends_max),
     }
 }
 
-fn limit(params: &mut CertificateParams, life: Life) {
+fn set_validity(params: &mut CertificateParams, life: Validity) {
     let at = |unix_s| date_time_ymd(1970, 1, 1) + Duration::from_secs(unix_s);
     (params.not_before, params.not_after) = (at(life.begins), at(life.ends));
 }

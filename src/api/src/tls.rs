@@ -31,12 +31,12 @@ mod upkeep;
 mod trust_test;
 
 pub(crate) use certificate::renewal_name;
-pub use certificate::{Age, Certificate, Life, cluster_name};
+pub use certificate::{Age, Certificate, Validity, cluster_name};
 pub use inspect::{Expected, inspect};
 use material::Material;
 pub(crate) use operator::operator;
 use reload::{CurrentClientVerifier, CurrentKey, CurrentServerVerifier};
-use tickets::{CurrentPurse, CurrentTicketer};
+use tickets::{CurrentTicketCache, CurrentTicketer};
 pub use upkeep::keep_fresh;
 
 /// The certificate files of one process.
@@ -252,7 +252,7 @@ impl Tls {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(CurrentServerVerifier(self.current.clone())))
             .with_client_cert_resolver(Arc::new(CurrentKey(self.current.clone())));
-        config.resumption = Resumption::store(Arc::new(CurrentPurse(self.current.clone())));
+        config.resumption = Resumption::store(Arc::new(CurrentTicketCache(self.current.clone())));
         Arc::new(config)
     }
 
@@ -318,8 +318,8 @@ impl Tls {
 
     /// The validity periods of the trusted roots.
     #[must_use]
-    pub fn authorities(&self) -> Vec<Life> {
-        self.current.load().roots.iter().filter_map(Life::read).collect()
+    pub fn authorities(&self) -> Vec<Validity> {
+        self.current.load().roots.iter().filter_map(Validity::read).collect()
     }
 }
 

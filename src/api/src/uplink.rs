@@ -24,7 +24,7 @@ use crate::tls::{Role, Tls, server_name};
 /// An encoded report. Each is complete, so a newer one replaces one that has not been sent yet.
 pub type Frame = Arc<Vec<u8>>;
 
-const GREETING_MAX: Duration = Duration::from_secs(3);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A connection whose data stays unacknowledged for this long is redialled.
 const STALLED_MS: u32 = 2_000;
 
@@ -50,8 +50,8 @@ pub struct Link<E> {
 
 /// Why the exchange on a working connection ended.
 #[derive(Debug, PartialEq, Eq)]
-enum Talk {
-    Over,
+enum ExchangeEnd {
+    Stopped,
     Renewed,
 }
 
@@ -67,7 +67,7 @@ impl<E> Link<E> {
     /// Connects, and reconnects, until `stop`.
     pub async fn run(mut self, stop: CancellationToken) {
         let mut backoff = Backoff::new();
-        let mut said = None;
+        let mut last_error = None;
         loop {
             let mut up: Option<Instant> = None;
             let ended = tokio::select! {
@@ -84,9 +84,9 @@ impl<E> Link<E> {
                 why.push_str("; the link closed right after it opened: does another agent run under this id?");
             }
             // Once for each reason, not once for each attempt.
-            if said.as_ref() != Some(&why) {
+            if last_error.as_ref() != Some(&why) {
                 tracing::warn!(supervisor = self.address, why, "no link to a supervisor");
-                said = Some(why);
+                last_error = Some(why);
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -98,46 +98,46 @@ impl<E> Link<E> {
     /// Runs one connection until it fails, and records in `up` when it was established. Returns `Ok` only when the
     /// agent stops.
     async fn once(&mut self, up: &mut Option<Instant>) -> Result<(), LinkError> {
-        let mut link = self.greet_in_time().await?;
+        let mut link = self.handshake_with_timeout().await?;
         *up = Some(Instant::now());
         self.linked.fetch_add(1, Ordering::Relaxed);
         tracing::info!(supervisor = self.address, "linked");
-        while self.talk(&mut link).await? == Talk::Renewed {
+        while self.exchange(&mut link).await? == ExchangeEnd::Renewed {
             // The old connection stays open until the new one is up, so that the supervisor does not consider the node
             // lost.
-            link = self.greet_in_time().await?;
+            link = self.handshake_with_timeout().await?;
             tracing::info!(supervisor = self.address, "reconnected with the new certificate");
         }
         Ok(())
     }
 
-    async fn greet_in_time(&self) -> Result<TlsStream<TcpStream>, LinkError> {
-        let greeted = timeout(GREETING_MAX, self.greet());
+    async fn handshake_with_timeout(&self) -> Result<TlsStream<TcpStream>, LinkError> {
+        let greeted = timeout(HANDSHAKE_TIMEOUT, self.handshake());
         greeted
             .await
             .map_err(|_| LinkError::Io(io::ErrorKind::TimedOut.into()))?
     }
 
-    async fn talk(&mut self, link: &mut TlsStream<TcpStream>) -> Result<Talk, LinkError> {
+    async fn exchange(&mut self, link: &mut TlsStream<TcpStream>) -> Result<ExchangeEnd, LinkError> {
         let revoked = self.tls.server_revoked(link);
         let (mut from, mut to) = tokio::io::split(link);
         let (events, translate) = (&self.events, &self.translate);
-        let listen = async {
+        let receiving = async {
             loop {
                 let Some(event) = translate(receive_known(&mut from).await?) else {
                     continue;
                 };
                 if events.send(event).await.is_err() {
-                    return Ok(Talk::Over);
+                    return Ok(ExchangeEnd::Stopped);
                 }
             }
         };
         let reports = &mut self.reports;
         reports.mark_changed();
-        let speak = async {
+        let sending = async {
             loop {
                 if reports.changed().await.is_err() {
-                    return Ok(Talk::Over);
+                    return Ok(ExchangeEnd::Stopped);
                 }
                 let frame = reports.borrow_and_update().clone();
                 if let Some(frame) = frame {
@@ -147,14 +147,14 @@ impl<E> Link<E> {
             }
         };
         tokio::select! {
-            ended = listen => ended,
-            ended = speak => ended,
+            ended = receiving => ended,
+            ended = sending => ended,
             error = revoked => Err(LinkError::Io(error)),
-            Ok(()) = self.renewed.changed() => Ok(Talk::Renewed),
+            Ok(()) = self.renewed.changed() => Ok(ExchangeEnd::Renewed),
         }
     }
 
-    async fn greet(&self) -> Result<TlsStream<TcpStream>, LinkError> {
+    async fn handshake(&self) -> Result<TlsStream<TcpStream>, LinkError> {
         let stream = quorate_dns::connect(&self.address, Freshness::LastGood)
             .await
             .map_err(LinkError::Io)?;

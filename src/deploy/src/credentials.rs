@@ -106,7 +106,7 @@ pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
     let present = CertificateDer::from_pem_file(pki.join(format!("{name}.crt"))).ok();
     let present = present.and_then(|it| Certificate::read(&[it]).ok());
     let good = present.is_some_and(|it| {
-        !is_outdated(it.life, Clock.unix())
+        !is_outdated(it.validity, Clock.unix())
             && clusters
                 .iter()
                 .all(|cluster| it.clusters.iter().any(|named| named == cluster))
@@ -114,7 +114,7 @@ pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
     });
     if !good {
         Authority::load(pki)?
-            .naming_all(clusters)
+            .with_clusters(clusters)
             .issue(*role, name, hosts)
             .with_context(|| format!("making the certificate of {name}"))?;
     }

@@ -68,7 +68,7 @@ pub(crate) async fn create(
     let configs = Configs::new(dir, &spec);
     for (id, kind) in spec.processes() {
         let clusters = spec.clusters_of(&id);
-        authority = authority.naming_all(clusters.iter().map(|cluster| cluster.id.as_str()));
+        authority = authority.with_clusters(clusters.iter().map(|cluster| cluster.id.as_str()));
         let tls = |role| issue(&authority, role, &id);
         match kind {
             Kind::Supervisor => write(dir, &id, &configs.supervisor(&id, tls(Role::Supervisor)?)?)?,

@@ -8,7 +8,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Json};
 use axum::routing::get;
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
+use quorate_api::dials::DialFailures;
 use quorate_api::open_port::OpenPort;
 use quorate_api::tls::Tls;
 use quorate_router_core::Error;
@@ -27,9 +27,9 @@ pub(crate) struct Admin {
     pub(crate) routes: watch::Receiver<Route>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) inference: Option<Arc<quorate_router_inference::Route>>,
-    pub(crate) dials: Arc<Dials>,
-    pub(crate) refusals: Arc<Dials>,
-    pub(crate) closed: Arc<Dials>,
+    pub(crate) dials: Arc<DialFailures>,
+    pub(crate) refusals: Arc<DialFailures>,
+    pub(crate) closed: Arc<DialFailures>,
     pub(crate) accounts: Option<Accounts>,
     pub(crate) tls: Arc<Tls>,
     pub(crate) clock: Clock,

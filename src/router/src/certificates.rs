@@ -21,7 +21,7 @@ async fn export_expiry(tls: &Tls, metrics: &Metrics) -> Infallible {
     let mut changes = tls.changes();
     loop {
         if let Ok(own) = tls.own() {
-            metrics.certificate_expiry.set(gauge_value(own.life.ends));
+            metrics.certificate_expiry.set(gauge_value(own.validity.ends));
         }
         if changes.changed().await.is_err() {
             return pending().await;

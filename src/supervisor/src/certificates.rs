@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use quorate_api::clock::Clock;
 use quorate_api::pki::Renewer;
 use quorate_api::rest::{DoctorView, FindingView, SeverityView, StatusView};
-use quorate_api::tls::{Age, Certificate, Life, Role, Tls};
+use quorate_api::tls::{Age, Certificate, Role, Tls, Validity};
 use quorate_model::UnixMillis;
 use rustls::pki_types::CertificateDer;
 
@@ -92,7 +92,7 @@ impl Certificates {
 
     /// Sets the gauges. Routers share one, for the earliest expiry, because their number is unbounded.
     pub(crate) fn export_metrics(&self) {
-        let mut validities: BTreeMap<String, Life> = BTreeMap::new();
+        let mut validities: BTreeMap<String, Validity> = BTreeMap::new();
         for certificate in self.all() {
             let holder = match certificate.holder.role {
                 Role::Router => "routers".to_owned(),
@@ -100,9 +100,9 @@ impl Certificates {
                     certificate.holder.to_string()
                 }
             };
-            let life = validities.entry(holder).or_insert(certificate.life);
-            if certificate.life.ends < life.ends {
-                *life = certificate.life;
+            let life = validities.entry(holder).or_insert(certificate.validity);
+            if certificate.validity.ends < life.ends {
+                *life = certificate.validity;
             }
         }
         let authority = self.tls.authorities().into_iter().min_by_key(|life| life.ends);
@@ -139,7 +139,7 @@ fn revoked(certificate: &Certificate) -> FindingView {
     }
 }
 
-fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis) -> Vec<FindingView> {
+fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMillis) -> Vec<FindingView> {
     let mut findings = Vec::new();
     let mut find = |code: &str, severity, problem: String, lost: &str, remedy: &str| {
         findings.push(FindingView {
@@ -150,16 +150,16 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
             remedy: remedy.to_owned(),
         });
     };
-    let of = |age: Age| -> Vec<&Certificate> { certificates.iter().filter(|it| it.life.age(now) == age).collect() };
+    let of = |age: Age| -> Vec<&Certificate> { certificates.iter().filter(|it| it.validity.age(now) == age).collect() };
     let renew = "`quorate pki renew DIR`, and replace its files (docs/runbooks/certificate-expiry.md)";
-    for certificate in of(Age::Ended) {
-        let (holder, day) = (&certificate.holder, certificate.life.last_day());
+    for certificate in of(Age::Expired) {
+        let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
         let lost = "components still accept it; Redis and SeaweedFS with TLS, browsers and other programs refuse it";
         find("ended", SeverityView::Critical, problem, lost, renew);
     }
     for certificate in of(Age::Due) {
-        let (holder, day) = (&certificate.holder, certificate.life.last_day());
+        let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
         find(
             "due",
@@ -170,7 +170,7 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
         );
     }
     let renew_all = "`quorate pki renew DIR --cluster ID`, and replace their files; nothing is restarted";
-    if let Some(names) = names(&of(Age::Endless)) {
+    if let Some(names) = names(&of(Age::NoExpiry)) {
         let problem = format!("these certificates never expire: {names}");
         let lost = "access: a stolen certificate stays valid indefinitely";
         find("endless", SeverityView::Warning, problem, lost, renew_all);
@@ -187,7 +187,7 @@ fn findings(certificates: &[Certificate], authorities: &[Life], now: UnixMillis)
     }
     for life in authorities {
         let (age, day) = (life.age(now), life.last_day());
-        if matches!(age, Age::Due | Age::Ended) {
+        if matches!(age, Age::Due | Age::Expired) {
             let problem = format!("the authority's own certificate expires, or has expired, on {day}");
             let lost = "none between Quorate's components; Redis, SeaweedFS and browsers refuse its certificates after that date";
             let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
@@ -231,7 +231,7 @@ mod tests {
                 hosts: Vec::new(),
                 serial: String::new(),
                 renews: None,
-                life: Life {
+                validity: Validity {
                     begins: 0,
                     ends: years * YEAR_S,
                 },

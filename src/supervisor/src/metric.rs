@@ -7,7 +7,7 @@ use std::time::Duration;
 use metrics::{Gauge, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use quorate_api::rest::{SeaweedfsStatus, SeverityView};
-use quorate_api::tls::Life;
+use quorate_api::tls::Validity;
 use quorate_model::mariadb::{NodeState, Phase, Plan, Task};
 use quorate_model::{Moment, NodeId};
 
@@ -372,7 +372,7 @@ pub(crate) fn links(open: usize) {
 }
 
 /// Sets the validity gauges of a holder's certificate, or NaN if the certificate is no longer known.
-pub(crate) fn certificate(holder: &str, life: Option<Life>) {
+pub(crate) fn certificate(holder: &str, life: Option<Validity>) {
     #[expect(clippy::cast_precision_loss, reason = "seconds stay far below 2^52")]
     let (begins, ends) = life.map_or((f64::NAN, f64::NAN), |life| (life.begins as f64, life.ends as f64));
     gauge!("quorate_certificate_start_timestamp_seconds", "holder" => holder.to_owned()).set(begins);

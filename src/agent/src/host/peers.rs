@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
+use quorate_api::dials::DialFailures;
 use quorate_dns::Freshness;
 use quorate_model::NodeId;
 use tokio::sync::watch;
@@ -25,7 +25,7 @@ const CONNECT_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Peers {
     /// `host:port` of each node's proxy port, as last sent by a supervisor.
     pub(crate) addresses: watch::Sender<BTreeMap<NodeId, String>>,
-    pub(crate) dials: Dials,
+    pub(crate) dials: DialFailures,
 }
 
 impl Peers {

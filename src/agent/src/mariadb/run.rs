@@ -321,7 +321,7 @@ fn translate(frame: FromSupervisor, caller: &Caller, peers: &Peers) -> Option<Ev
         FromSupervisor::Order(order) => return Some(Event::Order(order)),
         FromSupervisor::Lease(grant) => return Some(Event::Lease(grant)),
         FromSupervisor::Certificate(pem) => caller.tls.adopt(&pem),
-        FromSupervisor::Doors(mut addresses) => {
+        FromSupervisor::ProxyAddresses(mut addresses) => {
             addresses.remove(&caller.node);
             quorate_dns::prefetch(addresses.values());
             peers.addresses.send_replace(addresses);

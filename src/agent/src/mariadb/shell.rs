@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::link::{FailsafeAsk, FailsafeGrant, ToSupervisor, encode};
+use quorate_api::link::{FailsafeGrant, FailsafeRequest, ToSupervisor, encode};
 use quorate_api::uplink::Frame;
 use quorate_mariadb::doctor::Role;
 use quorate_model::mariadb::{AgentReport, Progress, ProxyState, ServerState};
@@ -132,7 +132,7 @@ impl Shell {
             }
             Effect::Report(report) => self.report(*report),
             Effect::RequestFailsafe { epoch, seq, release } => {
-                self.gate.request_failsafe(&FailsafeAsk { epoch, seq, release })
+                self.gate.request_failsafe(&FailsafeRequest { epoch, seq, release })
             }
             Effect::ReplyFailsafe { epoch, seq, ttl, .. } => {
                 let ttl_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);

@@ -1,7 +1,7 @@
 //! What a router learns of the server's accounts.
 
 use mysql_async::prelude::Queryable as _;
-use quorate_api::link::{DoorWelcome, Purpose, receive, send};
+use quorate_api::link::{ProxyWelcome, Purpose, receive, send};
 use quorate_api::login::{Answer, Listed, Proof, Proven, Question, native};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -95,6 +95,6 @@ async fn dial(cluster: &Cluster) -> impl AsyncRead + AsyncWrite + Unpin + use<> 
         *accounts = true;
     }
     let (stream, welcome) = cluster.router.dial("m1", &cluster.door("m1"), &hello).await;
-    assert!(matches!(welcome, DoorWelcome::Accounts { .. }), "{welcome:?}");
+    assert!(matches!(welcome, ProxyWelcome::Accounts { .. }), "{welcome:?}");
     stream
 }

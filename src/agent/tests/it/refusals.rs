@@ -2,7 +2,7 @@
 
 use mysql_async::prelude::Queryable as _;
 use quorate_agent::{Error, run};
-use quorate_api::link::{DoorWelcome, Purpose, RefusalCode};
+use quorate_api::link::{ProxyWelcome, Purpose, RefusalCode};
 use quorate_model::Epoch;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -114,7 +114,7 @@ async fn the_door_refuses_strangers_by_code() {
     cases.push((router, as_agent, RefusalCode::WrongName));
     for (who, hello, wanted) in cases {
         let (_, welcome) = who.dial("m1", &door, &hello).await;
-        let DoorWelcome::Refused { code, epoch, why } = welcome else {
+        let ProxyWelcome::Refused { code, epoch, why } = welcome else {
             panic!("{hello:?} was admitted")
         };
         println!("{code:?}: {why}");
@@ -123,7 +123,7 @@ async fn the_door_refuses_strangers_by_code() {
     let (_, welcome) = stranger.dial("m1", &door, &stranger.hello(1, true)).await;
     assert!(matches!(
         welcome,
-        DoorWelcome::Refused {
+        ProxyWelcome::Refused {
             code: RefusalCode::NotAdmitted,
             ..
         }
@@ -141,7 +141,10 @@ async fn a_revoked_router_is_shut_out_of_a_running_door() {
         role: quorate_api::tls::Role::Router,
         name: "r1".to_owned(),
     };
-    cluster.authority.revoke(&quorate_api::pki::Which::Name(name)).unwrap();
+    cluster
+        .authority
+        .revoke(&quorate_api::pki::RevocationTarget::Name(name))
+        .unwrap();
     let ended = async { while app.query_drop("SELECT 1").await.is_ok() {} };
     tokio::time::timeout(std::time::Duration::from_secs(30), ended)
         .await
@@ -163,7 +166,7 @@ async fn a_revoked_router_is_shut_out_of_a_running_door() {
         .until("m3", "vouches", |report| report.vouch.then_some(()))
         .await;
     let (_, welcome) = renewed.dial("m3", &cluster.door("m3"), &renewed.hello(1, true)).await;
-    let DoorWelcome::Refused { code, why, .. } = welcome else {
+    let ProxyWelcome::Refused { code, why, .. } = welcome else {
         panic!("r1 was admitted")
     };
     assert!(

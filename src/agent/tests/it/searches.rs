@@ -3,7 +3,7 @@
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable as _;
 use quorate_api::binlog::{Key, Search};
-use quorate_api::link::{DoorHello, DoorWelcome, Purpose, send};
+use quorate_api::link::{ProxyHello, ProxyWelcome, Purpose, send};
 use quorate_model::mariadb::{Gtid, Task};
 use tokio::io::AsyncReadExt as _;
 
@@ -104,7 +104,7 @@ async fn last(conn: &mut Conn) -> Gtid {
 /// All that a search brings.
 async fn ask(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -> String {
     let mut hello = cluster.router.hello(epoch, true);
-    if let DoorHello {
+    if let ProxyHello {
         purpose: Purpose::Client { searches, .. },
         ..
     } = &mut hello
@@ -112,7 +112,7 @@ async fn ask(cluster: &Cluster, (primary, epoch): (&str, u64), search: Search) -
         *searches = true;
     }
     let (mut stream, welcome) = cluster.router.dial(primary, &cluster.door(primary), &hello).await;
-    assert!(matches!(welcome, DoorWelcome::Searches { .. }), "{welcome:?}");
+    assert!(matches!(welcome, ProxyWelcome::Searches { .. }), "{welcome:?}");
     send(&mut stream, &search).await.unwrap();
     let mut shown = Vec::new();
     stream.read_to_end(&mut shown).await.unwrap();

@@ -21,14 +21,14 @@ const QUERY_FIXED_BYTES: usize = 13;
 /// Sequence number, domain, flags.
 const GTID_FIXED_BYTES: usize = 13;
 /// The placeholder for a marker that was not requested.
-const SOMEBODY: &[u8] = b"/*q:0000000000000000*/";
+const OTHER_MARKER: &[u8] = b"/*q:0000000000000000*/";
 
 /// The form in which a router receives an event.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum View {
     Whole,
     /// A redacted replacement.
-    Only(Vec<u8>),
+    Redacted(Vec<u8>),
     Nothing,
 }
 
@@ -59,7 +59,7 @@ impl Redactor {
         let inner = body.get(..body.len().saturating_sub(end)).unwrap_or_default();
         let only = |body: &[u8]| {
             let checksum: &[u8] = if self.checksums { &[0; CHECKSUM_BYTES] } else { &[] };
-            View::Only([header, body, checksum].concat())
+            View::Redacted([header, body, checksum].concat())
         };
         match header.get(4).copied().unwrap_or_default() {
             // FORMAT_DESCRIPTION_EVENT.
@@ -77,7 +77,7 @@ impl Redactor {
             // ANNOTATE_ROWS_EVENT.
             160 => {
                 let marker = leading_marker(inner);
-                let view = only(if marker.is_some() { SOMEBODY } else { b"" });
+                let view = only(if marker.is_some() { OTHER_MARKER } else { b"" });
                 self.is_wanted = marker.is_some_and(|marker| self.wanted.contains(&marker));
                 if self.is_wanted { View::Whole } else { view }
             }
@@ -182,7 +182,7 @@ mod tests {
             event(16, b"12345678"),
         ]);
         for event in events {
-            if let View::Only(shown) = redactor.view(&event, true) {
+            if let View::Redacted(shown) = redactor.view(&event, true) {
                 seen.extend(shown);
             }
         }
@@ -202,7 +202,7 @@ mod tests {
         let mut format = vec![0; 70];
         format[65] = 1;
         assert_eq!(redactor.view(&event(15, &format), true), View::Whole);
-        let View::Only(shown) = redactor.view(&event(160, b"textCRC4"), true) else {
+        let View::Redacted(shown) = redactor.view(&event(160, b"textCRC4"), true) else {
             panic!("shown or hidden whole")
         };
         assert_eq!(shown.len(), HEADER_BYTES + CHECKSUM_BYTES);

@@ -21,7 +21,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout of an operation, which the leader may have to plan by polling the servers.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a leader to be elected.
-const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two rounds over all supervisors.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
@@ -61,7 +61,7 @@ impl Client {
         path: &str,
         body: Option<&impl Serialize>,
     ) -> Result<T, ClientError> {
-        let deadline = Instant::now() + ELECTION_PATIENCE;
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         let mut hint: Option<String> = None;
         loop {
             let mut tried = Vec::new();
@@ -71,10 +71,10 @@ impl Client {
                 .iter()
                 .chain(self.bases.iter().filter(|base| Some(*base) != first.as_ref()));
             for base in bases {
-                match self.informed(base, method, path, body).await {
+                match self.call_freshest(base, method, path, body).await {
                     Ok(answer) => return Ok(answer),
                     Err(ClientError::Unreachable { tried: mut failed }) => tried.append(&mut failed),
-                    Err(ClientError::Refused(body)) if is_passing(&body) => {
+                    Err(ClientError::Refused(body)) if is_transient(&body) => {
                         let leader = body.leader_api.clone().filter(|leader| leader != base);
                         electing = Some(body);
                         if leader.is_some() && leader != first {
@@ -105,7 +105,7 @@ impl Client {
     }
 
     /// As [`Client::once`], but a reply that may be stale counts only if no supervisor has a more current one.
-    async fn informed<T: DeserializeOwned>(
+    async fn call_freshest<T: DeserializeOwned>(
         &self,
         base: &str,
         method: &Method,
@@ -114,10 +114,10 @@ impl Client {
     ) -> Result<T, ClientError> {
         let mut best = (base, self.send(base, method, path, body).await?);
         if *method == Method::GET && Source::of(&best.1) != Source::Current {
-            let mut asked = FuturesUnordered::new();
+            let mut requests = FuturesUnordered::new();
             for other in &self.bases {
                 if other != base {
-                    asked.push(async move {
+                    requests.push(async move {
                         (
                             other,
                             timeout(CONNECT_TIMEOUT, self.send(other, method, path, body)).await,
@@ -126,7 +126,7 @@ impl Client {
                 }
             }
             while Source::of(&best.1) != Source::Current
-                && let Some((other, answer)) = asked.next().await
+                && let Some((other, answer)) = requests.next().await
             {
                 if let Ok(Ok(answer)) = answer
                     && answer.status().is_success()
@@ -181,6 +181,6 @@ async fn decode<T: DeserializeOwned>(base: &str, answer: Response) -> Result<T, 
 }
 
 /// Whether another supervisor, or this one after an election, may accept the request.
-fn is_passing(body: &ErrorBody) -> bool {
+fn is_transient(body: &ErrorBody) -> bool {
     matches!(body.code, ErrorCode::NotLeader | ErrorCode::NoQuorum)
 }

@@ -59,7 +59,7 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn maintenance(&self, request: &MaintenanceRequest) -> Result<OperationReply, ClientError> {
         let request = MaintenanceRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         };
         self.post("/v1/maintenance", &request).await
@@ -79,7 +79,7 @@ impl Client {
     /// If it is refused or no leader answers.
     pub async fn adopt_event(&self, request: &AdoptEventRequest) -> Result<ActionReply, ClientError> {
         let request = AdoptEventRequest {
-            cluster: self.meant(&request.cluster),
+            cluster: self.cluster_or_default(&request.cluster),
             ..request.clone()
         };
         self.post("/v1/adopt/events", &request).await

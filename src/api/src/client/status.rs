@@ -9,7 +9,7 @@ use reqwest::Method;
 use super::{Client, ClientError};
 use crate::rest::{EngineView, ErrorBody, ErrorCode, Overview, PhaseView, StatusView};
 
-const SECOND_OPINION: Duration = Duration::from_secs(2);
+const EXTRA_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Client {
     /// The status of every cluster, from the leader if there is one.
@@ -41,9 +41,9 @@ impl Client {
         }
         if !first.has_quorum() {
             // This supervisor may be partitioned from others that have a leader.
-            let asked: Vec<_> = self.bases.iter().map(|base| self.second_opinion(base)).collect();
-            let others = join_all(asked).await.into_iter().flatten();
-            let rank = |view: &StatusView| (decides(view), knowledge(view), view.from_leader);
+            let requests: Vec<_> = self.bases.iter().map(|base| self.status_from(base)).collect();
+            let others = join_all(requests).await.into_iter().flatten();
+            let rank = |view: &StatusView| (decides(view), freshness(view), view.from_leader);
             return Ok(others.fold(
                 first,
                 |best, other| if rank(&other) > rank(&best) { other } else { best },
@@ -56,15 +56,15 @@ impl Client {
             .map(|it| &it.api)
             .next();
         match leader {
-            Some(api) => Ok(self.second_opinion(api).await.unwrap_or(first)),
+            Some(api) => Ok(self.status_from(api).await.unwrap_or(first)),
             None => Ok(first),
         }
     }
 
     /// Requests the status from one more supervisor. The timeout is short because a reply is already available.
-    async fn second_opinion(&self, base: &str) -> Option<StatusView> {
-        let asked = self.once(base, &Method::GET, "/v1/status", None::<&()>);
-        tokio::time::timeout(SECOND_OPINION, asked).await.ok()?.ok()
+    async fn status_from(&self, base: &str) -> Option<StatusView> {
+        let requests = self.once(base, &Method::GET, "/v1/status", None::<&()>);
+        tokio::time::timeout(EXTRA_STATUS_TIMEOUT, requests).await.ok()?.ok()
     }
 
     /// The status as each responding supervisor reports it, the leader's first. For Redis and SeaweedFS, each
@@ -76,8 +76,8 @@ impl Client {
         let first = self.status().await?;
         let supervisors = first.supervisors().iter();
         let apis: BTreeSet<&String> = supervisors.map(|supervisor| &supervisor.api).collect();
-        let asked = apis.into_iter().map(|api| self.second_opinion(api));
-        let mut others: Vec<StatusView> = join_all(asked).await.into_iter().flatten().collect();
+        let requests = apis.into_iter().map(|api| self.status_from(api));
+        let mut others: Vec<StatusView> = join_all(requests).await.into_iter().flatten().collect();
         if let Some(name) = &self.cluster {
             others.iter_mut().for_each(|view| select(view, name));
         }
@@ -103,7 +103,7 @@ fn select(view: &mut StatusView, selector: &str) {
 }
 
 /// Ranks the replies of non-leaders: higher epochs first, then more clusters with a known phase.
-fn knowledge(view: &StatusView) -> (u64, usize) {
+fn freshness(view: &StatusView) -> (u64, usize) {
     let epochs = view.clusters.iter().map(|cluster| cluster.epoch);
     let known = view.clusters.iter().filter(|it| it.phase != PhaseView::Unknown);
     (epochs.fold(0, u64::saturating_add), known.count())

@@ -103,11 +103,11 @@ pub async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -
 /// # Errors
 /// If the link breaks or a frame is too long.
 pub async fn receive_known<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> Result<T, LinkError> {
-    static SAID: LazyLock<LogLimit<&str>> = LazyLock::new(|| LogLimit::new(NOT_UNDERSTOOD_EVERY));
+    static LOG_LIMIT: LazyLock<LogLimit<&str>> = LazyLock::new(|| LogLimit::new(NOT_UNDERSTOOD_EVERY));
     loop {
         match receive(from).await {
             Err(LinkError::Malformed(why)) => {
-                if let Some(before) = SAID.due(type_name::<T>(), Clock.now()) {
+                if let Some(before) = LOG_LIMIT.due(type_name::<T>(), Clock.now()) {
                     tracing::warn!(%why, before, "ignoring a frame from a peer of another version");
                 }
             }

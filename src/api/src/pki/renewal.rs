@@ -44,7 +44,7 @@ impl Authority {
         let mut renewals = Vec::new();
         for old in authority.newest()? {
             let clusters = if given.is_empty() { &old.clusters } else { &given };
-            let stale = is_outdated(old.life, today) || old.clusters != *clusters;
+            let stale = is_outdated(old.validity, today) || old.clusters != *clusters;
             let now = if revoked.contains_key(&old.serial) {
                 Renewed::Revoked
             } else if all || stale {

@@ -7,9 +7,9 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 use x509_parser::parse_x509_certificate;
 
-use super::{DAY_S, LOOPBACK, PkiError, leaf, life, limit};
+use super::{DAY_S, LOOPBACK, PkiError, leaf, life, set_validity};
 use crate::clock::Clock;
-use crate::tls::{Certificate, Life, renewal_name};
+use crate::tls::{Certificate, Validity, renewal_name};
 
 /// The minimum lifetime of a renewed certificate.
 const DAYS_MIN: u32 = 30;
@@ -49,7 +49,7 @@ impl Renewer {
         Ok(Self {
             issuer: Issuer::from_ca_cert_der(&root, pair).map_err(|error| unusable(roots, error.to_string()))?,
             name,
-            ends: Life::read(&root).map_or(u64::MAX, |life| life.ends),
+            ends: Validity::read(&root).map_or(u64::MAX, |life| life.ends),
         })
     }
 
@@ -66,9 +66,10 @@ impl Renewer {
             return Ok(None);
         };
         // The same lifetime as the old certificate, whose validity began the day before it was issued.
-        let days = (old.life.ends.saturating_sub(old.life.begins) / DAY_S).saturating_sub(1);
+        let days = (old.validity.ends.saturating_sub(old.validity.begins) / DAY_S).saturating_sub(1);
         let life = life(u32::try_from(days).unwrap_or(u32::MAX).max(DAYS_MIN), self.ends);
-        if parsed.issuer().as_raw() != self.name || !old.life.is_due(Clock.unix()) || life.ends <= old.life.ends {
+        if parsed.issuer().as_raw() != self.name || !old.validity.is_due(Clock.unix()) || life.ends <= old.validity.ends
+        {
             return Ok(None);
         }
         let failed = |source| PkiError::Certificate {
@@ -78,7 +79,7 @@ impl Renewer {
         let hosts = old.hosts.iter().filter(|host| !LOOPBACK.contains(&host.as_str()));
         let hosts: Vec<String> = hosts.cloned().chain([renewal_name(old.first_serial())]).collect();
         let mut params = leaf(old.holder.role, &old.holder.name, &old.clusters, &hosts).map_err(failed)?;
-        limit(&mut params, life);
+        set_validity(&mut params, life);
         // The default is a hash of the key, which stays the same.
         params.serial_number = Some(SerialNumber::from_slice(&rand::random::<[u8; 16]>()));
         let key = SubjectPublicKeyInfo::from_der(parsed.public_key().raw).map_err(failed)?;
@@ -93,13 +94,16 @@ mod tests {
     use futures_util::FutureExt as _;
 
     use super::*;
-    use crate::pki::{Authority, CA_CERT, CA_KEY, Which};
+    use crate::pki::{Authority, CA_CERT, CA_KEY, RevocationTarget};
     use crate::tls::{Role, Tls};
 
     /// An authority whose certificates have ended when they are issued.
     fn site() -> (tempfile::TempDir, Authority, Renewer) {
         let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::create(dir.path(), "test").unwrap().naming("main").lasting(0);
+        let authority = Authority::create(dir.path(), "test")
+            .unwrap()
+            .with_cluster("main")
+            .with_days(0);
         let renewer = Renewer::load(&dir.path().join(CA_CERT), &dir.path().join(CA_KEY)).unwrap();
         (dir, authority, renewer)
     }
@@ -120,7 +124,7 @@ mod tests {
         let (old, second) = (tls.own().unwrap(), successor(&renewer, &tls).unwrap());
         tls.adopt(&successor(&renewer, &tls).unwrap());
         let new = tls.own().unwrap();
-        assert!(!new.life.is_due(Clock.unix()) && new.serial != old.serial);
+        assert!(!new.validity.is_due(Clock.unix()) && new.serial != old.serial);
         assert_eq!(
             (&new.holder, &new.clusters, &new.hosts),
             (&old.holder, &old.clusters, &old.hosts)
@@ -141,7 +145,9 @@ mod tests {
         stolen.adopt(&successor(&renewer, &stolen).unwrap());
         assert!(stolen.own().unwrap().renews.is_some());
         assert!(peer.revoked(&stolen.chain()).now_or_never().is_none());
-        authority.revoke(&Which::Name(stolen.own_name().unwrap())).unwrap();
+        authority
+            .revoke(&RevocationTarget::Name(stolen.own_name().unwrap()))
+            .unwrap();
         peer.reload().unwrap();
         assert!(peer.revoked(&stolen.chain()).now_or_never().is_some());
     }

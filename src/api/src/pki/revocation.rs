@@ -22,14 +22,14 @@ use crate::tls::{Certificate, PeerName};
 
 /// The certificates to revoke.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Which {
+pub enum RevocationTarget {
     /// Every certificate issued for this name so far. One that is issued later is valid.
     Name(PeerName),
     /// The certificate with this serial number, in hexadecimal.
     Serial(String),
 }
 
-impl fmt::Display for Which {
+impl fmt::Display for RevocationTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Name(name) => name.fmt(f),
@@ -44,10 +44,12 @@ impl Authority {
     ///
     /// # Errors
     /// If no such certificate was issued here, or the list cannot be read or written.
-    pub fn revoke(&self, which: &Which) -> Result<Vec<String>, PkiError> {
+    pub fn revoke(&self, which: &RevocationTarget) -> Result<Vec<String>, PkiError> {
         let found: Vec<String> = match which {
-            Which::Serial(serial) => vec![normal(serial).ok_or_else(|| PkiError::NotIssued(serial.clone()))?],
-            Which::Name(name) => {
+            RevocationTarget::Serial(serial) => {
+                vec![normalize_serial(serial).ok_or_else(|| PkiError::NotIssued(serial.clone()))?]
+            }
+            RevocationTarget::Name(name) => {
                 let issued = self.issued()?.into_iter();
                 issued.filter(|it| it.holder == *name).map(|it| it.serial).collect()
             }
@@ -69,7 +71,7 @@ impl Authority {
     /// # Errors
     /// If the directory cannot be read.
     pub fn knows(&self, serial: &str) -> Result<bool, PkiError> {
-        let wanted = normal(serial);
+        let wanted = normalize_serial(serial);
         Ok(self.issued()?.iter().any(|it| Some(&it.serial) == wanted.as_ref()))
     }
 
@@ -91,7 +93,7 @@ impl Authority {
         let entries = list.iter_revoked_certificates();
         let since = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or_default();
         Ok(entries
-            .filter_map(|it| Some((normal(&it.raw_serial_as_string())?, since(it.revocation_date))))
+            .filter_map(|it| Some((normalize_serial(&it.raw_serial_as_string())?, since(it.revocation_date))))
             .collect())
     }
 
@@ -153,7 +155,7 @@ fn read_all(dir: &Path) -> Result<Vec<Certificate>, PkiError> {
 }
 
 /// Normalises a serial number: `0A:1b` and `a1b` become `0a1b`. `None` if it is not hexadecimal.
-fn normal(serial: &str) -> Option<String> {
+fn normalize_serial(serial: &str) -> Option<String> {
     let digits: String = serial.chars().filter(|it| *it != ':').collect();
     let digits = digits.trim_start_matches('0').to_ascii_lowercase();
     let hex = !digits.is_empty() && digits.bytes().all(|it| it.is_ascii_hexdigit());
@@ -174,9 +176,9 @@ mod tests {
 
     #[test]
     fn numbers_are_taken_as_other_programs_print_them() {
-        assert_eq!(normal("00:0A:1b").as_deref(), Some("0a1b"));
-        assert_eq!(normal("A1B").as_deref(), Some("0a1b"));
-        assert_eq!((normal("0"), normal("r1")), (None, None));
+        assert_eq!(normalize_serial("00:0A:1b").as_deref(), Some("0a1b"));
+        assert_eq!(normalize_serial("A1B").as_deref(), Some("0a1b"));
+        assert_eq!((normalize_serial("0"), normalize_serial("r1")), (None, None));
         assert_eq!(bytes("0a1b"), [0x0a, 0x1b]);
     }
 }

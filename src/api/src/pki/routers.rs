@@ -13,9 +13,9 @@ use rcgen::{
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::{PkiError, life, limit, make_folder, root, write_private};
+use super::{PkiError, life, make_folder, root, set_validity, write_private};
 use crate::clock::Clock;
-use crate::tls::{Life, Role, cluster_name};
+use crate::tls::{Role, Validity, cluster_name};
 
 /// File of the routers' root certificate.
 pub const ROUTERS_CERT: &str = "routers-ca.crt";
@@ -76,7 +76,10 @@ impl RouterAuthority {
         let (pem, key) = (read(cert)?, KeyPair::from_pem(&read(key)?).map_err(failed)?);
         let issuer = Issuer::from_ca_cert_pem(&pem, key).map_err(failed)?;
         let life = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
-        let ends = life.as_ref().and_then(Life::read).map_or(u64::MAX, |life| life.ends);
+        let ends = life
+            .as_ref()
+            .and_then(Validity::read)
+            .map_or(u64::MAX, |life| life.ends);
         Ok(Self { issuer, ends })
     }
 
@@ -101,7 +104,7 @@ impl RouterAuthority {
         params.distinguished_name.push(DnType::CommonName, subject.as_str());
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        limit(&mut params, life(days, self.ends));
+        set_validity(&mut params, life(days, self.ends));
         request.params = params;
         Ok(request.signed_by(&self.issuer).map_err(failed)?.pem())
     }
@@ -111,6 +114,6 @@ impl RouterAuthority {
 #[must_use]
 pub fn is_due(cert: &Path) -> bool {
     let read = CertificateDer::from_pem_file(cert).ok();
-    let life = read.as_ref().and_then(Life::read);
+    let life = read.as_ref().and_then(Validity::read);
     life.is_none_or(|life| life.is_due(Clock.unix()))
 }

@@ -66,7 +66,7 @@ pub struct ClusterStatus {
     /// The replicas that may acknowledge a commit.
     pub ack_set: Vec<String>,
     /// Whether the supervisors have a quorum. Without one, writes continue but no failover is possible.
-    #[serde(default = "there_was_one")]
+    #[serde(default = "default_quorum")]
     pub quorum: bool,
     /// The supervisors, by id.
     pub supervisors: Vec<SupervisorStatus>,
@@ -87,7 +87,7 @@ pub struct ClusterStatus {
 }
 
 /// The default of `quorum`, which older supervisors omit.
-const fn there_was_one() -> bool {
+const fn default_quorum() -> bool {
     true
 }
 

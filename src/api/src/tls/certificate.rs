@@ -50,7 +50,7 @@ pub struct Certificate {
     /// For an automatic renewal, the serial number of the original certificate. Revoking the original revokes this one.
     pub renews: Option<String>,
     /// Its validity period.
-    pub life: Life,
+    pub validity: Validity,
 }
 
 impl Certificate {
@@ -88,7 +88,7 @@ impl Certificate {
             hosts,
             serial: hex(parsed.raw_serial()),
             renews,
-            life: Life::of(&parsed),
+            validity: Validity::of(&parsed),
         })
     }
 
@@ -106,7 +106,7 @@ impl Certificate {
 
 /// A certificate's validity period, in Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Life {
+pub struct Validity {
     /// The first second.
     pub begins: u64,
     /// The last second.
@@ -121,12 +121,12 @@ pub enum Age {
     /// At least two thirds, so it must be renewed.
     Due,
     /// It has expired.
-    Ended,
+    Expired,
     /// It effectively has no expiry.
-    Endless,
+    NoExpiry,
 }
 
-impl Life {
+impl Validity {
     /// The validity period of any certificate, including an authority's. `None` if it cannot be parsed.
     #[must_use]
     pub fn read(certificate: &CertificateDer<'_>) -> Option<Self> {
@@ -148,9 +148,9 @@ impl Life {
         let now = now.0 / 1000;
         let whole = self.ends.saturating_sub(self.begins);
         if now > self.ends {
-            Age::Ended
+            Age::Expired
         } else if whole > ENDLESS_S {
-            Age::Endless
+            Age::NoExpiry
         } else if now.saturating_sub(self.begins) >= whole / 3 * 2 {
             Age::Due
         } else {
@@ -161,7 +161,7 @@ impl Life {
     /// Whether at least two thirds of the lifetime have passed.
     #[must_use]
     pub const fn is_due(self, now: UnixMillis) -> bool {
-        matches!(self.age(now), Age::Due | Age::Ended)
+        matches!(self.age(now), Age::Due | Age::Expired)
     }
 
     /// The first day of validity, formatted in UTC.
@@ -215,18 +215,18 @@ mod tests {
 
     #[test]
     fn a_certificate_is_due_from_two_thirds_of_its_life_on() {
-        let life = Life {
+        let validity = Validity {
             begins: 0,
             ends: 300 * DAY_S,
         };
-        let at = |day: u64| life.age(UnixMillis(day * DAY_S * 1000));
+        let at = |day: u64| validity.age(UnixMillis(day * DAY_S * 1000));
         assert_eq!([at(199), at(200), at(300)], [Age::Young, Age::Due, Age::Due]);
-        assert_eq!(at(301), Age::Ended);
-        assert_eq!(life.last_day(), "1970-10-28");
-        let endless = Life {
+        assert_eq!(at(301), Age::Expired);
+        assert_eq!(validity.last_day(), "1970-10-28");
+        let endless = Validity {
             begins: 0,
             ends: 2 * ENDLESS_S,
         };
-        assert_eq!(endless.age(UnixMillis(2 * ENDLESS_S * 900)), Age::Endless);
+        assert_eq!(endless.age(UnixMillis(2 * ENDLESS_S * 900)), Age::NoExpiry);
     }
 }

@@ -36,28 +36,28 @@ pub fn inspect(files: &TlsFiles, expected: &Expected<'_>) -> Vec<String> {
             "tls.cert: it lacks the name `{wanted}`; issue one with `quorate pki`"
         )];
     };
-    let mut complaints = mistaken(&own, expected);
+    let mut problems = identity_problems(&own, expected);
     let current = tls.current.load();
     if let Err(error) = current.verify_own() {
-        complaints.push(format!("tls.cert: peers will refuse it: {}", reason(&error)));
+        problems.push(format!("tls.cert: peers will refuse it: {}", reason(&error)));
     }
-    if own.life.begins > Clock.unix().0 / 1000 {
-        complaints.push(format!(
+    if own.validity.begins > Clock.unix().0 / 1000 {
+        problems.push(format!(
             "tls.cert: it is not valid before {}; check this machine's clock",
-            own.life.first_day()
+            own.validity.first_day()
         ));
     }
     let missing = |host: &&str| current.key.cert.first().is_none_or(|cert| !names(cert, host));
     if let Some(host) = expected.host.filter(missing) {
-        complaints.push(format!(
+        problems.push(format!(
             "tls.cert: it lacks the name `{host}`, the API host in `peers`; issue one with `quorate pki issue … --supervisor {}={host}`",
             expected.name
         ));
     }
-    complaints
+    problems
 }
 
-fn mistaken(own: &Certificate, expected: &Expected<'_>) -> Vec<String> {
+fn identity_problems(own: &Certificate, expected: &Expected<'_>) -> Vec<String> {
     let wanted = expected.role.dns_name(expected.name);
     if own.holder.to_string() != wanted {
         return vec![format!(

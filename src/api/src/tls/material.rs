@@ -12,7 +12,7 @@ use rustls_pki_types::pem::{Error as PemError, PemObject};
 use rustls_pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
 use super::certificate::Certificate;
-use super::tickets::Purse;
+use super::tickets::SessionTicketCache;
 use super::trust::{Trust, now};
 use super::{TlsError, TlsFiles};
 
@@ -24,7 +24,7 @@ pub(super) struct Material {
     revocations: Vec<CertificateRevocationListDer<'static>>,
     pub(super) trust: Arc<Trust>,
     pub(super) ticketer: Arc<dyn ProducesTickets>,
-    pub(super) purse: Purse,
+    pub(super) ticket_cache: SessionTicketCache,
 }
 
 impl Material {
@@ -33,11 +33,11 @@ impl Material {
         self.key.cert == other.key.cert && self.roots == other.roots && self.revocations == other.revocations
     }
 
-    /// Reads the files. `shown` is the chain in use, which is kept if it is a renewal of the file's certificate.
+    /// Reads the files. `presented` is the chain in use, which is kept if it is a renewal of the file's certificate.
     pub(super) fn read(
         files: &TlsFiles,
         provider: &Arc<CryptoProvider>,
-        shown: &[CertificateDer<'static>],
+        presented: &[CertificateDer<'static>],
     ) -> Result<Self, TlsError> {
         let authorities: Vec<CertificateDer<'static>> = all(&files.ca)?;
         let mut roots = RootCertStore::empty();
@@ -71,9 +71,9 @@ impl Material {
             revocations,
             trust: Arc::new(trust),
             ticketer: Ticketer::new().map_err(TlsError::Tickets)?,
-            purse: Purse::default(),
+            ticket_cache: SessionTicketCache::default(),
         };
-        material.renew(shown);
+        material.renew(presented);
         match (&list, material.verify_own()) {
             // A list that its authority did not sign would cause every peer to be refused.
             (Some(list), Err(error @ Error::InvalidCertRevocationList(_))) => Err(unusable(list, &error)),
@@ -90,7 +90,7 @@ impl Material {
             revocations: self.revocations.clone(),
             trust: self.trust.clone(),
             ticketer: Ticketer::new().ok()?,
-            purse: Purse::default(),
+            ticket_cache: SessionTicketCache::default(),
         })
     }
 

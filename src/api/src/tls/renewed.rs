@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
-use super::{Life, Tls};
+use super::{Tls, Validity};
 use crate::clock::Clock;
 
 impl Tls {
@@ -24,13 +24,13 @@ impl Tls {
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Clock.unix();
         // Every supervisor offers one.
-        if !self.own().is_ok_and(|own| own.life.is_due(now)) {
+        if !self.own().is_ok_and(|own| own.validity.is_due(now)) {
             return;
         }
         // The renewal must be valid and not yet due. Otherwise a wrong clock on either side would cause endless
         // renewals.
         if let Ok(renewal) = CertificateDer::from_pem_slice(pem.as_bytes())
-            && let Some(life) = Life::read(&renewal).filter(|life| !life.is_due(now) && life.begins <= now.0 / 1000)
+            && let Some(life) = Validity::read(&renewal).filter(|life| !life.is_due(now) && life.begins <= now.0 / 1000)
             && let Some(mut material) = self.current.load().without_sessions()
             && material.renew(&[renewal])
         {

@@ -20,33 +20,33 @@ use super::Material;
 /// The tickets issued per handshake. Each dial uses one, so eight full handshakes save the following 24.
 pub(super) const PER_HANDSHAKE: usize = 4;
 /// The tickets kept per server, about 2 KiB each. A router makes at most 64 dials at once.
-const KEPT: usize = 128;
+const TICKETS_MAX: usize = 128;
 /// The number of servers with cached tickets: three agents, three supervisors, and some former ones.
-const SERVERS: usize = 16;
+const SERVERS_MAX: usize = 16;
 
 /// Tickets of the servers that this process dials.
 #[derive(Default)]
-pub(super) struct Purse(Mutex<HashMap<ServerName<'static>, Kept>>);
+pub(super) struct SessionTicketCache(Mutex<HashMap<ServerName<'static>, ServerTickets>>);
 
 /// The cached session state of one server.
 #[derive(Default)]
-struct Kept {
+struct ServerTickets {
     group: Option<NamedGroup>,
     /// The newest is at the end.
     tickets: VecDeque<Tls13ClientSessionValue>,
 }
 
-impl Purse {
-    fn edit(&self, server: ServerName<'static>, change: impl FnOnce(&mut Kept)) {
+impl SessionTicketCache {
+    fn edit(&self, server: ServerName<'static>, change: impl FnOnce(&mut ServerTickets)) {
         let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if servers.len() >= SERVERS && !servers.contains_key(&server) {
+        if servers.len() >= SERVERS_MAX && !servers.contains_key(&server) {
             servers.clear();
         }
         change(servers.entry(server).or_default());
     }
 }
 
-impl fmt::Debug for Purse {
+impl fmt::Debug for SessionTicketCache {
     /// Without the secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Purse").finish_non_exhaustive()
@@ -55,16 +55,19 @@ impl fmt::Debug for Purse {
 
 /// The ticket cache of the currently loaded certificates.
 #[derive(Debug)]
-pub(super) struct CurrentPurse(pub(super) Arc<ArcSwap<Material>>);
+pub(super) struct CurrentTicketCache(pub(super) Arc<ArcSwap<Material>>);
 
-impl ClientSessionStore for CurrentPurse {
+impl ClientSessionStore for CurrentTicketCache {
     fn set_kx_hint(&self, server_name: ServerName<'static>, group: NamedGroup) {
-        self.0.load().purse.edit(server_name, |kept| kept.group = Some(group));
+        self.0
+            .load()
+            .ticket_cache
+            .edit(server_name, |kept| kept.group = Some(group));
     }
 
     fn kx_hint(&self, server_name: &ServerName<'_>) -> Option<NamedGroup> {
         let current = self.0.load();
-        let servers = current.purse.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let servers = current.ticket_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
         servers.get(&server_name.to_owned()).and_then(|kept| kept.group)
     }
 
@@ -78,8 +81,8 @@ impl ClientSessionStore for CurrentPurse {
     fn remove_tls12_session(&self, _server_name: &ServerName<'static>) {}
 
     fn insert_tls13_ticket(&self, server_name: ServerName<'static>, value: Tls13ClientSessionValue) {
-        self.0.load().purse.edit(server_name, |kept| {
-            if kept.tickets.len() >= KEPT {
+        self.0.load().ticket_cache.edit(server_name, |kept| {
+            if kept.tickets.len() >= TICKETS_MAX {
                 kept.tickets.pop_front();
             }
             kept.tickets.push_back(value);
@@ -88,7 +91,7 @@ impl ClientSessionStore for CurrentPurse {
 
     fn take_tls13_ticket(&self, server_name: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
         let current = self.0.load();
-        let mut servers = current.purse.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut servers = current.ticket_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
         servers.get_mut(server_name)?.tickets.pop_back()
     }
 }
@@ -165,14 +168,14 @@ mod tests {
         let kept = |tls: &Tls| {
             tls.current
                 .load()
-                .purse
+                .ticket_cache
                 .0
                 .lock()
                 .unwrap()
                 .get(&name)
                 .map_or(0, |kept| kept.tickets.len())
         };
-        assert_eq!(kept(&router), KEPT);
+        assert_eq!(kept(&router), TICKETS_MAX);
 
         // The agent's files change: it knows no ticket of before. Then the router's: it has none.
         assert!(!agent.reload().unwrap());
@@ -189,11 +192,11 @@ mod tests {
 
     #[test]
     fn what_is_kept_of_servers_is_bounded() {
-        let purse = Purse::default();
-        for nth in 0..10 * SERVERS {
+        let purse = SessionTicketCache::default();
+        for nth in 0..10 * SERVERS_MAX {
             let name = ServerName::try_from(format!("m{nth}.agent.quorate")).unwrap();
             purse.edit(name, |kept| kept.group = Some(NamedGroup::X25519));
         }
-        assert!(purse.0.lock().unwrap().len() <= SERVERS);
+        assert!(purse.0.lock().unwrap().len() <= SERVERS_MAX);
     }
 }

@@ -29,7 +29,7 @@ use crate::log_limit::LogLimit;
 /// authorities' two or three.
 const WRONG_DATES_MAX: usize = 4;
 /// The interval between log messages about the dates of one peer's certificate.
-const SAY_EVERY: Duration = Duration::from_secs(3600);
+const LOG_INTERVAL: Duration = Duration::from_secs(3600);
 /// A revoked caller is forgotten after this long. Running peers redial every second.
 const CALLER_GONE_AFTER: Duration = Duration::from_secs(10);
 
@@ -45,7 +45,7 @@ pub(super) struct Trust {
     revoked: HashSet<(Vec<u8>, String)>,
     /// The peers that dialled with a revoked certificate, and when they last did, by name.
     callers: Mutex<BTreeMap<String, (Moment, Certificate)>>,
-    said: LogLimit<String>,
+    log_limit: LogLimit<String>,
 }
 
 impl fmt::Debug for Trust {
@@ -74,7 +74,7 @@ impl Trust {
         (clusters, strict): (Vec<String>, bool),
     ) -> Result<Self, String> {
         let roots = Arc::new(roots);
-        let revoked = revocations.iter().flat_map(|list| numbers(list)).collect();
+        let revoked = revocations.iter().flat_map(|list| revoked_serials(list)).collect();
         // An authority without a list has revoked nothing. Lists never expire, because an unattended site cannot issue
         // the next one.
         let servers = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone())
@@ -96,7 +96,7 @@ impl Trust {
             strict,
             revoked,
             callers: Mutex::default(),
-            said: LogLimit::new(SAY_EVERY),
+            log_limit: LogLimit::new(LOG_INTERVAL),
         })
     }
 
@@ -110,8 +110,8 @@ impl Trust {
     ) -> Result<ServerCertVerified, Error> {
         let (first, others) = chain;
         let verify = |at| self.servers.verify_server_cert(first, others, name, ocsp, at);
-        let (verified, fits) = forgiving(now, verify)?;
-        self.judge(first, now, fits)?;
+        let (verified, valid_at) = verify_ignoring_dates(now, verify)?;
+        self.check_peer(first, now, valid_at)?;
         Ok(verified)
     }
 
@@ -123,8 +123,8 @@ impl Trust {
     ) -> Result<ClientCertVerified, Error> {
         let (first, others) = chain;
         let verify = |at| self.clients.verify_client_cert(first, others, at);
-        let judged =
-            forgiving(now, verify).and_then(|(verified, fits)| self.judge(first, now, fits).map(|()| verified));
+        let judged = verify_ignoring_dates(now, verify)
+            .and_then(|(verified, valid_at)| self.check_peer(first, now, valid_at).map(|()| verified));
         // The signature has been verified by now, so an unauthenticated client cannot fill the list.
         if matches!(judged, Err(Error::InvalidCertificate(CertificateError::Revoked)))
             && let Ok(certificate) = Certificate::read(std::slice::from_ref(first))
@@ -158,8 +158,8 @@ impl Trust {
     }
 
     /// Checks a verified certificate's cluster and the revocation of its original. Logs an error if it is valid only at
-    /// `fits` and not `now`.
-    fn judge(&self, first: &CertificateDer<'_>, now: UnixTime, fits: UnixTime) -> Result<(), Error> {
+    /// `valid_at` and not `now`.
+    fn check_peer(&self, first: &CertificateDer<'_>, now: UnixTime, valid_at: UnixTime) -> Result<(), Error> {
         // A certificate without a Quorate name is refused later, by the caller that needs the name.
         let Ok(certificate) = Certificate::read(std::slice::from_ref(first)) else {
             return Ok(());
@@ -169,11 +169,11 @@ impl Trust {
             return Err(CertificateError::Revoked.into());
         }
         self.admit(&certificate)?;
-        let (peer, life) = (&certificate.holder, certificate.life);
-        if fits != now
-            && let Some(left_out) = self.said.due(peer.to_string(), Clock.now())
+        let (peer, life) = (&certificate.holder, certificate.validity);
+        if valid_at != now
+            && let Some(left_out) = self.log_limit.due(peer.to_string(), Clock.now())
         {
-            if fits < now {
+            if valid_at < now {
                 tracing::error!(
                     %peer, ended = life.last_day(), left_out,
                     "a peer's certificate has expired; it is still accepted: renew it (docs/runbooks/certificate-expiry.md)"
@@ -208,7 +208,10 @@ impl Trust {
 
 /// Verifies at `now`, and after a date error again at the certificate's first or last valid moment. Signatures, names,
 /// purpose and revocation are thus still checked. Also returns the time at which verification succeeded.
-fn forgiving<T>(now: UnixTime, verify: impl Fn(UnixTime) -> Result<T, Error>) -> Result<(T, UnixTime), Error> {
+fn verify_ignoring_dates<T>(
+    now: UnixTime,
+    verify: impl Fn(UnixTime) -> Result<T, Error>,
+) -> Result<(T, UnixTime), Error> {
     use CertificateError::{ExpiredContext, NotValidYetContext};
     let mut at = now;
     for _ in 0..WRONG_DATES_MAX {
@@ -221,7 +224,7 @@ fn forgiving<T>(now: UnixTime, verify: impl Fn(UnixTime) -> Result<T, Error>) ->
     Err(CertificateError::Expired.into())
 }
 
-fn numbers(list: &CertificateRevocationListDer<'_>) -> Vec<(Vec<u8>, String)> {
+fn revoked_serials(list: &CertificateRevocationListDer<'_>) -> Vec<(Vec<u8>, String)> {
     let Ok((_, parsed)) = CertificateRevocationList::from_der(list) else {
         return Vec::new();
     };

@@ -11,11 +11,11 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::*;
 use crate::client::Client;
-use crate::pki::{Authority, ROUTERS_CERT, ROUTERS_KEY, RouterAuthority, Which};
+use crate::pki::{Authority, ROUTERS_CERT, ROUTERS_KEY, RevocationTarget, RouterAuthority};
 
 fn authority(dir: &Path, cluster: &str) -> Authority {
     let made = Authority::create(dir, "test").or_else(|_| Authority::load(dir));
-    made.unwrap().naming(cluster)
+    made.unwrap().with_cluster(cluster)
 }
 
 fn load(authority: &Authority, role: Role, name: &str) -> Arc<Tls> {
@@ -53,10 +53,10 @@ async fn accepted(router: &Tls, agent: &Tls) -> bool {
 #[tokio::test]
 async fn an_ended_certificate_is_accepted_and_nothing_else_about_it_is_forgiven() {
     let dir = tempfile::tempdir().unwrap();
-    let ended = authority(dir.path(), "prod").lasting(0);
+    let ended = authority(dir.path(), "prod").with_days(0);
     let (r1, m1) = (load(&ended, Role::Router, "r1"), load(&ended, Role::Agent, "m1"));
     let own = m1.own().unwrap();
-    assert_eq!(own.life.age(crate::clock::Clock.unix()), Age::Ended);
+    assert_eq!(own.validity.age(crate::clock::Clock.unix()), Age::Expired);
     let (dialled, listened) = meet(&r1, &m1).await;
     dialled.unwrap();
     assert_eq!(listened.unwrap().to_string(), "r1.router.quorate");
@@ -64,9 +64,9 @@ async fn an_ended_certificate_is_accepted_and_nothing_else_about_it_is_forgiven(
     let m2 = load(&ended, Role::Agent, "m2");
     assert!(!accepted(&r1, &m2).await, "another's name");
     let elsewhere = tempfile::tempdir().unwrap();
-    let stranger = load(&authority(elsewhere.path(), "prod").lasting(0), Role::Router, "r1");
+    let stranger = load(&authority(elsewhere.path(), "prod").with_days(0), Role::Router, "r1");
     assert!(!accepted(&stranger, &m1).await, "another authority");
-    ended.revoke(&Which::Name(r1.own_name().unwrap())).unwrap();
+    ended.revoke(&RevocationTarget::Name(r1.own_name().unwrap())).unwrap();
     assert!(m1.reload().unwrap());
     assert!(!accepted(&r1, &m1).await, "revoked");
 }
@@ -130,7 +130,9 @@ async fn connections_of_a_revoked_certificate_end_and_others_go_on() {
     let moment = Duration::from_millis(20);
     assert!(timeout(moment, &mut ended).await.is_err());
 
-    let revoked = prod.revoke(&Which::Name(stolen.own_name().unwrap())).unwrap();
+    let revoked = prod
+        .revoke(&RevocationTarget::Name(stolen.own_name().unwrap()))
+        .unwrap();
     assert_eq!(revoked, [stolen.own().unwrap().serial]);
     assert!(m1.reload().unwrap());
     ended.await;
@@ -142,7 +144,7 @@ async fn connections_of_a_revoked_certificate_end_and_others_go_on() {
         "a new one of that name"
     );
     // A second one keeps the first in the list.
-    prod.revoke(&Which::Serial(r2.own().unwrap().serial.to_uppercase()))
+    prod.revoke(&RevocationTarget::Serial(r2.own().unwrap().serial.to_uppercase()))
         .unwrap();
     assert!(m1.reload().unwrap());
     goes_on.await;
@@ -159,7 +161,7 @@ fn a_list_that_the_authority_did_not_sign_is_refused_and_the_old_one_stays() {
     assert!(said.contains("ca.crl"), "{said}");
     let another = authority(other.path(), "prod");
     load(&another, Role::Router, "r1");
-    another.revoke(&Which::Serial("0a".to_owned())).unwrap();
+    another.revoke(&RevocationTarget::Serial("0a".to_owned())).unwrap();
     std::fs::copy(other.path().join("ca.crl"), dir.path().join("ca.crl")).unwrap();
     assert!(m1.reload().is_ok(), "a list of another authority says nothing of ours");
 }
@@ -167,7 +169,7 @@ fn a_list_that_the_authority_did_not_sign_is_refused_and_the_old_one_stays() {
 #[tokio::test]
 async fn an_operator_reaches_a_supervisor_whose_certificate_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let s1 = load(&authority(dir.path(), "prod").lasting(0), Role::Supervisor, "s1");
+    let s1 = load(&authority(dir.path(), "prod").with_days(0), Role::Supervisor, "s1");
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = format!("https://{}", listener.local_addr().unwrap());
     let ca = std::fs::read(dir.path().join("ca.crt")).unwrap();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use quorate_api::pki::{Authority, CA_CERT, CA_CRL, DAYS_MAX, PkiError, Renewed, Which};
+use quorate_api::pki::{Authority, CA_CERT, CA_CRL, DAYS_MAX, PkiError, Renewed, RevocationTarget};
 use quorate_api::tls::{PeerName, Role};
 use quorate_output::{Console, Exit, Problem};
 use serde::Serialize;
@@ -171,8 +171,8 @@ fn issue_all(
     let named = wanted.named()?;
     let authority = usable(open(&wanted.dir), &wanted.dir)?;
     let authority = authority
-        .naming_all(wanted.cluster.iter().map(String::as_str))
-        .lasting(wanted.life.days);
+        .with_clusters(wanted.cluster.iter().map(String::as_str))
+        .with_days(wanted.life.days);
     let certificates = named
         .into_iter()
         .map(|(role, name, hosts)| issue(&authority, role, name, hosts));
@@ -254,9 +254,9 @@ fn issue(authority: &Authority, role: Role, name: &str, hosts: &str) -> anyhow::
 }
 
 fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
-    let mut authority = usable(Authority::load(&options.dir), &options.dir)?.lasting(options.life.days);
+    let mut authority = usable(Authority::load(&options.dir), &options.dir)?.with_days(options.life.days);
     check_clusters(&options.cluster)?;
-    authority = authority.naming_all(options.cluster.iter().map(String::as_str));
+    authority = authority.with_clusters(options.cluster.iter().map(String::as_str));
     let renewals = authority.renew(options.all).map_err(|error| {
         Problem::new(
             "not every certificate is renewed",
@@ -274,7 +274,7 @@ fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
                 cert: files.cert.clone(),
                 key: files.key.clone(),
             }),
-            Renewed::Good => console.remark(format_args!("{name}: good until {}", renewal.old.life.last_day())),
+            Renewed::Good => console.remark(format_args!("{name}: good until {}", renewal.old.validity.last_day())),
             Renewed::Revoked => console.remark(format_args!("{name}: revoked; `quorate pki issue` makes a new one")),
         }
     }
@@ -301,10 +301,12 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
     let named = named.into_iter().flat_map(|(role, names)| {
         names.iter().map(move |name| {
             let name = name.clone();
-            Which::Name(PeerName { role, name })
+            RevocationTarget::Name(PeerName { role, name })
         })
     });
-    let wanted: Vec<Which> = named.chain(options.serial.iter().cloned().map(Which::Serial)).collect();
+    let wanted: Vec<RevocationTarget> = named
+        .chain(options.serial.iter().cloned().map(RevocationTarget::Serial))
+        .collect();
     if wanted.is_empty() {
         return Err(Problem::usage(
             "no certificate to revoke was specified",
@@ -314,7 +316,8 @@ fn revoke(console: Console, options: &RevokeOptions) -> anyhow::Result<Exit> {
     }
     let mut serials = Vec::new();
     for which in wanted {
-        let unknown = matches!(&which, Which::Serial(serial) if !usable(authority.knows(serial), &options.dir)?);
+        let unknown =
+            matches!(&which, RevocationTarget::Serial(serial) if !usable(authority.knows(serial), &options.dir)?);
         if unknown {
             console.remark(format_args!(
                 "{which} matches no certificate in this directory: compare it with `openssl x509 -serial` of the one you mean"

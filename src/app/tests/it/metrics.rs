@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use quorate_api::pki::{Authority, Which};
+use quorate_api::pki::{Authority, RevocationTarget};
 use quorate_api::tls::{PeerName, Role};
 use serde_json::Value;
 
@@ -118,7 +118,7 @@ fn a_router_without_supervisors_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
 
 fn a_revoked_router_is_not_ready(lab: &Lab, url: &str, ca: &[u8]) {
     read(url, ca).unwrap();
-    let router = Which::Name(PeerName {
+    let router = RevocationTarget::Name(PeerName {
         role: Role::Router,
         name: "r1".to_owned(),
     });

@@ -54,7 +54,7 @@ fn configs_pass_check_config() {
         let dir = tempfile::tempdir().unwrap();
         let cluster = read_json(commit, "lab.json")["cluster"].as_str().unwrap().to_owned();
         let authority = Authority::create(&dir.path().join("pki"), &cluster).unwrap();
-        let authority = authority.naming(&cluster);
+        let authority = authority.with_cluster(&cluster);
         fs::create_dir(dir.path().join("secrets")).unwrap();
         for account in ["agent", "replication", "admin", "app", "router"] {
             fs::write(dir.path().join("secrets").join(account), "password").unwrap();

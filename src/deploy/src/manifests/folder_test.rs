@@ -385,8 +385,8 @@ fn certificates_are_valid_in_nineteen_years_and_replace_those_of_two() {
     for (name, days) in [("redis-0", 730), ("redis-1", 90)] {
         let authority = quorate_api::pki::Authority::load(&pki)
             .unwrap()
-            .naming("mariadb")
-            .lasting(days);
+            .with_cluster("mariadb")
+            .with_days(days);
         authority.issue(quorate_api::tls::Role::Redis, name, &[]).unwrap();
     }
     write(dir).unwrap();

@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use quorate_api::strangers::{Evictable, Places, Strangers};
+use quorate_api::preauth_limit::{Evictable, PreAuthLimiter, PreAuthLimits};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,7 +25,7 @@ use crate::wire::REQUEST_TIMEOUT;
 use crate::{Error, Result};
 
 /// Beyond these, a new connection replaces the oldest.
-const CONNECTIONS: Places = Places {
+const CONNECTIONS: PreAuthLimits = PreAuthLimits {
     total: 768,
     per_address: 256,
 };
@@ -59,7 +59,7 @@ pub(super) fn acceptor(config: &TlsConfig) -> Result<TlsAcceptor> {
 }
 
 pub(super) async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, app: Router, shutdown: CancellationToken) {
-    let (places, tasks) = (Strangers::new(CONNECTIONS), TaskTracker::new());
+    let (places, tasks) = (PreAuthLimiter::new(CONNECTIONS), TaskTracker::new());
     while let Some(accepted) = shutdown.run_until_cancelled(listener.accept()).await {
         let Ok((stream, peer)) = accepted else {
             sleep(ACCEPT_RETRY).await;

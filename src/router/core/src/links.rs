@@ -12,7 +12,7 @@ use quorate_api::BuildInfo;
 use quorate_api::backoff::Backoff;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
+use quorate_api::dials::DialFailures;
 use quorate_api::inference::Report;
 use quorate_api::link::{self, FromSupervisor, Hello, LinkError, PROTOCOL, Peer, ToSupervisor, Welcome};
 use quorate_api::rest::InferencePod;
@@ -60,7 +60,7 @@ pub struct Links {
     /// The router's metrics.
     pub metrics: Arc<Metrics>,
     /// Records failed connection attempts.
-    pub dials: Arc<Dials>,
+    pub dials: Arc<DialFailures>,
     /// The router's certificate.
     pub identity: Arc<Tls>,
     /// The version to announce.
@@ -81,7 +81,7 @@ struct Link {
     router: RouterId,
     inference: watch::Receiver<Vec<InferencePod>>,
     metrics: Arc<Metrics>,
-    dials: Arc<Dials>,
+    dials: Arc<DialFailures>,
     identity: Arc<Tls>,
     connected: watch::Sender<()>,
     /// Signals that the router's certificate was replaced.
@@ -280,7 +280,7 @@ async fn receive(
             Ok(
                 FromSupervisor::Order(_)
                 | FromSupervisor::Lease(_)
-                | FromSupervisor::Doors(_)
+                | FromSupervisor::ProxyAddresses(_)
                 | FromSupervisor::RedisOrder(_)
                 | FromSupervisor::BackupOrder(_)
                 | FromSupervisor::SeaweedfsOrder(_),
@@ -296,7 +296,7 @@ async fn receive(
 async fn send(
     mut to: WriteHalf<&mut TlsStream<TcpStream>>,
     reports: &mut watch::Receiver<Option<RouterReport>>,
-    dials: &Dials,
+    dials: &DialFailures,
     router: &RouterId,
     inference: &mut watch::Receiver<Vec<InferencePod>>,
 ) -> LinkFailure {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
+use quorate_api::dials::DialFailures;
 use quorate_model::mariadb::{Endpoint, RouteTable};
 use quorate_model::{Epoch, Moment, NodeId};
 use tokio::sync::watch;
@@ -109,14 +109,14 @@ pub fn seconds(span: Duration) -> String {
 }
 
 /// Explains why connections to a node's proxy keep failing, using the first record that lists the node.
-pub fn why_unreachable(records: [&Dials; 2], node: &NodeId) -> Option<String> {
+pub fn why_unreachable(records: [&DialFailures; 2], node: &NodeId) -> Option<String> {
     records
         .into_iter()
         .find_map(|dials| dials.unreachable(Clock.now()).remove(node))
 }
 
 /// Explains a refusal by a proxy that has newer state than this router's route table, if there is one.
-pub fn why_refused(refusals: &Dials) -> Option<String> {
+pub fn why_refused(refusals: &DialFailures) -> Option<String> {
     let (node, why) = refusals.unreachable(Clock.now()).pop_first()?;
     Some(format!(
         "{node} refuses this router ({why}); does it reach the supervisors?"

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
-use quorate_api::link::{self, DoorHello, DoorWelcome, LinkError, LoginAs, PROTOCOL, Purpose, RefusalCode};
+use quorate_api::dials::DialFailures;
+use quorate_api::link::{self, LinkError, LoginAs, PROTOCOL, ProxyHello, ProxyWelcome, Purpose, RefusalCode};
 use quorate_api::tls::{Role, TlsError, server_name};
 use quorate_dns::Freshness;
 use quorate_model::mariadb::Endpoint;
@@ -47,11 +47,11 @@ pub struct RouterIdentity {
     /// The current configuration.
     pub config: Live,
     /// Records failed connection attempts.
-    pub dials: Arc<Dials>,
+    pub dials: Arc<DialFailures>,
     /// Records refusals by proxies that have newer state than this router's route table.
-    pub refusals: Arc<Dials>,
+    pub refusals: Arc<DialFailures>,
     /// Records proxies that respond but are not open for clients.
-    pub closed: Arc<Dials>,
+    pub closed: Arc<DialFailures>,
 }
 
 /// The purpose of a connection.
@@ -109,7 +109,7 @@ impl AgentProxyError {
     /// Whether this router cannot use the proxy in any epoch. Such failures are reported to the supervisors.
     pub(crate) const fn is_persistent(&self) -> bool {
         match self {
-            Self::Refused { code, .. } => code.is_lasting(),
+            Self::Refused { code, .. } => code.is_permanent(),
             Self::OtherEpoch(_) => false,
             Self::Connect(_) | Self::Name(_) | Self::Tls(_) | Self::Link(_) | Self::Timeout(_) => true,
         }
@@ -268,7 +268,7 @@ impl RouterIdentity {
             accounts,
             positions,
         };
-        let hello = DoorHello {
+        let hello = ProxyHello {
             protocol: PROTOCOL,
             cluster: self.cluster.clone(),
             epoch,
@@ -279,19 +279,19 @@ impl RouterIdentity {
             on_hello_sent();
         }
         match link::receive(&mut stream).await.map_err(AgentProxyError::Link)? {
-            DoorWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Admitted::ToServer(stream)),
-            DoorWelcome::Searches { epoch: theirs }
-            | DoorWelcome::Accounts { epoch: theirs }
-            | DoorWelcome::Positions { epoch: theirs }
+            ProxyWelcome::Admitted { epoch: theirs } if theirs == epoch => Ok(Admitted::ToServer(stream)),
+            ProxyWelcome::Searches { epoch: theirs }
+            | ProxyWelcome::Accounts { epoch: theirs }
+            | ProxyWelcome::Positions { epoch: theirs }
                 if theirs == epoch =>
             {
                 Ok(Admitted::ToAgent(stream))
             }
-            DoorWelcome::Admitted { epoch: theirs }
-            | DoorWelcome::Searches { epoch: theirs }
-            | DoorWelcome::Accounts { epoch: theirs }
-            | DoorWelcome::Positions { epoch: theirs } => Err(AgentProxyError::OtherEpoch(theirs)),
-            DoorWelcome::Refused { code, epoch, why } => Err(AgentProxyError::Refused {
+            ProxyWelcome::Admitted { epoch: theirs }
+            | ProxyWelcome::Searches { epoch: theirs }
+            | ProxyWelcome::Accounts { epoch: theirs }
+            | ProxyWelcome::Positions { epoch: theirs } => Err(AgentProxyError::OtherEpoch(theirs)),
+            ProxyWelcome::Refused { code, epoch, why } => Err(AgentProxyError::Refused {
                 code: code.decode(&why),
                 epoch,
                 why,

@@ -4,7 +4,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream as StdStream};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use quorate_api::link::{self, DoorHello, DoorWelcome, Purpose, RefusalCode};
+use quorate_api::link::{self, ProxyHello, ProxyWelcome, Purpose, RefusalCode};
 use quorate_api::tls::{Role, peer_name};
 use quorate_model::Epoch;
 use quorate_model::mariadb::Endpoint;
@@ -170,7 +170,7 @@ impl Porter {
         };
         let name = peer_name(stream.get_ref().1.peer_certificates().unwrap_or_default()).unwrap();
         assert_eq!(name.role, Role::Router);
-        let Ok(hello) = link::receive::<DoorHello>(&mut stream).await else {
+        let Ok(hello) = link::receive::<ProxyHello>(&mut stream).await else {
             return;
         };
         assert_eq!(hello.cluster, CLUSTER.into());
@@ -181,27 +181,27 @@ impl Porter {
         assert_eq!(router.as_str(), name.name);
         let admits = *self.admits.borrow();
         let welcome = match admits {
-            Admits::Everyone(epoch) if hello.epoch == Epoch(epoch) => DoorWelcome::Admitted { epoch: hello.epoch },
+            Admits::Everyone(epoch) if hello.epoch == Epoch(epoch) => ProxyWelcome::Admitted { epoch: hello.epoch },
             Admits::Readers(epoch) if hello.epoch == Epoch(epoch) && !write => {
-                DoorWelcome::Admitted { epoch: hello.epoch }
+                ProxyWelcome::Admitted { epoch: hello.epoch }
             }
-            Admits::Everyone(epoch) if hello.epoch < Epoch(epoch) => DoorWelcome::Refused {
+            Admits::Everyone(epoch) if hello.epoch < Epoch(epoch) => ProxyWelcome::Refused {
                 code: RefusalCode::StaleEpoch,
                 epoch: Epoch(epoch),
                 why: format!("{admits:?}"),
             },
-            Admits::OtherRouters => DoorWelcome::Refused {
+            Admits::OtherRouters => ProxyWelcome::Refused {
                 code: RefusalCode::UnknownPeer,
                 epoch: hello.epoch,
                 why: "r1 is not declared".to_owned(),
             },
-            Admits::Nobody | Admits::Readers(_) | Admits::Everyone(_) => DoorWelcome::Refused {
+            Admits::Nobody | Admits::Readers(_) | Admits::Everyone(_) => ProxyWelcome::Refused {
                 code: RefusalCode::NotOpen,
                 epoch: Epoch::ZERO,
                 why: format!("{admits:?}"),
             },
         };
-        if link::send(&mut stream, &welcome).await.is_err() || matches!(welcome, DoorWelcome::Refused { .. }) {
+        if link::send(&mut stream, &welcome).await.is_err() || matches!(welcome, ProxyWelcome::Refused { .. }) {
             return;
         }
         match self.behind {

@@ -51,7 +51,7 @@ impl World {
         let dir = quorate_testkit::scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test")
             .unwrap()
-            .naming(CLUSTER);
+            .with_cluster(CLUSTER);
         Self { dir, authority }
     }
 
@@ -66,7 +66,7 @@ impl World {
     /// Router `r1` of another cluster under the same authority.
     pub(crate) fn foreign(&self, supervisors: &[&Supervisor]) -> Config {
         let mut config = self.config(supervisors);
-        let authority = Authority::load(&self.path("pki")).unwrap().naming("other");
+        let authority = Authority::load(&self.path("pki")).unwrap().with_cluster("other");
         config.tls = authority.issue(Role::Router, "r1", &[]).unwrap();
         config.cluster = "other".into();
         config

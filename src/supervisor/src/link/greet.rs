@@ -170,7 +170,7 @@ fn claimed(peer: &Peer) -> PeerName {
 
 #[cfg(test)]
 mod tests {
-    use quorate_api::tls::Life;
+    use quorate_api::tls::Validity;
     use tokio::sync::watch;
 
     use super::*;
@@ -212,7 +212,7 @@ mod tests {
             hosts: Vec::new(),
             serial: String::new(),
             renews: None,
-            life: Life { begins: 0, ends: 1 },
+            validity: Validity { begins: 0, ends: 1 },
         };
         rules.identify(&hello, &certificate).err().map(|(code, _)| code)
     }

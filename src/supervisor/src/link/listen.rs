@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_api::link::{Hello, LinkError, RefusalCode, Welcome, receive, send};
-use quorate_api::strangers::{Places, Strangers};
+use quorate_api::preauth_limit::{PreAuthLimiter, PreAuthLimits};
 use quorate_api::tls::{Certificate, Role};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -30,7 +30,7 @@ const SERVERS_MAX: usize = 4096;
 /// The separate limit on routers' links. There is one router beside each application.
 const ROUTERS_MAX: usize = 16_384;
 /// The limit on unauthenticated connections. After a restart all peers connect at once, and many may share one address.
-const PRE_AUTH_LIMITS: Places = Places {
+const PRE_AUTH_LIMITS: PreAuthLimits = PreAuthLimits {
     total: 512,
     per_address: 256,
 };
@@ -65,7 +65,7 @@ async fn accept(
 ) {
     let servers = Arc::new(Semaphore::new(SERVERS_MAX));
     let routers = Arc::new(Semaphore::new(ROUTERS_MAX));
-    let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
+    let pre_auth = PreAuthLimiter::new(PRE_AUTH_LIMITS);
     let acceptor = TlsAcceptor::from(gate.tls.server_mutual());
     loop {
         let accepted = tokio::select! {
@@ -94,7 +94,7 @@ async fn accept(
             };
             match greeted {
                 Ok(Ok((hello, identity, certificate, mut stream))) => {
-                    pre_auth_slot.proven();
+                    pre_auth_slot.mark_authenticated();
                     let is_router = certificate.holder.role == Role::Router;
                     let permits = if is_router { routers } else { servers };
                     let Ok(permit) = permits.try_acquire_owned() else {
@@ -161,7 +161,7 @@ async fn run(
 ) {
     let id = gate.ids.fetch_add(1, Ordering::Relaxed);
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    let due = certificate.life.is_due(Clock.unix());
+    let due = certificate.validity.is_due(Clock.unix());
     let _shown = gate.certificates.register(id, certificate);
     let _registered = gate.builds.register(
         id,

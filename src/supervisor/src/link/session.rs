@@ -188,7 +188,7 @@ async fn write(to: &Arc<FrameWriter>, cluster: &ClusterId, node: &str, sources: 
                         Err(_) => break,
                     },
                     Ok(()) = leases.changed() => leases.borrow_and_update().clone().map(FromSupervisor::Lease),
-                    _ = due.tick() => directory.load().get(cluster).map(|listed| FromSupervisor::Doors(listed.proxies.clone())),
+                    _ = due.tick() => directory.load().get(cluster).map(|listed| FromSupervisor::ProxyAddresses(listed.proxies.clone())),
                 };
                 if let Err(error) = send(to, message).await {
                     return error.into();

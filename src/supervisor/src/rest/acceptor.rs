@@ -10,12 +10,12 @@ use axum::Extension;
 use axum::middleware::AddExtension;
 use axum_server::accept::{Accept, NoDelayAcceptor};
 use axum_server::tls_rustls::{RustlsAcceptor, RustlsConfig};
-use quorate_api::strangers::{Evictable, Places, Stranger, Strangers};
+use quorate_api::preauth_limit::{Evictable, PreAuthLimiter, PreAuthLimits, PreAuthPermit};
 use tokio::net::TcpStream;
 use tower::Layer as _;
 
 /// The limit on connections that have not presented a token. A browser opens six, a monitoring system one.
-const PRE_AUTH_LIMITS: Places = Places {
+const PRE_AUTH_LIMITS: PreAuthLimits = PreAuthLimits {
     total: 256,
     per_address: 128,
 };
@@ -28,14 +28,14 @@ type Tls = RustlsAcceptor<NoDelayAcceptor>;
 #[derive(Debug)]
 pub(super) struct ConnectionInfo {
     pub(super) from: SocketAddr,
-    pub(super) pre_auth_slot: Stranger,
+    pub(super) pre_auth_slot: PreAuthPermit,
 }
 
 /// A TLS acceptor that limits unauthenticated connections.
 #[derive(Clone)]
 pub(super) struct LimitedAcceptor {
     tls: Tls,
-    pre_auth: Arc<Strangers>,
+    pre_auth: Arc<PreAuthLimiter>,
 }
 
 impl LimitedAcceptor {
@@ -45,7 +45,7 @@ impl LimitedAcceptor {
             .acceptor(NoDelayAcceptor::new());
         Self {
             tls,
-            pre_auth: Strangers::new(PRE_AUTH_LIMITS),
+            pre_auth: PreAuthLimiter::new(PRE_AUTH_LIMITS),
         }
     }
 

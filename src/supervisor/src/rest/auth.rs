@@ -59,7 +59,7 @@ impl<const ROLE: u8> FromRequestParts<Arc<Api>> for Caller<ROLE> {
             return Err(unauthenticated("the token is not known"));
         };
         if let Some(connection_info) = connection_info {
-            connection_info.pre_auth_slot.proven();
+            connection_info.pre_auth_slot.mark_authenticated();
         }
         let caller = Self {
             name: record.name.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use quorate_api::strangers::{Places, Strangers};
+use quorate_api::preauth_limit::{PreAuthLimiter, PreAuthLimits};
 use quorate_api::tls::{Role, Tls};
 use quorate_raft::{HandshakeLimit, Member, Node, Revocations};
 use tokio::sync::oneshot;
@@ -23,7 +23,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 const SNAPSHOT_EVERY: u64 = 2048;
 
 /// The limit on unauthenticated connections to Raft's listener. The two peers open only a few.
-const PRE_AUTH_LIMITS: Places = Places {
+const PRE_AUTH_LIMITS: PreAuthLimits = PreAuthLimits {
     total: 128,
     per_address: 64,
 };
@@ -94,7 +94,7 @@ async fn stop_node(node: &Node) {
 /// Converts the TLS configuration for Raft.
 pub(super) fn certificates(tls: &Arc<Tls>) -> quorate_raft::Tls {
     let verifier = tls.clone();
-    let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
+    let pre_auth = PreAuthLimiter::new(PRE_AUTH_LIMITS);
     quorate_raft::Tls {
         client: tls.client(),
         server: tls.server_mutual(),

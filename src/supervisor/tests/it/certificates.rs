@@ -1,7 +1,7 @@
 //! Certificates that end, are replaced or are revoked while supervisors run.
 
 use quorate_api::link::{FromSupervisor, Peer, Welcome, receive};
-use quorate_api::pki::{Authority, CA_KEY, Which};
+use quorate_api::pki::{Authority, CA_KEY, RevocationTarget};
 use quorate_api::rest::{DoctorView, SeverityView};
 use quorate_api::tls::{Role, Tls};
 use quorate_supervisor::config::RenewalConfig;
@@ -84,7 +84,7 @@ async fn a_stolen_router_certificate_is_shut_out_while_everybody_runs() {
     assert!(matches!(welcome, Welcome::Accepted { .. }));
 
     let name = stolen.own_name().unwrap();
-    group.authority.revoke(&Which::Name(name)).unwrap();
+    group.authority.revoke(&RevocationTarget::Name(name)).unwrap();
     // Silence alone would end it as well, but does not refuse a new one.
     let read = async { while open.read_u8().await.is_ok() {} };
     timeout(PATIENCE, read).await.unwrap();
@@ -105,7 +105,9 @@ async fn the_part_of_another_cluster_is_refused_whatever_it_says() {
     let mut group = Group::new(1);
     group.start();
     group.until("a leader", |_| true).await;
-    let authority = Authority::load(&group.dir.path().join("pki")).unwrap().naming("other");
+    let authority = Authority::load(&group.dir.path().join("pki"))
+        .unwrap()
+        .with_cluster("other");
     let r1 = Tls::load(&authority.issue(Role::Router, "r1", &[]).unwrap()).unwrap();
     let error = greet(&r1, &group.links()[0], "test", router("r1")).await.unwrap_err();
     assert!(error.to_string().contains("is for cluster `test`"), "{error}");
@@ -129,7 +131,7 @@ async fn a_thief_does_not_outlast_a_revocation_by_a_renewal() {
     greet(&stolen, link, "test", router("r1")).await.unwrap();
     group
         .authority
-        .revoke(&Which::Name(stolen.own_name().unwrap()))
+        .revoke(&RevocationTarget::Name(stolen.own_name().unwrap()))
         .unwrap();
     let refused = async {
         while greet(&stolen, link, "test", router("r1")).await.is_ok() {

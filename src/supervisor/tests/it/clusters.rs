@@ -25,7 +25,7 @@ async fn a_cluster_is_added_has_tokens_of_its_own_and_outlives_its_entry() {
     let epoch = group.until_open(1).await.clusters[0].epoch;
     let authority = Authority::load(&group.dir.path().join("pki"))
         .unwrap()
-        .naming_all(["test", "billing"]);
+        .with_clusters(["test", "billing"]);
     for (id, config) in &mut group.configs {
         authority.issue(Role::Supervisor, id, &[]).unwrap();
         config.clusters.insert("billing".to_owned(), cluster());

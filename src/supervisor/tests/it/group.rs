@@ -49,7 +49,7 @@ impl Group {
     pub(crate) fn lasting(count: usize, days: u32) -> Self {
         let dir = scratch().unwrap();
         let authority = Authority::create(&dir.path().join("pki"), "test").unwrap();
-        let authority = authority.naming("test").lasting(days);
+        let authority = authority.with_cluster("test").with_days(days);
         let ports: Vec<u16> = (0..count * 3).map(|_| free_port().unwrap()).collect();
         let peers: Vec<PeerConfig> = ports
             .chunks(3)

@@ -78,9 +78,9 @@ async fn a_new_link_of_a_peer_replaces_its_old_one() {
     group.until("a leader", |_| true).await;
     let m1 = group.issue(Role::Agent, "m1");
     let (mut old, _) = greet(&m1, &group.links()[0], "test", agent("m1")).await.unwrap();
-    assert!(matches!(receive(&mut old).await, Ok(FromSupervisor::Doors(_))));
+    assert!(matches!(receive(&mut old).await, Ok(FromSupervisor::ProxyAddresses(_))));
     let (mut new, _) = greet(&m1, &group.links()[0], "test", agent("m1")).await.unwrap();
-    assert!(matches!(receive(&mut new).await, Ok(FromSupervisor::Doors(_))));
+    assert!(matches!(receive(&mut new).await, Ok(FromSupervisor::ProxyAddresses(_))));
     let ended = old.read_u8().await.unwrap_err();
     assert_eq!(ended.kind(), std::io::ErrorKind::UnexpectedEof);
     // The new link stays open until it sends an invalid frame.

@@ -161,7 +161,7 @@ impl Agent {
                             FromSupervisor::Lease(_) => *self.leases.lock().unwrap() += 1,
                             FromSupervisor::Routes(_)
                             | FromSupervisor::Certificate(_)
-                            | FromSupervisor::Doors(_)
+                            | FromSupervisor::ProxyAddresses(_)
                             | FromSupervisor::Redis(_)
                             | FromSupervisor::RedisOrder(_)
                             | FromSupervisor::BackupOrder(_)

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use quorate_api::link::{DoorHello, DoorWelcome, PROTOCOL, Purpose, RefusalCode, receive, send};
+use quorate_api::link::{PROTOCOL, ProxyHello, ProxyWelcome, Purpose, RefusalCode, receive, send};
 use quorate_api::tls::{Role, server_name};
 use quorate_dns::Freshness;
 use rustix::net::sockopt::set_tcp_user_timeout;
@@ -57,9 +57,9 @@ pub(crate) async fn dial(
     purpose: Purpose,
 ) -> Result<TlsStream<TcpStream>, DialError> {
     match timeout(ATTEMPT_MAX, attempt(caller, target, purpose)).await {
-        Ok(Ok((stream, DoorWelcome::Admitted { .. }))) => Ok(stream),
-        Ok(Ok((_, DoorWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
-        Ok(Ok((_, DoorWelcome::Searches { .. } | DoorWelcome::Accounts { .. } | DoorWelcome::Positions { .. }))) => {
+        Ok(Ok((stream, ProxyWelcome::Admitted { .. }))) => Ok(stream),
+        Ok(Ok((_, ProxyWelcome::Refused { code, why, .. }))) => Err(DialError::Refused { code, why }),
+        Ok(Ok((_, ProxyWelcome::Searches { .. } | ProxyWelcome::Accounts { .. } | ProxyWelcome::Positions { .. }))) => {
             Err(DialError::Io(io::Error::other(
                 "unexpected reply from the source's agent",
             )))
@@ -73,12 +73,12 @@ async fn attempt(
     caller: &Caller,
     target: &Target,
     purpose: Purpose,
-) -> io::Result<(TlsStream<TcpStream>, DoorWelcome)> {
+) -> io::Result<(TlsStream<TcpStream>, ProxyWelcome)> {
     let stream = quorate_dns::connect(&target.address, Freshness::LastGood).await?;
     tune_socket(&stream);
     let name = server_name(Role::Agent, Some(target.node.as_str()))?;
     let mut tls = TlsConnector::from(caller.client.clone()).connect(name, stream).await?;
-    let hello = DoorHello {
+    let hello = ProxyHello {
         protocol: PROTOCOL,
         cluster: caller.cluster.clone(),
         epoch: target.epoch,

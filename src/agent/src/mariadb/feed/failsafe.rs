@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_api::link::{FailsafeAsk, FailsafeGrant, LinkError, Purpose, receive, send};
+use quorate_api::link::{FailsafeGrant, FailsafeRequest, LinkError, Purpose, receive, send};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +62,7 @@ impl FailsafeResponder {
         let (mut from, mut to) = tokio::io::split(primary);
         let requests = async {
             loop {
-                let FailsafeAsk { epoch, seq, release } = receive(&mut from).await?;
+                let FailsafeRequest { epoch, seq, release } = receive(&mut from).await?;
                 let from = target.node.clone();
                 let event = Event::FailsafeRequested {
                     from,

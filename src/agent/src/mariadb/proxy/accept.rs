@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::link::{DoorHello, DoorWelcome, LinkError, PROTOCOL, Purpose, RefusalCode, receive, send};
-use quorate_api::strangers::{Places, Stranger, Strangers};
+use quorate_api::link::{LinkError, PROTOCOL, ProxyHello, ProxyWelcome, Purpose, RefusalCode, receive, send};
+use quorate_api::preauth_limit::{PreAuthLimiter, PreAuthLimits, PreAuthPermit};
 use quorate_api::tls::{PeerName, Role, Tls, peer_name};
 use quorate_model::{ClusterId, Epoch, NodeId, RouterId};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -47,7 +47,7 @@ const CLIENTS_WAITING_MAX: usize = 512;
 /// Limits on unauthenticated connections. One address may have [`CLIENTS_WAITING_MAX`], because routers can share an
 /// address and all reconnect after a failover. A half-open connection is closed after [`HELLO_TIMEOUT`], or when its
 /// slot is needed.
-const PRE_AUTH_LIMITS: Places = Places {
+const PRE_AUTH_LIMITS: PreAuthLimits = PreAuthLimits {
     total: 1024,
     per_address: 512,
 };
@@ -88,7 +88,7 @@ pub(crate) fn waiting_limit() -> Semaphore {
 impl Listener {
     pub(crate) async fn run(self, listener: TcpListener, stop: CancellationToken) {
         let acceptor = TlsAcceptor::from(self.tls.server_mutual());
-        let pre_auth = Strangers::new(PRE_AUTH_LIMITS);
+        let pre_auth = PreAuthLimiter::new(PRE_AUTH_LIMITS);
         let shared = Arc::new(self);
         loop {
             let accepted = tokio::select! {
@@ -119,7 +119,7 @@ impl Listener {
         }
     }
 
-    async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, pre_auth_slot: Stranger) -> io::Result<()> {
+    async fn receive(&self, stream: TcpStream, acceptor: &TlsAcceptor, pre_auth_slot: PreAuthPermit) -> io::Result<()> {
         if self.direct_clients {
             let mut first = [0];
             if timeout(PLAIN_AFTER, stream.peek(&mut first)).await.is_err() {
@@ -132,7 +132,7 @@ impl Listener {
             () = pre_auth_slot.evicted() => return Err(io::Error::other("silent while others wait")),
         };
         let (tls, peer, hello) = greeted.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        pre_auth_slot.proven();
+        pre_auth_slot.mark_authenticated();
         let certificates = tls.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         tokio::select! {
             served = self.serve(tls, &peer, hello) => served,
@@ -157,7 +157,7 @@ impl Listener {
         client::relay(stream, server, &pass, LoginPolicy::DIRECT, &self.context.durability).await
     }
 
-    async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: DoorHello) -> io::Result<()> {
+    async fn serve(&self, mut tls: TlsStream<TcpStream>, peer: &PeerName, hello: ProxyHello) -> io::Result<()> {
         if let Err((code, why)) = self.identify(peer, &hello) {
             return refuse(&mut tls, code, self.gate.epoch(), why).await;
         }
@@ -229,7 +229,7 @@ impl Listener {
         };
         match self.gate.admit(kind, None) {
             Ok(pass) => {
-                let welcome = DoorWelcome::Searches { epoch: pass.epoch };
+                let welcome = ProxyWelcome::Searches { epoch: pass.epoch };
                 send(&mut tls, &welcome).await.map_err(to_io_error)?;
                 self.searches.serve(tls, &self.context, &pass, router).await
             }
@@ -254,7 +254,7 @@ impl Listener {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        send(&mut tls, &DoorWelcome::Accounts { epoch: pass.epoch })
+        send(&mut tls, &ProxyWelcome::Accounts { epoch: pass.epoch })
             .await
             .map_err(to_io_error)?;
         tokio::select! {
@@ -269,7 +269,7 @@ impl Listener {
             Ok(pass) => pass,
             Err(Refusal { code, epoch, why }) => return refuse(&mut tls, code, epoch, why).await,
         };
-        let welcome = DoorWelcome::Positions { epoch: pass.epoch };
+        let welcome = ProxyWelcome::Positions { epoch: pass.epoch };
         send(&mut tls, &welcome).await.map_err(to_io_error)?;
         tokio::select! {
             served = Box::pin(self.positions.serve(tls, &self.context.connector)) => served.map_err(to_io_error),
@@ -277,7 +277,7 @@ impl Listener {
         }
     }
 
-    fn identify(&self, peer: &PeerName, hello: &DoorHello) -> Result<(), (RefusalCode, String)> {
+    fn identify(&self, peer: &PeerName, hello: &ProxyHello) -> Result<(), (RefusalCode, String)> {
         if hello.protocol != PROTOCOL {
             let why = format!("protocol {} is not {PROTOCOL}; upgrade the older side", hello.protocol);
             return Err((RefusalCode::Protocol, why));
@@ -381,7 +381,7 @@ impl Listener {
 }
 
 /// Completes the TLS handshake, and returns the peer's name and its hello message.
-async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, DoorHello)> {
+async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStream<TcpStream>, PeerName, ProxyHello)> {
     let mut tls = acceptor.accept(stream).await?;
     let peer = peer_name(tls.get_ref().1.peer_certificates().unwrap_or_default())?;
     let hello = receive(&mut tls).await.map_err(to_io_error)?;
@@ -389,13 +389,13 @@ async fn greet(stream: TcpStream, acceptor: &TlsAcceptor) -> io::Result<(TlsStre
 }
 
 async fn welcome(tls: &mut TlsStream<TcpStream>, epoch: Epoch) -> io::Result<()> {
-    send(tls, &DoorWelcome::Admitted { epoch }).await.map_err(to_io_error)
+    send(tls, &ProxyWelcome::Admitted { epoch }).await.map_err(to_io_error)
 }
 
 async fn refuse(tls: &mut TlsStream<TcpStream>, code: RefusalCode, epoch: Epoch, why: String) -> io::Result<()> {
     tracing::debug!(?code, why, "connection refused on the proxy port");
     let (code, why) = code.encode(why);
-    let refusal = DoorWelcome::Refused { code, epoch, why };
+    let refusal = ProxyWelcome::Refused { code, epoch, why };
     send(tls, &refusal).await.map_err(to_io_error)?;
     tokio::io::AsyncWriteExt::shutdown(tls).await
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use quorate_api::link::{FailsafeAsk, FailsafeGrant, receive, send};
+use quorate_api::link::{FailsafeGrant, FailsafeRequest, receive, send};
 use quorate_model::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ pub(super) async fn request_leases(
     agent: TlsStream<TcpStream>,
     pass: &ConnectionPermit,
     node: NodeId,
-    mut requests: mpsc::Receiver<FailsafeAsk>,
+    mut requests: mpsc::Receiver<FailsafeRequest>,
     events: &mpsc::Sender<Event>,
 ) -> io::Result<()> {
     let (mut from, mut to) = tokio::io::split(agent);

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_api::dials::Dials;
-use quorate_api::link::{FailsafeAsk, RefusalCode};
+use quorate_api::dials::DialFailures;
+use quorate_api::link::{FailsafeRequest, RefusalCode};
 use quorate_api::log_limit::LogLimit;
 use quorate_model::mariadb::ProxyState;
 use quorate_model::{Epoch, Finding, Moment, NodeId, RouterId, Severity};
@@ -74,7 +74,7 @@ pub(crate) struct Gate {
     denials: LogLimit<String>,
     /// Routers refused because they lost contact with the supervisors. The supervisors forget such routers, so only
     /// agents can report them.
-    refused: Dials<RouterId>,
+    refused: DialFailures<RouterId>,
     outdated: OutdatedRouters,
 }
 
@@ -93,7 +93,7 @@ struct Entry {
     cancel: CancellationToken,
     /// Whether this replica's acknowledgements are forwarded.
     acks: watch::Sender<bool>,
-    failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
+    failsafe_requests: Option<mpsc::Sender<FailsafeRequest>>,
 }
 
 impl Gate {
@@ -110,7 +110,7 @@ impl Gate {
             clients_max,
             binlog,
             changes: watch::channel(()).0,
-            refused: Dials::default(),
+            refused: DialFailures::default(),
             outdated: OutdatedRouters::default(),
             denials: LogLimit::new(DENIALS_EVERY),
         })
@@ -160,7 +160,7 @@ impl Gate {
     pub(super) fn admit(
         self: &Arc<Self>,
         kind: ConnectionKind,
-        failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
+        failsafe_requests: Option<mpsc::Sender<FailsafeRequest>>,
     ) -> Result<ConnectionPermit, Refusal> {
         let mut inner = self.lock();
         let epoch = epoch_of(&inner.proxy);
@@ -227,7 +227,7 @@ impl Gate {
     pub(super) async fn admit_within(
         self: &Arc<Self>,
         kind: ConnectionKind,
-        failsafe_requests: Option<mpsc::Sender<FailsafeAsk>>,
+        failsafe_requests: Option<mpsc::Sender<FailsafeRequest>>,
         max_wait: Duration,
     ) -> Result<ConnectionPermit, Refusal> {
         let mut changes = self.changes.subscribe();
@@ -246,7 +246,7 @@ impl Gate {
     }
 
     /// Sends a failsafe lease request to every replica agent that has a failsafe connection.
-    pub(crate) fn request_failsafe(&self, request_failsafe: &FailsafeAsk) {
+    pub(crate) fn request_failsafe(&self, request_failsafe: &FailsafeRequest) {
         for entry in self.lock().connections.values() {
             if let (ConnectionKind::Agent { .. }, Some(failsafe_requests)) = (&entry.kind, &entry.failsafe_requests) {
                 // If the queue is full, the request is dropped; the state machine repeats it soon.

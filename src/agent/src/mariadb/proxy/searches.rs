@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quorate_api::binlog::{KEYS_MAX, Search, dump_after, refusal, show};
+use quorate_api::binlog::{KEYS_MAX, Search, dump_after, forward_redacted, refusal};
 use quorate_api::link::{LinkError, receive};
 use quorate_mariadb::active_binlog::Position;
 use quorate_mariadb::raw::RawConnection;
@@ -99,7 +99,9 @@ impl Searches {
         let (sql, command) = dump_after(after);
         let binlog = async { server?.send_command(&sql, &command).await };
         match binlog.await {
-            Ok(mut binlog) => show(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?,
+            Ok(mut binlog) => {
+                forward_redacted(&mut binlog, &mut router_side, &keys, READ_BYTES_MAX, || pass.is_valid()).await?
+            }
             Err(error) => {
                 let why = format!("the agent cannot read the binlog ({error})");
                 router_side.write_all(&refusal(&why)).await?;

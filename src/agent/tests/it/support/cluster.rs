@@ -64,7 +64,7 @@ impl Cluster {
         let home = scratch().unwrap();
         let authority = Authority::create(&home.path().join("pki"), "test")
             .unwrap()
-            .naming("test");
+            .with_cluster("test");
         let supervisor = FakeSupervisor::start(&authority).await;
         let router = Arc::new(MiniRouter::new(&authority, "r1"));
         let mut cluster = Self {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mysql_async::{Conn, OptsBuilder};
-use quorate_api::link::{DoorHello, DoorWelcome, LoginAs, PROTOCOL, Purpose, receive, send};
+use quorate_api::link::{LoginAs, PROTOCOL, ProxyHello, ProxyWelcome, Purpose, receive, send};
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls, server_name};
 use quorate_model::Epoch;
@@ -34,7 +34,12 @@ impl MiniRouter {
     }
 
     /// Sends a hello message to a proxy port and returns the reply.
-    pub(crate) async fn dial(&self, node: &str, door: &str, hello: &DoorHello) -> (TlsStream<TcpStream>, DoorWelcome) {
+    pub(crate) async fn dial(
+        &self,
+        node: &str,
+        door: &str,
+        hello: &ProxyHello,
+    ) -> (TlsStream<TcpStream>, ProxyWelcome) {
         let stream = TcpStream::connect(door).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let name = server_name(Role::Agent, Some(node)).unwrap();
@@ -47,8 +52,8 @@ impl MiniRouter {
         (tls, welcome)
     }
 
-    pub(crate) fn hello(&self, epoch: u64, write: bool) -> DoorHello {
-        DoorHello {
+    pub(crate) fn hello(&self, epoch: u64, write: bool) -> ProxyHello {
+        ProxyHello {
             protocol: PROTOCOL,
             cluster: "test".into(),
             epoch: Epoch(epoch),
@@ -81,7 +86,7 @@ impl MiniRouter {
                 let (router, node, door) = (router.clone(), node.clone(), door.clone());
                 tasks.spawn(async move {
                     let (mut server, welcome) = router.dial(&node, &door, &router.hello(epoch, true)).await;
-                    if !matches!(welcome, DoorWelcome::Admitted { .. }) {
+                    if !matches!(welcome, ProxyWelcome::Admitted { .. }) {
                         return;
                     }
                     let _either_side_may_end_it = tokio::io::copy_bidirectional(&mut client, &mut server).await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_api::link::{DoorHello, DoorWelcome, PROTOCOL, Purpose, receive, send};
+use quorate_api::link::{PROTOCOL, ProxyHello, ProxyWelcome, Purpose, receive, send};
 use quorate_api::tls::{Role, Tls, server_name};
 use quorate_dns::Freshness;
 use quorate_mariadb::archive::{Reply, Request};
@@ -72,7 +72,7 @@ impl Dialer {
         let purpose = Purpose::Archive {
             worker: self.worker.clone(),
         };
-        let hello = DoorHello {
+        let hello = ProxyHello {
             protocol: PROTOCOL,
             cluster,
             epoch,
@@ -99,15 +99,15 @@ impl Dialer {
         }
     }
 
-    async fn greet(&self, endpoint: &Endpoint, hello: &DoorHello) -> io::Result<Box<TlsStream<TcpStream>>> {
+    async fn greet(&self, endpoint: &Endpoint, hello: &ProxyHello) -> io::Result<Box<TlsStream<TcpStream>>> {
         let tcp = quorate_dns::connect(&endpoint.door, Freshness::LastGood).await?;
         tcp.set_nodelay(true)?;
         let _best_effort = set_tcp_user_timeout(&tcp, TCP_TIMEOUT_MS);
         let name = server_name(Role::Agent, Some(endpoint.node.as_str()))?;
         let mut stream = Box::new(TlsConnector::from(self.tls.client()).connect(name, tcp).await?);
         send(&mut stream, hello).await.map_err(io::Error::other)?;
-        match receive::<DoorWelcome>(&mut stream).await {
-            Ok(DoorWelcome::Refused { why, .. }) => Err(io::Error::other(why)),
+        match receive::<ProxyWelcome>(&mut stream).await {
+            Ok(ProxyWelcome::Refused { why, .. }) => Err(io::Error::other(why)),
             Ok(_) => Ok(stream),
             Err(error) if error.is_closed() => Err(io::Error::other(
                 "the agent closed the connection. Upgrade it if it is older than the backup worker",

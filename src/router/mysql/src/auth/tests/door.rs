@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use quorate_api::link::{self, DoorHello, DoorWelcome};
+use quorate_api::link::{self, ProxyHello, ProxyWelcome};
 use quorate_api::pki::Authority;
 use quorate_api::tls::{Role, Tls};
 use quorate_model::Epoch;
@@ -43,8 +43,8 @@ impl Door {
                 let (acceptor, socket) = (acceptor.clone(), socket.clone());
                 inner.spawn(ended.clone().run_until_cancelled_owned(async move {
                     let mut stream = acceptor.accept(stream).await.unwrap();
-                    let hello: DoorHello = link::receive(&mut stream).await.unwrap();
-                    let welcome = DoorWelcome::Admitted { epoch: hello.epoch };
+                    let hello: ProxyHello = link::receive(&mut stream).await.unwrap();
+                    let welcome = ProxyWelcome::Admitted { epoch: hello.epoch };
                     link::send(&mut stream, &welcome).await.unwrap();
                     let mut server = UnixStream::connect(socket).await.unwrap();
                     let _ = copy_bidirectional(&mut stream, &mut server).await;

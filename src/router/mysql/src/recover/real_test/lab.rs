@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_api::binlog::{Search, dump_after, show};
+use quorate_api::binlog::{Search, dump_after, forward_redacted};
 use quorate_api::link::receive;
 use quorate_model::Epoch;
 use quorate_testkit::{Mariadb, free_port, scratch};
@@ -64,7 +64,7 @@ async fn answer(mut router: UnixStream, mut server: UnixStream) {
     let (sql, command) = dump_after(search.after);
     query(&mut server, &sql).await.unwrap();
     Packets::new(&mut server, 0).write(&command).await.unwrap();
-    show(&mut server, &mut router, &search.keys, u64::MAX, || true)
+    forward_redacted(&mut server, &mut router, &search.keys, u64::MAX, || true)
         .await
         .unwrap();
 }

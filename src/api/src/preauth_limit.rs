@@ -20,7 +20,7 @@ const KNOWN_MAX: usize = 4096;
 
 /// The limits on unauthenticated connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Places {
+pub struct PreAuthLimits {
     /// The limit for all addresses together.
     pub total: usize,
     /// The limit for one address. For IPv6 it applies to a /64 network, all of which one host can use.
@@ -29,8 +29,8 @@ pub struct Places {
 
 /// The unauthenticated connections of one listener.
 #[derive(Debug)]
-pub struct Strangers {
-    places: Places,
+pub struct PreAuthLimiter {
+    limits: PreAuthLimits,
     inner: Mutex<Inner>,
 }
 
@@ -48,22 +48,22 @@ struct Waiting {
     evicted: CancellationToken,
 }
 
-impl Strangers {
+impl PreAuthLimiter {
     /// Creates a limiter with no connections.
     #[must_use]
-    pub fn new(places: Places) -> Arc<Self> {
+    pub fn new(limits: PreAuthLimits) -> Arc<Self> {
         Arc::new(Self {
-            places,
+            limits,
             inner: Mutex::default(),
         })
     }
 
     /// Admits a new connection, evicting another if necessary. `None` if known addresses hold all slots and this
     /// address is unknown.
-    pub fn admit(self: &Arc<Self>, from: IpAddr) -> Option<Stranger> {
+    pub fn admit(self: &Arc<Self>, from: IpAddr) -> Option<PreAuthPermit> {
         let from = host(from);
         let mut inner = self.lock();
-        if let Some(victim) = inner.victim(from, self.places)? {
+        if let Some(victim) = inner.victim(from, self.limits)? {
             let waiting = inner.waiting.remove(&victim)?;
             waiting.evicted.cancel();
         }
@@ -75,7 +75,7 @@ impl Strangers {
             evicted: evicted.clone(),
         };
         inner.waiting.insert(id, waiting);
-        Some(Stranger {
+        Some(PreAuthPermit {
             all: self.clone(),
             id,
             from,
@@ -92,12 +92,12 @@ impl Strangers {
 impl Inner {
     /// The connection to evict for a new one from `from`. `Some(None)` if a slot is free, and `None` if the new one
     /// must be refused.
-    fn victim(&self, from: IpAddr, places: Places) -> Option<Option<u64>> {
+    fn victim(&self, from: IpAddr, limits: PreAuthLimits) -> Option<Option<u64>> {
         let of = |address: IpAddr| self.waiting.iter().filter(move |(_, it)| it.from == address);
-        if of(from).count() >= places.per_address {
+        if of(from).count() >= limits.per_address {
             return Some(of(from).next().map(|(id, _)| *id));
         }
-        if self.waiting.len() < places.total {
+        if self.waiting.len() < limits.total {
             return Some(None);
         }
         let mut held: HashMap<IpAddr, (usize, u64)> = HashMap::new();
@@ -128,21 +128,21 @@ fn host(from: IpAddr) -> IpAddr {
 
 /// A connection's slot, released on drop.
 #[derive(Debug)]
-pub struct Stranger {
-    all: Arc<Strangers>,
+pub struct PreAuthPermit {
+    all: Arc<PreAuthLimiter>,
     id: u64,
     from: IpAddr,
     evicted: CancellationToken,
 }
 
-impl Stranger {
-    /// Resolves when the connection is evicted and must be closed. Never resolves after [`Stranger::proven`].
+impl PreAuthPermit {
+    /// Resolves when the connection is evicted and must be closed. Never resolves after [`PreAuthPermit::mark_authenticated`].
     pub async fn evicted(&self) {
         self.evicted.cancelled().await;
     }
 
     /// Marks the peer as authenticated: releases its slot and remembers its address.
-    pub fn proven(&self) {
+    pub fn mark_authenticated(&self) {
         let mut inner = self.all.lock();
         if inner.waiting.remove(&self.id).is_none() {
             return;
@@ -154,7 +154,7 @@ impl Stranger {
     }
 }
 
-impl Drop for Stranger {
+impl Drop for PreAuthPermit {
     fn drop(&mut self) {
         self.all.lock().waiting.remove(&self.id);
     }
@@ -168,11 +168,11 @@ pub struct Evictable<S> {
 }
 
 impl<S> Evictable<S> {
-    /// Wraps `stream`, which is usable until `stranger` is evicted.
-    pub fn new(stream: S, stranger: &Stranger) -> Self {
+    /// Wraps `stream`, which is usable until `permit` is evicted.
+    pub fn new(stream: S, permit: &PreAuthPermit) -> Self {
         Self {
             stream,
-            evicted: Box::pin(stranger.evicted.clone().cancelled_owned()),
+            evicted: Box::pin(permit.evicted.clone().cancelled_owned()),
         }
     }
 }
@@ -223,13 +223,13 @@ mod tests {
         IpAddr::from([10, 0, 0, last])
     }
 
-    fn places(total: usize, per_address: usize) -> Arc<Strangers> {
-        Strangers::new(Places { total, per_address })
+    fn limits(total: usize, per_address: usize) -> Arc<PreAuthLimiter> {
+        PreAuthLimiter::new(PreAuthLimits { total, per_address })
     }
 
     #[test]
     fn the_newest_takes_the_place_of_the_oldest_of_its_own_address() {
-        let all = places(10, 2);
+        let all = limits(10, 2);
         let held: Vec<_> = (0..4).map(|_| all.admit(from(1)).unwrap()).collect();
         let evicted: Vec<_> = held.iter().map(|it| it.evicted.is_cancelled()).collect();
         assert_eq!(evicted, [true, true, false, false]);
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn a_flood_from_one_address_costs_no_other_its_place() {
-        let all = places(6, 5);
+        let all = limits(6, 5);
         let honest = [all.admit(from(1)).unwrap(), all.admit(from(2)).unwrap()];
         let flood: Vec<_> = (0..1000).map(|_| all.admit(from(9)).unwrap()).collect();
         assert!(honest.iter().all(|it| !it.evicted.is_cancelled()));
@@ -252,8 +252,8 @@ mod tests {
 
     #[test]
     fn known_addresses_lose_no_place_to_strangers_from_many() {
-        let all = places(3, 3);
-        all.admit(from(1)).unwrap().proven();
+        let all = limits(3, 3);
+        all.admit(from(1)).unwrap().mark_authenticated();
         let known = [all.admit(from(1)).unwrap(), all.admit(from(1)).unwrap()];
         let crowd: Vec<_> = (10..100).map(|it| all.admit(from(it)).unwrap()).collect();
         assert!(known.iter().all(|it| !it.evicted.is_cancelled()));
@@ -269,16 +269,16 @@ mod tests {
 
     #[test]
     fn whoever_has_proven_itself_holds_no_place_and_is_never_sent_away() {
-        let all = places(1, 1);
+        let all = limits(1, 1);
         let peer = all.admit(from(1)).unwrap();
-        peer.proven();
+        peer.mark_authenticated();
         let _next = all.admit(from(1)).unwrap();
         assert!(!peer.evicted.is_cancelled());
     }
 
     #[test]
     fn one_ipv6_host_is_one_address() {
-        let all = places(100, 1);
+        let all = limits(100, 1);
         let first = all.admit("2001:db8::1".parse().unwrap()).unwrap();
         let _second = all.admit("2001:db8::ffff:2".parse().unwrap()).unwrap();
         assert!(first.evicted.is_cancelled());
@@ -289,10 +289,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_silent_stream_breaks_when_its_place_is_taken() {
-        let all = places(1, 1);
+        let all = limits(1, 1);
         let (_silent, stream) = tokio::io::duplex(1);
-        let stranger = all.admit(from(1)).unwrap();
-        let mut stream = Evictable::new(stream, &stranger);
+        let permit = all.admit(from(1)).unwrap();
+        let mut stream = Evictable::new(stream, &permit);
         let newcomer = async {
             tokio::task::yield_now().await;
             all.admit(from(1))
