@@ -160,13 +160,13 @@ impl Config {
 
     /// Returns `member` with its locally configured addresses. The Raft membership stores the addresses from when it
     /// joined, which may be out of date.
-    pub(crate) fn located(&self, member: &Member) -> Member {
+    pub(crate) fn with_configured_addrs(&self, member: &Member) -> Member {
         let configured = self.peers.iter().find(|peer| peer.name == member.name);
         configured.unwrap_or(member).clone()
     }
 
     /// The initial voters with their ids: 1 to n in name order, which is the same on every peer.
-    pub(crate) fn first_voters(&self) -> Vec<(RaftId, Member)> {
+    pub(crate) fn initial_voters(&self) -> Vec<(RaftId, Member)> {
         let mut peers = self.peers.clone();
         peers.sort();
         (1..).zip(peers).collect()
@@ -175,7 +175,7 @@ impl Config {
     /// A digest of the peer list, which peers compare to verify that they have the same configuration.
     pub(crate) fn peers_digest(&self) -> String {
         let mut hash = Sha256::new();
-        for (id, peer) in self.first_voters() {
+        for (id, peer) in self.initial_voters() {
             hash.update(format!("{id}\n{}\n{}\n", peer.name, peer.raft_addr));
         }
         hex(&hash.finalize())
@@ -276,7 +276,7 @@ mod tests {
         let mut other = config();
         other.peers.reverse();
         assert_eq!(other.peers_digest(), config().peers_digest());
-        assert_eq!(other.first_voters()[0].1.name, "s1");
+        assert_eq!(other.initial_voters()[0].1.name, "s1");
     }
 
     #[test]

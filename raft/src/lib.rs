@@ -22,6 +22,7 @@
 //! Start with [`Node`].
 
 mod causes;
+mod compatibility;
 mod config;
 mod formation;
 mod fsio;
@@ -31,8 +32,8 @@ mod machine;
 mod net;
 mod node;
 mod types;
-mod understood;
 
+pub use compatibility::{Compatibility, UnsupportedEntry};
 pub use config::{APPEND_BYTES_MAX, COMMAND_BYTES_MAX, Config, ConfigError, Profile, SNAPSHOT_BYTES_MAX, VOTERS_MAX};
 pub use formation::Formation;
 pub use identity::{Identity, IdentityError};
@@ -41,4 +42,3 @@ pub use machine::{Applied, MachineHost, SnapshotBody, SnapshotBuilder, SnapshotE
 pub use net::{ErrorCode, HandshakeLimit, Revocations, Tls, WireError};
 pub use node::{Leadership, MemberError, Node, NodeMetrics, ProposeError, ReadError, Role, StartError};
 pub use types::{COMMAND_VERSION, Member, Outcome, Proposal, RaftId, TypeConfig};
-pub use understood::{NotUnderstood, Understanding};

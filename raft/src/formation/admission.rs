@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::config::VOTERS_MAX;
-use crate::net::{AdmitRequest, ErrorCode, JoinAnswer, JoinRequest, WireError};
+use crate::net::{AdmitRequest, ErrorCode, JoinRequest, JoinResponse, WireError};
 use crate::node::{Inner, MemberError};
 use crate::types::{Member, RaftId};
 
@@ -19,15 +19,15 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 const ALIVE_ELECTIONS: u32 = 2;
 
 /// Assigns an id that was never used: `VOTERS_MAX` plus the index of a newly committed blank entry.
-pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinAnswer, WireError> {
-    let raft = inner.leading().map_err(refusal)?;
-    let identity = inner.identity().ok_or_else(|| refusal(MemberError::NotReady))?;
+pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinResponse, WireError> {
+    let raft = inner.leading().map_err(to_wire_error)?;
+    let identity = inner.identity().ok_or_else(|| to_wire_error(MemberError::NotReady))?;
     check_name(inner, &request.member)?;
     let written = timeout(WRITE_TIMEOUT, raft.write_blank())
         .await
         .map_err(|_| WireError::new(ErrorCode::NotReady, "no quorum answers; try again"))?
         .map_err(|error| WireError::new(ErrorCode::NotReady, error.to_string()))?;
-    Ok(JoinAnswer {
+    Ok(JoinResponse {
         cluster_id: identity.cluster_id.clone(),
         node_id: VOTERS_MAX as RaftId + written.log_id.index,
     })
@@ -35,7 +35,7 @@ pub(crate) async fn join(inner: &Inner, request: JoinRequest) -> Result<JoinAnsw
 
 /// Makes a joined supervisor a voter and removes its previous ids. Idempotent.
 pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), WireError> {
-    inner.leading().map_err(refusal)?;
+    inner.leading().map_err(to_wire_error)?;
     let AdmitRequest { node_id, member } = request;
     let members = inner.members();
     let known = members.iter().find(|(id, _)| *id == node_id);
@@ -55,10 +55,10 @@ pub(crate) async fn admit(inner: &Inner, request: AdmitRequest) -> Result<(), Wi
     }
     check_name(inner, &member)?;
     if known.is_none() {
-        inner.add_learner(node_id, member).await.map_err(refusal)?;
+        inner.add_learner(node_id, member).await.map_err(to_wire_error)?;
     }
-    inner.catch_up(node_id).await.map_err(refusal)?;
-    inner.swap_voter(&former, node_id).await.map_err(refusal)?;
+    inner.catch_up(node_id).await.map_err(to_wire_error)?;
+    inner.swap_voter(&former, node_id).await.map_err(to_wire_error)?;
     tracing::info!(node_id, ?former, "a supervisor was admitted under a new id");
     let members = inner.members();
     inner
@@ -78,7 +78,7 @@ fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
         return Err(WireError::new(ErrorCode::UnknownName, message));
     }
     let alive_for = inner.config.profile.election_max() * ALIVE_ELECTIONS;
-    let answered = inner.answered();
+    let answered = inner.response_ages();
     let me = inner.identity().map(|me| me.node_id);
     let holder = inner.members().into_iter().find(|(id, other)| {
         let alive = Some(*id) == me || answered.get(id).is_some_and(|age| *age < alive_for);
@@ -98,14 +98,14 @@ fn check_name(inner: &Inner, member: &Member) -> Result<(), WireError> {
     }
 }
 
-fn refusal(error: MemberError) -> WireError {
+fn to_wire_error(error: MemberError) -> WireError {
     let message = error.to_string();
     let code = match &error {
         MemberError::NotLeader { .. } => ErrorCode::NotLeader,
         MemberError::Stopped(_) => ErrorCode::Stopped,
         MemberError::NotReady
         | MemberError::UnknownId(_)
-        | MemberError::NobodyReady
+        | MemberError::NoSuccessor
         | MemberError::Refused(_)
         | MemberError::Timeout(_) => ErrorCode::NotReady,
     };
@@ -113,7 +113,7 @@ fn refusal(error: MemberError) -> WireError {
         MemberError::NotLeader { leader } => leader.map(|(_, member)| member),
         MemberError::NotReady
         | MemberError::UnknownId(_)
-        | MemberError::NobodyReady
+        | MemberError::NoSuccessor
         | MemberError::Refused(_)
         | MemberError::Timeout(_)
         | MemberError::Stopped(_) => None,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::probe::{self, Survey};
 use super::status::Formation;
 use crate::identity::Identity;
-use crate::net::{AdmitRequest, JoinAnswer, JoinRequest, Phase, path};
+use crate::net::{AdmitRequest, JoinRequest, JoinResponse, Phase, path};
 use crate::node::Inner;
 
 /// Timeout of a join request, for which the leader commits a blank entry.
@@ -15,7 +15,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// Requests a new id from the leader of a running group, and stores it as this disk's identity.
-pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
+pub(super) async fn request_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
     let mut detail = "no leader is known yet".to_owned();
     let Some(member) = inner.config.me().cloned() else {
         return Formation::Starting;
@@ -34,11 +34,11 @@ pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
         }
         let request = JoinRequest { member: member.clone() };
         match inner
-            .ask::<_, JoinAnswer>(leader, path::JOIN, &request, JOIN_TIMEOUT)
+            .call_peer::<_, JoinResponse>(leader, path::JOIN, &request, JOIN_TIMEOUT)
             .await
         {
-            Ok(JoinAnswer { cluster_id, node_id }) => {
-                return match inner.name_disk(Identity::new(cluster_id, node_id)) {
+            Ok(JoinResponse { cluster_id, node_id }) => {
+                return match inner.save_identity(Identity::new(cluster_id, node_id)) {
                     Ok(()) => Formation::Joining {
                         id: Some(node_id),
                         detail: "has a new id".to_owned(),
@@ -53,7 +53,7 @@ pub(super) async fn ask_id(inner: &Arc<Inner>, survey: &Survey) -> Formation {
 }
 
 /// Requests that the leader make this node, which already has its new id, a voter.
-pub(super) async fn ask_admission(inner: &Arc<Inner>, me: &Identity) -> Formation {
+pub(super) async fn request_admission(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let joining = |detail: String| Formation::Joining {
         id: Some(me.node_id),
         detail,
@@ -78,7 +78,10 @@ pub(super) async fn ask_admission(inner: &Arc<Inner>, me: &Identity) -> Formatio
         node_id: me.node_id,
         member,
     };
-    match inner.ask::<_, ()>(&leader, path::ADMIT, &request, ADMIT_TIMEOUT).await {
+    match inner
+        .call_peer::<_, ()>(&leader, path::ADMIT, &request, ADMIT_TIMEOUT)
+        .await
+    {
         Ok(()) => joining("admitted, catching up".to_owned()),
         Err(error) => joining(error.to_string()),
     }
@@ -86,7 +89,7 @@ pub(super) async fn ask_admission(inner: &Arc<Inner>, me: &Identity) -> Formatio
 
 /// Checks whether the group has removed this id or belongs to another cluster. Called when no leader is in contact or
 /// this id is not a settled voter.
-pub(super) async fn look_for_removal(inner: &Arc<Inner>, me: &Identity) -> Formation {
+pub(super) async fn check_removal(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let foreign = survey.running().find_map(|(peer, phase)| match phase {
         Phase::Running { cluster_id, .. } if *cluster_id != me.cluster_id => Some((peer, cluster_id)),

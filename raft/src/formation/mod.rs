@@ -12,13 +12,13 @@
 //! A single task runs formation, and only that task assigns the disk's identity.
 
 pub(crate) mod admission;
-mod ask;
-mod founding;
+mod bootstrap;
 mod joining;
 mod probe;
+mod request;
 mod status;
 mod task;
 
-pub(crate) use ask::Ask;
+pub(crate) use request::PendingFormRequest;
 pub use status::Formation;
 pub(crate) use task::run;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::net::{CallError, Phase, Purpose, StatusAnswer, path};
+use crate::net::{CallError, Phase, Purpose, StatusResponse, path};
 use crate::node::Inner;
 use crate::types::Member;
 
@@ -16,7 +16,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
 
 impl Inner {
     /// Sends a control request to a peer, which need not be a member of the group.
-    pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(
+    pub(super) async fn call_peer<Q: Serialize, A: DeserializeOwned>(
         &self,
         peer: &Member,
         path: &str,
@@ -31,24 +31,24 @@ impl Inner {
 /// Each peer's status, or the error from requesting it.
 #[derive(Debug)]
 pub(super) struct Survey {
-    pub(super) answers: Vec<(Member, Result<StatusAnswer, CallError>)>,
+    pub(super) responses: Vec<(Member, Result<StatusResponse, CallError>)>,
 }
 
 pub(super) async fn survey(inner: &Inner) -> Survey {
     let others = inner.config.peers.iter().filter(|peer| peer.name != inner.config.name);
-    let asked = others.map(|peer| async move {
-        let answer = inner.ask(peer, path::STATUS, &(), PROBE_TIMEOUT).await;
+    let requests = others.map(|peer| async move {
+        let answer = inner.call_peer(peer, path::STATUS, &(), PROBE_TIMEOUT).await;
         (peer.clone(), answer)
     });
     Survey {
-        answers: join_all(asked).await,
+        responses: join_all(requests).await,
     }
 }
 
 impl Survey {
     /// The peers that have a log, with the phase that each reported.
     pub(super) fn running(&self) -> impl Iterator<Item = (&Member, &Phase)> {
-        self.answers.iter().filter_map(|(peer, answer)| {
+        self.responses.iter().filter_map(|(peer, answer)| {
             let phase = &answer.as_ref().ok()?.phase;
             matches!(phase, Phase::Running { .. }).then_some((peer, phase))
         })
@@ -56,7 +56,7 @@ impl Survey {
 
     /// The peers that prevent forming a group, with the reason for each.
     pub(super) fn obstacles(&self, digest: &str) -> BTreeMap<String, String> {
-        let obstacles = self.answers.iter().filter_map(|(peer, answer)| {
+        let obstacles = self.responses.iter().filter_map(|(peer, answer)| {
             let why = match answer {
                 Err(error) => error.to_string(),
                 Ok(answer) if answer.name != peer.name => {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::ask::Ask;
+use super::request::PendingFormRequest;
 use super::status::Formation;
-use super::{founding, joining};
+use super::{bootstrap, joining};
 use crate::config::VOTERS_MAX;
 use crate::node::Inner;
 use crate::types::RaftId;
@@ -20,7 +20,7 @@ const STEP_INTERVAL: Duration = Duration::from_millis(150);
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until the node stops.
-pub(crate) async fn run(inner: Arc<Inner>, mut asks: mpsc::Receiver<Ask>) {
+pub(crate) async fn run(inner: Arc<Inner>, mut requests: mpsc::Receiver<PendingFormRequest>) {
     loop {
         let next = tokio::select! {
             () = inner.cancel.cancelled() => return,
@@ -41,11 +41,11 @@ pub(crate) async fn run(inner: Arc<Inner>, mut asks: mpsc::Receiver<Ask>) {
         tokio::select! {
             () = inner.cancel.cancelled() => return,
             () = sleep(pause) => {}
-            ask = asks.recv() => match ask {
-                Some(ask) => {
-                    let answer = founding::accept(&inner, ask.request).await;
+            pending = requests.recv() => match pending {
+                Some(pending) => {
+                    let answer = bootstrap::accept(&inner, pending.request).await;
                     // If the peer has timed out, it retries.
-                    drop(ask.answer.send(answer));
+                    drop(pending.reply.send(answer));
                 }
                 None => return,
             },
@@ -56,7 +56,7 @@ pub(crate) async fn run(inner: Arc<Inner>, mut asks: mpsc::Receiver<Ask>) {
 async fn step(inner: &Arc<Inner>) -> Formation {
     let me = inner.identity();
     let Some(me) = me else {
-        return founding::enter(inner).await;
+        return bootstrap::form_or_join(inner).await;
     };
     if let Err(error) = inner.run_raft().await {
         return Formation::refused(&error);
@@ -69,14 +69,14 @@ async fn step(inner: &Arc<Inner>) -> Formation {
         if inner.leader().is_some() {
             return Formation::Member;
         }
-        return joining::look_for_removal(inner, &me).await;
+        return joining::check_removal(inner, &me).await;
     }
     // Ids above `VOTERS_MAX` were assigned by a leader to a joining node.
     if me.node_id > VOTERS_MAX as RaftId {
-        return joining::ask_admission(inner, &me).await;
+        return joining::request_admission(inner, &me).await;
     }
     if inner.is_initialized().await {
-        return joining::look_for_removal(inner, &me).await;
+        return joining::check_removal(inner, &me).await;
     }
-    founding::enter_again(inner, &me).await
+    bootstrap::resume_bootstrap(inner, &me).await
 }

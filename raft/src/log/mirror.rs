@@ -7,7 +7,7 @@ use crate::types::{Entry, LogId, Vote};
 
 /// An entry and the size of its record.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct SizedEntry {
     entry: Entry,
     bytes: usize,
 }
@@ -15,7 +15,7 @@ pub(super) struct Held {
 /// The log as readers see it. Entries are consecutive, the first follows `purged`.
 #[derive(Debug, Default)]
 pub(super) struct Mirror {
-    pub(super) entries: BTreeMap<u64, Held>,
+    pub(super) entries: BTreeMap<u64, SizedEntry>,
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
@@ -41,7 +41,7 @@ impl Mirror {
     }
 
     pub(super) fn push(&mut self, entry: Entry, bytes: usize) {
-        self.entries.insert(entry.log_id.index, Held { entry, bytes });
+        self.entries.insert(entry.log_id.index, SizedEntry { entry, bytes });
     }
 
     /// Removes everything from `index` on.

@@ -17,10 +17,10 @@ use super::file::{COMMITTED, Edit, LogFile, PURGED, VOTE};
 use super::mirror::Mirror;
 use super::record;
 use super::record::Position;
-use super::writer::{self, Done, Request};
+use super::writer::{self, Completion, Request};
+use crate::compatibility::Compatibility;
 use crate::config::APPEND_BYTES_MAX;
 use crate::types::{Entry, LogId, RaftId, TypeConfig, Vote};
-use crate::understood::Understanding;
 
 /// The Raft log: the vote, the entries and the purge point. Votes, appends, truncations and purges are written in
 /// request order, and each is durable before it is acknowledged.
@@ -29,7 +29,7 @@ pub struct LogStore {
     mirror: Arc<Mutex<Mirror>>,
     writer: mpsc::Sender<Request>,
     closed: CancellationToken,
-    understanding: Understanding,
+    compatibility: Compatibility,
 }
 
 /// Reads the log from memory.
@@ -65,19 +65,19 @@ impl LogStore {
             mirror: Arc::new(Mutex::new(mirror)),
             writer: writer::start(file, closed.clone())?,
             closed,
-            understanding: Understanding::default(),
+            compatibility: Compatibility::default(),
         })
     }
 
-    /// Passes `understanding` every stored entry after `covered`, the snapshot's last index, and every entry appended
+    /// Passes `compatibility` every stored entry after `covered`, the snapshot's last index, and every entry appended
     /// later.
     #[must_use]
-    pub fn read_by(mut self, understanding: Understanding, covered: Option<u64>) -> Self {
+    pub fn with_compatibility(mut self, compatibility: Compatibility, covered: Option<u64>) -> Self {
         let from = covered.map_or(0, |index| index + 1);
         for entry in lock(&self.mirror).read(from.., usize::MAX) {
-            understanding.appended(&entry);
+            compatibility.appended(&entry);
         }
-        self.understanding = understanding;
+        self.compatibility = compatibility;
         self
     }
 
@@ -100,14 +100,14 @@ impl LogStore {
         lock(&self.mirror).purged.map(|id| id.index)
     }
 
-    async fn send(&self, edits: Vec<Edit>, done: Done) -> io::Result<()> {
+    async fn send(&self, edits: Vec<Edit>, done: Completion) -> io::Result<()> {
         let request = Request { edits, done };
         self.writer.send(request).await.map_err(|_| writer_gone())
     }
 
-    async fn durably(&self, edits: Vec<Edit>) -> io::Result<()> {
+    async fn write_durably(&self, edits: Vec<Edit>) -> io::Result<()> {
         let (sender, answer) = oneshot::channel();
-        self.send(edits, Done::Wait(sender)).await?;
+        self.send(edits, Completion::Wait(sender)).await?;
         answer.await.map_err(|_| writer_gone())?
     }
 }
@@ -151,20 +151,25 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Update the mirror first, so that a deposed leader stops replicating immediately. Only the reply waits for the
         // disk.
         lock(&self.mirror).vote = Some(*vote);
-        self.durably(vec![Edit::Put(VOTE, record)]).await
+        self.write_durably(vec![Edit::Put(VOTE, record)]).await
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let record = record::encode(COMMITTED, &committed)?;
         lock(&self.mirror).committed = committed;
-        self.send(vec![Edit::Put(COMMITTED, record)], Done::Lazy).await
+        self.send(vec![Edit::Put(COMMITTED, record)], Completion::Lazy).await
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         let mirror = lock(&self.mirror);
         // At startup openraft applies everything up to this index, and would block forever at an unsupported entry.
-        let not_understood = self.understanding.first().borrow().as_ref().map(|first| first.index);
-        Ok(match not_understood {
+        let unsupported = self
+            .compatibility
+            .first_unsupported()
+            .borrow()
+            .as_ref()
+            .map(|first| first.index);
+        Ok(match unsupported {
             Some(index) => mirror.committed.min(mirror.before(index)),
             None => mirror.committed,
         })
@@ -178,7 +183,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut edits = Vec::new();
         let mut accepted = Vec::new();
         for entry in entries {
-            self.understanding.appended(&entry);
+            self.compatibility.appended(&entry);
             let position = Position::Entry(entry.log_id.index);
             let record = record::encode(position, &entry)?;
             accepted.push((entry, record.len()));
@@ -197,14 +202,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 mirror.push(entry, bytes);
             }
         }
-        self.send(edits, Done::Append(callback)).await
+        self.send(edits, Completion::Append(callback)).await
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let from = last.map_or(0, |id| id.index + 1);
         lock(&self.mirror).truncate(from);
-        self.understanding.truncated(from);
-        self.durably(vec![Edit::RemoveFrom(from)]).await
+        self.compatibility.truncated(from);
+        self.write_durably(vec![Edit::RemoveFrom(from)]).await
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
@@ -214,7 +219,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             mirror.purged
         };
         let record = record::encode(PURGED, &purged)?;
-        self.durably(vec![Edit::RemoveTo(upto.index), Edit::Put(PURGED, record)])
+        self.write_durably(vec![Edit::RemoveTo(upto.index), Edit::Put(PURGED, record)])
             .await
     }
 }

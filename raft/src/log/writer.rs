@@ -24,11 +24,11 @@ const BATCH_MAX: usize = 256;
 /// A write request. Requests are committed in the order in which openraft made them.
 pub(super) struct Request {
     pub(super) edits: Vec<Edit>,
-    pub(super) done: Done,
+    pub(super) done: Completion,
 }
 
 /// How to notify the caller once the edits are durable.
-pub(super) enum Done {
+pub(super) enum Completion {
     /// An append.
     Append(IOFlushed<TypeConfig>),
     /// A vote, truncation or purge.
@@ -71,16 +71,16 @@ fn run(file: &LogFile, mut queue: mpsc::Receiver<Request>) {
             batch.push(next);
         }
         let mut edits = Vec::new();
-        let mut answers = Vec::with_capacity(batch.len());
+        let mut completions = Vec::with_capacity(batch.len());
         for request in batch {
-            if matches!(request.done, Done::Lazy) {
+            if matches!(request.done, Completion::Lazy) {
                 lazy = request.edits.into_iter().next_back().or(lazy);
             } else {
                 edits.extend(request.edits);
-                answers.push(request.done);
+                completions.push(request.done);
             }
         }
-        if answers.is_empty() {
+        if completions.is_empty() {
             continue;
         }
         edits.extend(lazy.take());
@@ -90,8 +90,8 @@ fn run(file: &LogFile, mut queue: mpsc::Receiver<Request>) {
             tracing::error!(path = %file.path().display(), error = %chain(&error), "the Raft log cannot be written");
             failure = Some(Arc::new(error));
         }
-        for done in answers {
-            done.answer(failure.as_ref());
+        for done in completions {
+            done.complete(failure.as_ref());
         }
     }
     if let (None, Some(edit)) = (&failure, lazy)
@@ -101,8 +101,8 @@ fn run(file: &LogFile, mut queue: mpsc::Receiver<Request>) {
     }
 }
 
-impl Done {
-    fn answer(self, failure: Option<&Arc<LogError>>) {
+impl Completion {
+    fn complete(self, failure: Option<&Arc<LogError>>) {
         let result = match failure {
             None => Ok(()),
             Some(error) => Err(io::Error::other(Arc::clone(error))),

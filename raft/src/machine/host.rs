@@ -14,8 +14,8 @@ use tokio::task;
 
 use super::builder::SnapshotBuilder;
 use super::snapshot::{SnapshotBody, SnapshotError, SnapshotStore};
+use crate::compatibility::Compatibility;
 use crate::types::{LogId, Membership, Outcome, SnapshotMeta, TypeConfig};
-use crate::understood::Understanding;
 
 /// The openraft instance for this state machine.
 pub(crate) type Raft = openraft::Raft<TypeConfig, MachineHost>;
@@ -37,7 +37,7 @@ pub struct MachineHost {
     membership: Membership,
     published: watch::Sender<Applied>,
     snapshots: SnapshotStore,
-    understanding: Understanding,
+    compatibility: Compatibility,
 }
 
 impl MachineHost {
@@ -48,7 +48,7 @@ impl MachineHost {
     pub fn open(
         folder: &Path,
         published: watch::Sender<Applied>,
-        understanding: Understanding,
+        compatibility: Compatibility,
     ) -> Result<Self, SnapshotError> {
         let mut host = Self {
             state: Arc::default(),
@@ -56,7 +56,7 @@ impl MachineHost {
             membership: Membership::default(),
             published,
             snapshots: SnapshotStore::new(folder),
-            understanding,
+            compatibility,
         };
         if let Some((meta, body)) = host.snapshots.load()? {
             let state = body.decode().map_err(|detail| SnapshotError::Newer {
@@ -83,8 +83,8 @@ impl MachineHost {
 
     /// Blocks until the node stops. Returning an error immediately would shut Raft down, and the group would lose this
     /// node's vote and its copy of the log.
-    async fn stand_still(&self, index: u64, why: String) -> io::Result<()> {
-        self.understanding.stand_still(index, why).await;
+    async fn halt(&self, index: u64, why: String) -> io::Result<()> {
+        self.compatibility.halt(index, why).await;
         Err(io::Error::other("stopped at an entry of a newer build"))
     }
 
@@ -110,7 +110,7 @@ impl MachineHost {
                 Outcome::Internal
             }
             EntryPayload::Normal(proposal) => {
-                let command = self.understanding.command(proposal)?;
+                let command = self.compatibility.command(proposal)?;
                 let state = Arc::make_mut(&mut self.state);
                 Outcome::Replied(state.apply(id.index, &command))
             }
@@ -121,7 +121,7 @@ impl MachineHost {
 }
 
 /// Why a batch was not applied to its end.
-enum End {
+enum ApplyError {
     Storage(io::Error),
     /// The entry at this index was written by a newer build.
     Newer(u64, String),
@@ -142,16 +142,16 @@ impl RaftStateMachine<TypeConfig> for MachineHost {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         // Publish the state before replying, so that a proposer reads its own write. The stream contains one batch.
-        let mut answers = Vec::new();
+        let mut replies = Vec::new();
         let mut end = Ok(());
         while let Some(item) = entries.next().await {
-            let applied = item.map_err(End::Storage).and_then(|(entry, responder)| {
+            let applied = item.map_err(ApplyError::Storage).and_then(|(entry, responder)| {
                 let outcome = self.apply_one(entry.log_id, &entry.payload);
-                let outcome = outcome.map_err(|why| End::Newer(entry.log_id.index, why))?;
+                let outcome = outcome.map_err(|why| ApplyError::Newer(entry.log_id.index, why))?;
                 Ok(responder.map(|responder| (responder, outcome)))
             });
             match applied {
-                Ok(answer) => answers.extend(answer),
+                Ok(answer) => replies.extend(answer),
                 Err(reason) => {
                     end = Err(reason);
                     break;
@@ -159,13 +159,13 @@ impl RaftStateMachine<TypeConfig> for MachineHost {
             }
         }
         self.publish();
-        for (responder, outcome) in answers {
+        for (responder, outcome) in replies {
             responder.send(outcome);
         }
         match end {
             Ok(()) => Ok(()),
-            Err(End::Storage(error)) => Err(error),
-            Err(End::Newer(index, why)) => self.stand_still(index, why).await,
+            Err(ApplyError::Storage(error)) => Err(error),
+            Err(ApplyError::Newer(index, why)) => self.halt(index, why).await,
         }
     }
 
@@ -185,7 +185,7 @@ impl RaftStateMachine<TypeConfig> for MachineHost {
             Ok(state) => state,
             Err(why) => {
                 let covered = meta.last_log_id.map_or(0, |id| id.index);
-                return self.stand_still(covered, why).await;
+                return self.halt(covered, why).await;
             }
         };
         let (store, owned) = (self.snapshots.clone(), meta.clone());

@@ -12,10 +12,10 @@ use quorate_model::Tier;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::compatibility;
 use crate::config::hex;
 use crate::fsio;
 use crate::types::{SnapshotMeta, Vote};
-use crate::understood;
 
 const FILE: &str = "snapshot";
 const FORMAT: u16 = 1;
@@ -84,7 +84,7 @@ impl SnapshotBody {
 
     /// Decodes the state, or returns the reason why this build cannot.
     pub(crate) fn decode(&self) -> Result<Tier, String> {
-        understood::state(&self.0)
+        compatibility::state(&self.0)
     }
 }
 

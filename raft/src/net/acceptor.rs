@@ -15,8 +15,8 @@ use rustls::server::ParsedCertificate;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
+use super::revocable::RevocableStream;
 use super::tls::Tls;
-use super::trusted::Trusted;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -45,23 +45,23 @@ impl<S> Accept<TcpStream, S> for SupervisorAcceptor
 where
     S: Send + 'static,
 {
-    type Stream = Trusted<<RustlsAcceptor<NoDelayAcceptor> as Accept<TcpStream, S>>::Stream>;
+    type Stream = RevocableStream<<RustlsAcceptor<NoDelayAcceptor> as Accept<TcpStream, S>>::Stream>;
     type Service = <RustlsAcceptor<NoDelayAcceptor> as Accept<TcpStream, S>>::Service;
     type Future = Pin<Box<dyn Future<Output = io::Result<(Self::Stream, Self::Service)>> + Send>>;
 
     fn accept(&self, stream: TcpStream, service: S) -> Self::Future {
-        let place = stream.peer_addr().map(|from| self.shared.handshakes.begin(from.ip()));
+        let evicted = stream.peer_addr().map(|from| self.shared.handshakes.begin(from.ip()));
         let accepted = self.tls.accept(stream, service);
         let name = Arc::clone(&self.name);
         let revocations = self.shared.revocations.clone();
         Box::pin(async move {
             let (stream, service) = tokio::select! {
                 accepted = accepted => accepted?,
-                () = place? => return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "silent while others wait")),
+                () = evicted? => return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "silent while others wait")),
             };
             check_role(&stream, &name)?;
             let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-            Ok((Trusted::new(stream, revocations.of(chain)), service))
+            Ok((RevocableStream::new(stream, revocations.revoked(chain)), service))
         })
     }
 }

@@ -19,9 +19,9 @@ use crate::types::RaftId;
 
 /// Timeout for connecting, and for a response whose caller has stopped waiting. The connection is replaced when it
 /// expires.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a response body.
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// What a connection is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -76,13 +76,13 @@ pub(crate) struct Peer {
     addr: String,
     base: String,
     client: ArcSwap<Client>,
-    build: Build,
+    build: Connector,
     /// Tracks request tasks, which may outlive their callers.
     tracker: TaskTracker,
 }
 
 #[derive(Debug, Clone)]
-struct Build {
+struct Connector {
     tls: Arc<rustls::ClientConfig>,
     host: Arc<str>,
     port: u16,
@@ -118,7 +118,7 @@ impl Peers {
             return Ok(Arc::clone(peer));
         }
         let (host, port) = split_addr(addr).map_err(|error: ConfigError| unreachable(error.to_string()))?;
-        let build = Build {
+        let build = Connector {
             tls: self.tls.load_full(),
             host: host.into(),
             port,
@@ -146,7 +146,7 @@ impl Peers {
     }
 }
 
-impl Build {
+impl Connector {
     fn client(&self) -> reqwest::Result<Client> {
         Client::builder()
             .tls_backend_preconfigured((*self.tls).clone())
@@ -155,7 +155,7 @@ impl Build {
             .no_proxy()
             .redirect(redirect::Policy::none())
             .dns_resolver(Arc::new(self.clone()))
-            .connect_timeout(SILENCE_MAX)
+            .connect_timeout(STALL_TIMEOUT)
             .tcp_nodelay(true)
             .tcp_user_timeout(self.rpc_timeout * 2)
             .pool_max_idle_per_host(1)
@@ -165,7 +165,7 @@ impl Build {
 
 /// The URL contains the role's DNS name, for TLS. This resolves the peer's real host instead, on every connect, so a
 /// peer that changed its address is found again.
-impl Resolve for Build {
+impl Resolve for Connector {
     fn resolve(&self, _name: Name) -> Resolving {
         let (host, port) = (Arc::clone(&self.host), self.port);
         Box::pin(async move {
@@ -178,7 +178,7 @@ impl Resolve for Build {
 impl Peer {
     /// Sends a request with a JSON body.
     ///
-    /// A short request continues for up to [`SILENCE_MAX`] after its caller times out. A late heartbeat still prevents
+    /// A short request continues for up to [`STALL_TIMEOUT`] after its caller times out. A late heartbeat still prevents
     /// an election, and on a busy machine a handshake that was cancelled with each call would never complete
     /// (docs/decisions/raft.md).
     pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
@@ -189,13 +189,13 @@ impl Peer {
         timeout: Duration,
     ) -> Result<A, CallError> {
         let body = serde_json::to_vec(request).map_err(|error| self.garbled(error))?;
-        if timeout >= SILENCE_MAX {
+        if timeout >= STALL_TIMEOUT {
             return self.send(path, target, body.into(), timeout).await;
         }
         let (peer, path, target) = (Arc::clone(self), path.to_owned(), target.cloned());
         let sent = self
             .tracker
-            .spawn(async move { peer.exchange(&path, target.as_ref(), body.into(), SILENCE_MAX).await });
+            .spawn(async move { peer.exchange(&path, target.as_ref(), body.into(), STALL_TIMEOUT).await });
         match tokio::time::timeout(timeout, sent).await {
             Ok(Ok(answer)) => answer.and_then(|(accepted, bytes)| self.parse(accepted, &bytes)),
             Ok(Err(_)) | Err(_) => Err(self.timed_out(timeout)),
@@ -294,7 +294,7 @@ async fn receive(request: reqwest::RequestBuilder) -> Result<(bool, Vec<u8>), re
     let mut bytes = Vec::new();
     while let Some(chunk) = response.chunk().await? {
         bytes.extend_from_slice(&chunk);
-        if bytes.len() > ANSWER_BYTES_MAX {
+        if bytes.len() > RESPONSE_BYTES_MAX {
             break;
         }
     }

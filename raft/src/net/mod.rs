@@ -14,15 +14,15 @@ mod acceptor;
 mod client;
 mod messages;
 mod network;
+mod revocable;
 mod server;
 mod snapshot;
 mod tls;
-mod trusted;
 mod wire;
 
 pub(crate) use client::{CallError, Peers, Purpose};
 pub(crate) use network::NetworkFactory;
 pub(crate) use server::{Server, serve};
 pub use tls::{HandshakeLimit, Revocations, Tls};
-pub(crate) use wire::{AdmitRequest, FormRequest, JoinAnswer, JoinRequest, Phase, StatusAnswer, path};
+pub(crate) use wire::{AdmitRequest, FormRequest, JoinRequest, JoinResponse, Phase, StatusResponse, path};
 pub use wire::{ErrorCode, WireError};

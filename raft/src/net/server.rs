@@ -163,13 +163,13 @@ async fn check_target(State(inner): State<Arc<Inner>>, request: Request, next: N
     .into_response()
 }
 
-type Answer<T> = Result<Json<T>, WireError>;
+type JsonResult<T> = Result<Json<T>, WireError>;
 
 fn decode<T: DeserializeOwned>(body: &Bytes) -> Result<T, WireError> {
     serde_json::from_slice(body).map_err(|error| WireError::new(ErrorCode::BadRequest, format!("the body: {error}")))
 }
 
-fn answer<T: Serialize, E: std::fmt::Display>(result: Result<T, E>) -> Answer<T> {
+fn respond<T: Serialize, E: std::fmt::Display>(result: Result<T, E>) -> JsonResult<T> {
     result.map(Json).map_err(WireError::stopped)
 }
 
@@ -179,10 +179,10 @@ fn raft(inner: &Inner) -> Result<&Raft, WireError> {
         .ok_or_else(|| WireError::new(ErrorCode::NotReady, "this supervisor has no log yet"))
 }
 
-async fn append(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
+async fn append(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
     let request: AppendEntriesRequest<TypeConfig> = decode(&body)?;
-    inner.hear(request.vote.leader_id.voted_for);
-    answer(raft(&inner)?.append_entries(request).await.map(AppendReply::from))
+    inner.record_leader_contact(request.vote.leader_id.voted_for);
+    respond(raft(&inner)?.append_entries(request).await.map(AppendReply::from))
 }
 
 fn vote_request(inner: &Inner, body: &Bytes) -> Result<VoteRequest<TypeConfig>, WireError> {
@@ -190,23 +190,23 @@ fn vote_request(inner: &Inner, body: &Bytes) -> Result<VoteRequest<TypeConfig>, 
     Ok(decode::<VoteMessage>(body)?.request(own))
 }
 
-async fn vote(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
-    answer(raft(&inner)?.vote(vote_request(&inner, &body)?).await)
+async fn vote(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
+    respond(raft(&inner)?.vote(vote_request(&inner, &body)?).await)
 }
 
-async fn pre_vote(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
-    answer(raft(&inner)?.pre_vote(vote_request(&inner, &body)?).await)
+async fn pre_vote(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
+    respond(raft(&inner)?.pre_vote(vote_request(&inner, &body)?).await)
 }
 
-async fn transfer(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
-    if let Some(first) = &*inner.understanding.first().borrow() {
+async fn transfer(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
+    if let Some(first) = &*inner.compatibility.first_unsupported().borrow() {
         let why = format!("this supervisor is too old to lead ({first}); upgrade it");
         return Err(WireError::new(ErrorCode::NotReady, why));
     }
-    answer(raft(&inner)?.handle_transfer_leader(decode(&body)?).await)
+    respond(raft(&inner)?.handle_transfer_leader(decode(&body)?).await)
 }
 
-async fn install(State(inner): State<Arc<Inner>>, body: Body) -> Answer<impl Serialize> {
+async fn install(State(inner): State<Arc<Inner>>, body: Body) -> JsonResult<impl Serialize> {
     let (header, body) = snapshot::read_in(body).await?;
     let vote = header
         .vote
@@ -215,21 +215,21 @@ async fn install(State(inner): State<Arc<Inner>>, body: Body) -> Answer<impl Ser
         meta: header.meta,
         snapshot: body,
     };
-    answer(raft(&inner)?.install_full_snapshot(vote, snapshot).await)
+    respond(raft(&inner)?.install_full_snapshot(vote, snapshot).await)
 }
 
-async fn status(State(inner): State<Arc<Inner>>) -> Answer<impl Serialize> {
+async fn status(State(inner): State<Arc<Inner>>) -> JsonResult<impl Serialize> {
     Ok(Json(inner.status().await))
 }
 
-async fn form(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<()> {
+async fn form(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<()> {
     inner.form(decode(&body)?).await.map(Json)
 }
 
-async fn join(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<impl Serialize> {
+async fn join(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<impl Serialize> {
     formation::admission::join(&inner, decode(&body)?).await.map(Json)
 }
 
-async fn admit(State(inner): State<Arc<Inner>>, body: Bytes) -> Answer<()> {
+async fn admit(State(inner): State<Arc<Inner>>, body: Bytes) -> JsonResult<()> {
     formation::admission::admit(&inner, decode(&body)?).await.map(Json)
 }

@@ -10,9 +10,9 @@ use rustls::pki_types::CertificateDer;
 /// Limits the number of concurrent TLS handshakes. The callback takes the client's address and returns a future that
 /// completes when the handshake must be aborted. Dropping the future releases the slot.
 #[derive(Clone)]
-pub struct HandshakeLimit(Arc<Begin>);
+pub struct HandshakeLimit(Arc<HandshakeCallback>);
 
-type Begin = dyn Fn(IpAddr) -> Pending + Send + Sync;
+type HandshakeCallback = dyn Fn(IpAddr) -> Pending + Send + Sync;
 type Pending = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 impl HandshakeLimit {
@@ -45,9 +45,9 @@ impl fmt::Debug for HandshakeLimit {
 /// Reports the revocation of a peer's certificate. The callback takes the peer's certificate chain and returns a
 /// future; the connection is closed when that completes.
 #[derive(Clone)]
-pub struct Revocations(Arc<Shown>);
+pub struct Revocations(Arc<RevocationCallback>);
 
-type Shown = dyn Fn(Vec<CertificateDer<'static>>) -> Pending + Send + Sync;
+type RevocationCallback = dyn Fn(Vec<CertificateDer<'static>>) -> Pending + Send + Sync;
 
 impl Revocations {
     /// Creates the revocation source from its callback.
@@ -65,7 +65,7 @@ impl Revocations {
     }
 
     /// Returns a future that completes when the leaf certificate of `chain` is revoked.
-    pub(super) fn of(&self, chain: Vec<CertificateDer<'static>>) -> Pending {
+    pub(super) fn revoked(&self, chain: Vec<CertificateDer<'static>>) -> Pending {
         (self.0)(chain)
     }
 }

@@ -133,7 +133,7 @@ pub(crate) enum Phase {
 
 /// The response to a status request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StatusAnswer {
+pub(crate) struct StatusResponse {
     pub(crate) name: String,
     pub(crate) peers_digest: String,
     #[serde(flatten)]
@@ -156,7 +156,7 @@ pub(crate) struct JoinRequest {
 
 /// The response to a join request: the new identity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct JoinAnswer {
+pub(crate) struct JoinResponse {
     pub(crate) cluster_id: String,
     pub(crate) node_id: RaftId,
 }

@@ -143,7 +143,7 @@ pub enum MemberError {
     UnknownId(RaftId),
     /// No other voter can take over leadership.
     #[error("no other voter has the whole log; try again once one has caught up")]
-    NobodyReady,
+    NoSuccessor,
     /// The change would leave no voter, or another change is under way.
     #[error("the change was refused: {0}")]
     Refused(String),

@@ -16,13 +16,13 @@ use super::error::{ProposeError, ReadError, StartError};
 use super::inner::Inner;
 use super::leadership::Leadership;
 use super::start;
+use crate::compatibility::UnsupportedEntry;
 use crate::config::{COMMAND_BYTES_MAX, Config};
 use crate::formation::Formation;
 use crate::identity::Identity;
 use crate::machine::Applied;
 use crate::net::{Server, Tls};
 use crate::types::{Member, Outcome, Proposal, RaftId};
-use crate::understood::NotUnderstood;
 
 /// A proposal that gets no reply within this time has an unknown outcome.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -152,8 +152,8 @@ impl Node {
     /// Subscribes to the first log entry that this build does not support. While there is one, this node replicates the
     /// log but applies nothing from that entry on, and does not stand for election.
     #[must_use]
-    pub fn not_understood(&self) -> watch::Receiver<Option<NotUnderstood>> {
-        self.inner.understanding.first()
+    pub fn unsupported_entry(&self) -> watch::Receiver<Option<UnsupportedEntry>> {
+        self.inner.compatibility.first_unsupported()
     }
 
     /// Where this node listens.
@@ -191,7 +191,7 @@ impl Node {
 
 impl Node {
     /// Waits up to `limit` until this node sees `wanted` as the leader.
-    pub(super) async fn until_led_by(
+    pub(super) async fn wait_for_leader(
         &self,
         wanted: RaftId,
         limit: Duration,

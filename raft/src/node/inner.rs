@@ -11,13 +11,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::leadership::Leadership;
+use crate::compatibility::Compatibility;
 use crate::config::Config;
-use crate::formation::{Ask, Formation};
+use crate::formation::{Formation, PendingFormRequest};
 use crate::identity::{Identity, IdentityError};
 use crate::machine::{Applied, Raft};
-use crate::net::{ErrorCode, FormRequest, Peers, Phase, StatusAnswer, WireError};
+use crate::net::{ErrorCode, FormRequest, Peers, Phase, StatusResponse, WireError};
 use crate::types::{Member, RaftId};
-use crate::understood::Understanding;
 
 /// A leader that has sent nothing for this many election timeouts is no longer reported as the leader.
 const SILENCE_ELECTIONS: u32 = 2;
@@ -30,15 +30,15 @@ pub(crate) struct Inner {
     pub(crate) peers: Arc<Peers>,
     pub(crate) formation: watch::Sender<Formation>,
     pub(crate) cancel: CancellationToken,
-    pub(crate) understanding: Understanding,
+    pub(crate) compatibility: Compatibility,
     pub(crate) tracker: TaskTracker,
     pub(super) identity: Arc<ArcSwapOption<Identity>>,
     pub(super) slot: OnceLock<Running>,
     pub(super) applied: watch::Sender<Applied>,
     pub(super) leadership: watch::Sender<Leadership>,
-    pub(super) asks: mpsc::Sender<Ask>,
+    pub(super) form_requests: mpsc::Sender<PendingFormRequest>,
     /// The sender and arrival time of the last append request or heartbeat.
-    pub(super) heard: Mutex<Option<(RaftId, Instant)>>,
+    pub(super) leader_contact: Mutex<Option<(RaftId, Instant)>>,
 }
 
 /// The openraft instance, which exists once this node has a log.
@@ -62,25 +62,25 @@ impl Inner {
     }
 
     /// Stores this disk's identity durably. Only formation assigns a new one.
-    pub(crate) fn name_disk(&self, identity: Identity) -> Result<(), IdentityError> {
+    pub(crate) fn save_identity(&self, identity: Identity) -> Result<(), IdentityError> {
         identity.save(&self.config.data_dir)?;
         self.identity.store(Some(Arc::new(identity)));
         Ok(())
     }
 
     /// Records that a message from `leader` has just arrived.
-    pub(crate) fn hear(&self, leader: RaftId) {
-        *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Some((leader, Instant::now()));
+    pub(crate) fn record_leader_contact(&self, leader: RaftId) {
+        *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Some((leader, Instant::now()));
     }
 
     /// Whether `leader` is this node or has sent a message recently. openraft reports the leader of the last known term
     /// even after hours without contact, because with pre-vote a lost leader does not end the term.
-    pub(super) fn is_heard(&self, leader: RaftId) -> bool {
+    pub(super) fn has_recent_contact(&self, leader: RaftId) -> bool {
         if self.identity().is_some_and(|me| me.node_id == leader) {
             return true;
         }
-        let heard = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
-        heard.is_some_and(|(from, at)| {
+        let leader_contact = *self.leader_contact.lock().unwrap_or_else(PoisonError::into_inner);
+        leader_contact.is_some_and(|(from, at)| {
             from == leader && at.elapsed() < self.config.profile.election_max() * SILENCE_ELECTIONS
         })
     }
@@ -89,9 +89,9 @@ impl Inner {
     pub(crate) fn leader(&self) -> Option<(RaftId, Member)> {
         let metrics = self.raft()?.metrics();
         let metrics = metrics.borrow_watched();
-        let id = metrics.current_leader.filter(|id| self.is_heard(*id))?;
+        let id = metrics.current_leader.filter(|id| self.has_recent_contact(*id))?;
         let member = metrics.membership_config.membership().get_node(&id)?;
-        Some((id, self.config.located(member)))
+        Some((id, self.config.with_configured_addrs(member)))
     }
 
     /// All members that this node knows of, learners included.
@@ -102,7 +102,9 @@ impl Inner {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();
-        nodes.map(|(id, member)| (*id, self.config.located(member))).collect()
+        nodes
+            .map(|(id, member)| (*id, self.config.with_configured_addrs(member)))
+            .collect()
     }
 
     /// Whether a log was ever written here.
@@ -113,7 +115,7 @@ impl Inner {
         }
     }
 
-    pub(crate) async fn status(&self) -> StatusAnswer {
+    pub(crate) async fn status(&self) -> StatusResponse {
         let phase = match self.identity() {
             None => Phase::Empty,
             Some(me) if !self.is_initialized().await => Phase::Named {
@@ -127,7 +129,7 @@ impl Inner {
                 leader: self.leader().map(|(_, member)| member),
             },
         };
-        StatusAnswer {
+        StatusResponse {
             name: self.config.name.clone(),
             peers_digest: self.config.peers_digest(),
             phase,
@@ -137,9 +139,9 @@ impl Inner {
     /// Passes a peer's `FormRequest` to the formation task, which alone assigns this disk's identity.
     pub(crate) async fn form(&self, request: FormRequest) -> Result<(), WireError> {
         let gone = || WireError::new(ErrorCode::NotReady, "this supervisor is shutting down");
-        let (answer, answered) = oneshot::channel();
-        let ask = Ask { request, answer };
-        self.asks.send(ask).await.map_err(|_| gone())?;
-        answered.await.map_err(|_| gone())?
+        let (reply, replied) = oneshot::channel();
+        let pending = PendingFormRequest { request, reply };
+        self.form_requests.send(pending).await.map_err(|_| gone())?;
+        replied.await.map_err(|_| gone())?
     }
 }

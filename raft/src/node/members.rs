@@ -35,7 +35,7 @@ impl Node {
             .transfer_leader(to)
             .await
             .map_err(|fatal| MemberError::Stopped(fatal.to_string()))?;
-        self.until_led_by(to, TRANSFER_TIMEOUT)
+        self.wait_for_leader(to, TRANSFER_TIMEOUT)
             .await
             .map_err(|_| MemberError::Timeout(TRANSFER_TIMEOUT))
     }
@@ -64,7 +64,7 @@ impl Node {
         };
         match best {
             Some(id) => self.transfer_leadership(id).await,
-            None => Err(MemberError::NobodyReady),
+            None => Err(MemberError::NoSuccessor),
         }
     }
 
@@ -225,12 +225,12 @@ impl Inner {
             .map_err(|error| MemberError::Stopped(error.to_string()))?;
         match changed {
             Ok(_) => Ok(()),
-            Err(error) => Err(refusal(error)),
+            Err(error) => Err(to_member_error(error)),
         }
     }
 }
 
-fn refusal(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> MemberError {
+fn to_member_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> MemberError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => MemberError::NotLeader {
             leader: to.leader_id.zip(to.leader_node),

@@ -8,8 +8,8 @@ use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
 
 use super::handle::Node;
+use crate::compatibility::UnsupportedEntry;
 use crate::types::RaftId;
-use crate::understood::NotUnderstood;
 
 /// A snapshot of a node's metrics.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub struct NodeMetrics {
     /// On the leader: the time since each member last responded, in milliseconds.
     pub answered_ms: BTreeMap<RaftId, u64>,
     /// The first log entry that this build does not support. If set, this supervisor must be upgraded.
-    pub not_understood: Option<NotUnderstood>,
+    pub not_understood: Option<UnsupportedEntry>,
 }
 
 impl Node {
@@ -45,7 +45,7 @@ impl Node {
     #[must_use]
     pub fn metrics(&self) -> Option<NodeMetrics> {
         let running = self.inner.slot.get()?;
-        let answered = self.inner.answered();
+        let response_ages = self.inner.response_ages();
         let metrics = running.raft.metrics();
         let now = metrics.borrow_watched();
         let matched = now.replication.iter().flatten();
@@ -60,25 +60,25 @@ impl Node {
             snapshot: now.snapshot.map(|id| id.index),
             purged: now.purged.map(|id| id.index),
             matched: matched.map(|(id, matched)| (*id, matched.map(|id| id.index))).collect(),
-            answered_ms: answered
+            answered_ms: response_ages
                 .into_iter()
                 .map(|(id, age)| (id, u64::try_from(age.as_millis()).unwrap_or(u64::MAX)))
                 .collect(),
-            not_understood: self.inner.understanding.first().borrow().clone(),
+            not_understood: self.inner.compatibility.first_unsupported().borrow().clone(),
         })
     }
 }
 
 impl super::Inner {
     /// On the leader: the time since each other member last responded.
-    pub(crate) fn answered(&self) -> BTreeMap<RaftId, Duration> {
+    pub(crate) fn response_ages(&self) -> BTreeMap<RaftId, Duration> {
         let Some(raft) = self.raft() else {
             return BTreeMap::new();
         };
         let metrics = raft.metrics();
         let now = metrics.borrow_watched();
-        let answered = now.heartbeat.iter().flatten();
-        answered
+        let response_ages = now.heartbeat.iter().flatten();
+        response_ages
             .filter_map(|(id, at)| at.map(|at| (*id, at.elapsed())))
             .collect()
     }

@@ -15,7 +15,7 @@ use crate::machine::Raft;
 pub(super) async fn publish(inner: Arc<Inner>, raft: Raft, changes: watch::Sender<Leadership>) {
     let mut metrics = raft.metrics();
     // Losing contact with the leader changes no metric, so it has to be polled.
-    let look_again = inner.config.profile.election_max();
+    let poll_interval = inner.config.profile.election_max();
     loop {
         let now = read(&inner, &raft);
         let stopped = now.role == Role::Stopped;
@@ -31,7 +31,7 @@ pub(super) async fn publish(inner: Arc<Inner>, raft: Raft, changes: watch::Sende
         }
         tokio::select! {
             () = inner.cancel.cancelled() => return,
-            () = sleep(look_again) => {}
+            () = sleep(poll_interval) => {}
             changed = metrics.changed() => if changed.is_err() {
                 changes.send_modify(|last| last.role = Role::Stopped);
                 return;
@@ -54,7 +54,7 @@ fn read(inner: &Inner, raft: &Raft) -> Leadership {
     Leadership {
         role,
         term: metrics.current_term,
-        leader: metrics.current_leader.filter(|id| inner.is_heard(*id)),
+        leader: metrics.current_leader.filter(|id| inner.has_recent_contact(*id)),
         since: Instant::now(),
     }
 }

@@ -15,16 +15,16 @@ use super::error::StartError;
 use super::inner::{Inner, Running};
 use super::leadership::Leadership;
 use super::publish::publish;
+use crate::compatibility::{Compatibility, UnsupportedEntry};
 use crate::config::{Config, ConfigError};
 use crate::formation::{self, Formation};
 use crate::identity::Identity;
 use crate::log::{LogError, LogStore};
 use crate::machine::{Applied, MachineHost, Raft};
 use crate::net::{self, NetworkFactory, Peers, Server, Tls};
-use crate::understood::{NotUnderstood, Understanding};
 
 /// Capacity of the queue of `FormRequest`s. A peer sends one per attempt.
-const ASKS_MAX: usize = 8;
+const FORM_REQUESTS_MAX: usize = 8;
 
 pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Server), StartError> {
     config.check()?;
@@ -37,7 +37,7 @@ pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Serv
         source,
     };
     let listener = TcpListener::bind(config.listen).map_err(listen)?;
-    let (asks, wishes) = mpsc::channel(ASKS_MAX);
+    let (form_requests, form_receiver) = mpsc::channel(FORM_REQUESTS_MAX);
     let rpc_timeout = config.profile.rpc_timeout();
     let (cancel, tracker) = (CancellationToken::new(), TaskTracker::new());
     let peers = Peers::new(tls, config.tls_server_name.clone(), rpc_timeout, tracker.clone());
@@ -45,20 +45,20 @@ pub(super) async fn start(config: Config, tls: &Tls) -> Result<(Arc<Inner>, Serv
         raft_config,
         peers: Arc::new(peers),
         formation: watch::channel(Formation::Starting).0,
-        understanding: Understanding::new(config.understands, cancel.clone()),
+        compatibility: Compatibility::new(config.understands, cancel.clone()),
         cancel,
         tracker,
         identity: Arc::new(ArcSwapOption::from_pointee(identity)),
         slot: OnceLock::new(),
         applied: watch::channel(Applied::default()).0,
         leadership: watch::channel(Leadership::forming()).0,
-        asks,
-        heard: Mutex::default(),
+        form_requests,
+        leader_contact: Mutex::default(),
         config: config.clone(),
     });
     inner.run_raft().await?;
     let server = net::serve(listener, tls, server_name, &inner, &inner.tracker).map_err(listen)?;
-    inner.tracker.spawn(formation::run(Arc::clone(&inner), wishes));
+    inner.tracker.spawn(formation::run(Arc::clone(&inner), form_receiver));
     Ok((inner, server))
 }
 
@@ -73,16 +73,16 @@ impl Inner {
         }
         let running = open_raft(self, &identity).await?;
         if !identity.log_created {
-            self.name_disk(Identity {
+            self.save_identity(Identity {
                 log_created: true,
                 ..(*identity).clone()
             })?;
         }
         let raft = running.raft.clone();
         if self.slot.set(running).is_ok() {
-            let understood = self.understanding.first();
+            let understood = self.compatibility.first_unsupported();
             self.tracker
-                .spawn(stand_for_election(raft.clone(), understood, self.cancel.clone()));
+                .spawn(gate_elections(raft.clone(), understood, self.cancel.clone()));
             let changes = self.leadership.clone();
             self.tracker.spawn(publish(Arc::clone(self), raft, changes));
         }
@@ -110,11 +110,11 @@ fn open_folder(config: &Config) -> Result<Option<Identity>, StartError> {
 async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartError> {
     let (path, owner) = (inner.log_path(), identity.node_id);
     let (folder, applied) = (inner.config.data_dir.clone(), inner.applied.clone());
-    let understanding = inner.understanding.clone();
+    let compatibility = inner.compatibility.clone();
     let opened = task::spawn_blocking(move || {
         let log = LogStore::open(&path, owner)?;
-        let machine = MachineHost::open(&folder, applied, understanding.clone())?;
-        let log = log.read_by(understanding, machine.covered());
+        let machine = MachineHost::open(&folder, applied, compatibility.clone())?;
+        let log = log.with_compatibility(compatibility, machine.covered());
         if let Some(purged) = log.purged()
             && Some(purged) > machine.covered()
         {
@@ -139,8 +139,8 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
     };
     let log_closed = log.closed();
     let mut config = (*inner.raft_config).clone();
-    // Set the initial value here; `stand_for_election` updates it later.
-    config.enable_elect = inner.understanding.first().borrow().is_none();
+    // Set the initial value here; `gate_elections` updates it later.
+    config.enable_elect = inner.compatibility.first_unsupported().borrow().is_none();
     let raft = Raft::new(identity.node_id, Arc::new(config), network, log, machine)
         .await
         .map_err(|error| StartError::Raft(error.to_string()))?;
@@ -148,7 +148,7 @@ async fn open_raft(inner: &Inner, identity: &Identity) -> Result<Running, StartE
 }
 
 /// Disables elections on this node while its log contains an unsupported entry.
-async fn stand_for_election(raft: Raft, mut first: watch::Receiver<Option<NotUnderstood>>, stop: CancellationToken) {
+async fn gate_elections(raft: Raft, mut first: watch::Receiver<Option<UnsupportedEntry>>, stop: CancellationToken) {
     loop {
         let understands = first.borrow_and_update().is_none();
         raft.runtime_config().elect(understands);

@@ -84,7 +84,7 @@ fn an_older_supervisor_votes_and_copies_and_neither_applies_nor_leads() {
     let tls = lab.authority.tls(SUPERVISOR);
     lab.start_with(old, &config, &tls).unwrap();
     lab.until("it says where it stopped", |lab| {
-        let found = lab.node(old).not_understood().borrow().clone();
+        let found = lab.node(old).unsupported_entry().borrow().clone();
         found.is_some_and(|found| found.index <= first && found.why.contains("newer"))
     });
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
-use quorate_raft::{LogStore, MachineHost, TypeConfig, Understanding};
+use quorate_raft::{Compatibility, LogStore, MachineHost, TypeConfig};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
@@ -15,7 +15,7 @@ impl StoreBuilder<TypeConfig, LogStore, MachineHost, TempDir> for Builder {
         let folder = tempfile::tempdir().unwrap();
         let log = LogStore::open(&folder.path().join("log"), 1).unwrap();
         let (published, _) = watch::channel(quorate_raft::Applied::default());
-        let machine = MachineHost::open(folder.path(), published, Understanding::default()).unwrap();
+        let machine = MachineHost::open(folder.path(), published, Compatibility::default()).unwrap();
         Ok((folder, log, machine))
     }
 }

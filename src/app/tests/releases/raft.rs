@@ -70,7 +70,7 @@ async fn replay(commit: &str, recording: &str) -> Arc<Tier> {
     assert!(last.is_some());
     let peers = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let node = start(dir.path(), &peers).await;
-    assert_eq!(*node.not_understood().borrow(), None);
+    assert_eq!(*node.unsupported_entry().borrow(), None);
     let mut applied = node.watch_state();
     let replayed = tokio::time::timeout(REPLAY_TIMEOUT, applied.wait_for(|applied| applied.index >= last));
     let is_replayed = replayed.await.is_ok_and(|applied| applied.is_ok());

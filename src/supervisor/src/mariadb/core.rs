@@ -192,7 +192,7 @@ impl Core {
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<(), Error> {
         let mut applied = self.node.watch_state();
         let mut leadership = self.node.leadership();
-        let mut not_understood = self.node.not_understood();
+        let mut not_understood = self.node.unsupported_entry();
         not_understood.mark_changed();
         applied.mark_changed();
         leadership.mark_changed();

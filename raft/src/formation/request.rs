@@ -6,7 +6,7 @@ use crate::net::{FormRequest, WireError};
 
 /// A peer's request to form a group with this node, and the channel for the reply.
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct PendingFormRequest {
     pub(crate) request: FormRequest,
-    pub(crate) answer: oneshot::Sender<Result<(), WireError>>,
+    pub(crate) reply: oneshot::Sender<Result<(), WireError>>,
 }

@@ -7,18 +7,18 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// A stream whose reads fail once `revoked` completes.
-pub(super) struct Trusted<S> {
+pub(super) struct RevocableStream<S> {
     stream: S,
     revoked: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
-impl<S> Trusted<S> {
+impl<S> RevocableStream<S> {
     pub(super) fn new(stream: S, revoked: Pin<Box<dyn Future<Output = ()> + Send>>) -> Self {
         Self { stream, revoked }
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Trusted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for RevocableStream<S> {
     /// Checking on reads is enough, because the server always has a read pending for the next request.
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.revoked.as_mut().poll(context).is_ready() {
@@ -28,7 +28,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Trusted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Trusted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for RevocableStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
@@ -65,7 +65,7 @@ mod tests {
     async fn a_stream_breaks_when_its_peer_is_revoked() {
         let (_peer, stream) = tokio::io::duplex(1);
         let (revoke, revoked) = oneshot::channel::<()>();
-        let mut stream = Trusted::new(stream, Box::pin(async move { drop(revoked.await) }));
+        let mut stream = RevocableStream::new(stream, Box::pin(async move { drop(revoked.await) }));
         let later = async {
             tokio::task::yield_now().await;
             revoke.send(())

@@ -27,10 +27,10 @@ use crate::types::{Member, RaftId};
 const FORM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The formation step of a node without an identity: forms a group or joins a running one.
-pub(super) async fn enter(inner: &Arc<Inner>) -> Formation {
+pub(super) async fn form_or_join(inner: &Arc<Inner>) -> Formation {
     let survey = probe::survey(inner).await;
     if survey.running().next().is_some() {
-        return joining::ask_id(inner, &survey).await;
+        return joining::request_id(inner, &survey).await;
     }
     let mut cluster = [0_u8; 16];
     if let Err(error) = OsRng.try_fill_bytes(&mut cluster) {
@@ -41,7 +41,7 @@ pub(super) async fn enter(inner: &Arc<Inner>) -> Formation {
 }
 
 /// The formation step of a node that has an identity but whose log was never initialised.
-pub(super) async fn enter_again(inner: &Arc<Inner>, me: &Identity) -> Formation {
+pub(super) async fn resume_bootstrap(inner: &Arc<Inner>, me: &Identity) -> Formation {
     let survey = probe::survey(inner).await;
     let mine = survey
         .running()
@@ -69,7 +69,7 @@ pub(super) async fn enter_again(inner: &Arc<Inner>, me: &Identity) -> Formation 
 async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Formation {
     let digest = inner.config.peers_digest();
     let mut waiting_for = survey.obstacles(&digest);
-    let voters = inner.config.first_voters();
+    let voters = inner.config.initial_voters();
     if waiting_for.is_empty()
         && !is_lowest(inner)
         && let Some((_, first)) = voters.first()
@@ -88,7 +88,7 @@ async fn form(inner: &Arc<Inner>, survey: &Survey, cluster_id: String) -> Format
             peers_digest: digest.clone(),
         };
         async move {
-            let answer: Result<(), CallError> = inner.ask(peer, path::FORM, &request, FORM_TIMEOUT).await;
+            let answer: Result<(), CallError> = inner.call_peer(peer, path::FORM, &request, FORM_TIMEOUT).await;
             (peer.name.clone(), answer)
         }
     });
@@ -117,7 +117,7 @@ async fn initialize(
 ) -> Result<(), String> {
     if inner.identity().is_none() {
         inner
-            .name_disk(Identity::new(cluster_id.to_owned(), my_id))
+            .save_identity(Identity::new(cluster_id.to_owned(), my_id))
             .map_err(|error| chain(&error))?;
     }
     inner.run_raft().await.map_err(|error| chain(&error))?;
@@ -155,7 +155,7 @@ pub(super) async fn accept(inner: &Arc<Inner>, request: FormRequest) -> Result<(
         }
         Some(me) if *me == wanted => {}
         Some(_) | None => inner
-            .name_disk(wanted)
+            .save_identity(wanted)
             .map_err(|error| WireError::stopped(chain(&error)))?,
     }
     inner
@@ -165,6 +165,6 @@ pub(super) async fn accept(inner: &Arc<Inner>, request: FormRequest) -> Result<(
 }
 
 fn is_lowest(inner: &Inner) -> bool {
-    let voters = inner.config.first_voters();
+    let voters = inner.config.initial_voters();
     voters.first().is_some_and(|(_, first)| first.name == inner.config.name)
 }

@@ -20,14 +20,14 @@ use crate::types::{COMMAND_VERSION, Entry, Proposal};
 
 /// The first log entry that this build does not understand.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NotUnderstood {
+pub struct UnsupportedEntry {
     /// Its log index.
     pub index: u64,
     /// The part that this build does not support.
     pub why: String,
 }
 
-impl fmt::Display for NotUnderstood {
+impl fmt::Display for UnsupportedEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "entry {}: {}", self.index, self.why)
     }
@@ -35,31 +35,31 @@ impl fmt::Display for NotUnderstood {
 
 /// Decodes commands and tracks the first unsupported entry. Shared by the log and the state machine.
 #[derive(Debug, Clone)]
-pub struct Understanding {
+pub struct Compatibility {
     version: u16,
-    first: watch::Sender<Option<NotUnderstood>>,
+    first_unsupported: watch::Sender<Option<UnsupportedEntry>>,
     stop: CancellationToken,
 }
 
-impl Default for Understanding {
+impl Default for Compatibility {
     fn default() -> Self {
         Self::new(COMMAND_VERSION, CancellationToken::new())
     }
 }
 
-impl Understanding {
+impl Compatibility {
     /// Supports commands up to `version`. A halted state machine waits until `stop` is cancelled.
     pub(crate) fn new(version: u16, stop: CancellationToken) -> Self {
         Self {
             version,
-            first: watch::channel(None).0,
+            first_unsupported: watch::channel(None).0,
             stop,
         }
     }
 
     /// The first entry of the log that is not understood.
-    pub(crate) fn first(&self) -> watch::Receiver<Option<NotUnderstood>> {
-        self.first.subscribe()
+    pub(crate) fn first_unsupported(&self) -> watch::Receiver<Option<UnsupportedEntry>> {
+        self.first_unsupported.subscribe()
     }
 
     /// Decodes a command, or returns the reason why this build cannot.
@@ -73,7 +73,7 @@ impl Understanding {
         if found < known {
             return Command::deserialize(&proposal.command).map_err(|error| error.to_string());
         }
-        whole(&proposal.command)
+        decode_lossless(&proposal.command)
     }
 
     /// Checks an entry that was appended to the log.
@@ -88,22 +88,27 @@ impl Understanding {
 
     /// Records that the entries from `index` on were removed.
     pub(crate) fn truncated(&self, index: u64) {
-        self.first
-            .send_if_modified(|first| first.take_if(|first| first.index >= index).is_some());
+        self.first_unsupported.send_if_modified(|first_unsupported| {
+            first_unsupported
+                .take_if(|first_unsupported| first_unsupported.index >= index)
+                .is_some()
+        });
     }
 
     /// Reports an unsupported entry and blocks until the node stops, because all later entries depend on it.
-    pub(crate) async fn stand_still(&self, index: u64, why: String) {
+    pub(crate) async fn halt(&self, index: u64, why: String) {
         tracing::error!(index, why, "nothing is applied from here on; upgrade this supervisor");
         self.found(index, why);
         self.stop.cancelled().await;
     }
 
     fn found(&self, index: u64, why: String) {
-        self.first.send_if_modified(|first| {
-            let earlier = first.as_ref().is_none_or(|first| index < first.index);
+        self.first_unsupported.send_if_modified(|first_unsupported| {
+            let earlier = first_unsupported
+                .as_ref()
+                .is_none_or(|first_unsupported| index < first_unsupported.index);
             if earlier {
-                *first = Some(NotUnderstood { index, why });
+                *first_unsupported = Some(UnsupportedEntry { index, why });
             }
             earlier
         });
@@ -114,14 +119,14 @@ impl Understanding {
 pub(crate) fn state(bytes: &[u8]) -> Result<Tier, String> {
     let value: Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if value.get("clusters").is_some() {
-        return whole(&value);
+        return decode_lossless(&value);
     }
     // The snapshot is from a build that supported only one cluster.
-    whole(&value).map(Tier::from_single_cluster)
+    decode_lossless(&value).map(Tier::from_single_cluster)
 }
 
 /// Decodes a value and fails if a field would be lost. serde by itself ignores unknown fields.
-fn whole<T: DeserializeOwned + Serialize>(written: &Value) -> Result<T, String> {
+fn decode_lossless<T: DeserializeOwned + Serialize>(written: &Value) -> Result<T, String> {
     let read = T::deserialize(written).map_err(|error| error.to_string())?;
     let kept = serde_json::to_value(&read).map_err(|error| error.to_string())?;
     match dropped(written, &kept) {
@@ -183,13 +188,13 @@ mod tests {
     fn refused(change: impl FnOnce(&mut Value)) -> String {
         let mut proposal = begin();
         change(&mut proposal.command);
-        Understanding::default().command(&proposal).unwrap_err()
+        Compatibility::default().command(&proposal).unwrap_err()
     }
 
     /// It was dropped in silence, and the supervisors' states parted.
     #[test]
     fn a_field_of_a_newer_build_is_not_passed_over() {
-        Understanding::default().command(&begin()).unwrap();
+        Compatibility::default().command(&begin()).unwrap();
         let why = refused(|it| it["urgency"] = json!(3));
         assert!(why.contains("`urgency`"), "{why}");
         let why = refused(|it| it["change"]["evidence"][0]["weight"] = json!(3));
@@ -202,8 +207,8 @@ mod tests {
     fn what_an_older_build_has_left_out_is_understood() {
         let mut proposal = begin();
         proposal.command["change"]["unknown_but_empty"] = Value::Null;
-        Understanding::default().command(&proposal).unwrap();
-        let newer = Understanding::new(COMMAND_VERSION + 1, CancellationToken::new());
+        Compatibility::default().command(&proposal).unwrap();
+        let newer = Compatibility::new(COMMAND_VERSION + 1, CancellationToken::new());
         proposal.command["since_given_up"] = json!(true);
         newer.command(&proposal).unwrap();
     }
@@ -221,15 +226,21 @@ mod tests {
 
     #[test]
     fn the_first_entry_counts_until_it_is_truncated() {
-        let understanding = Understanding::default();
-        let first = || understanding.first().borrow().as_ref().map(|first| first.index);
+        let understanding = Compatibility::default();
+        let first_unsupported = || {
+            understanding
+                .first_unsupported()
+                .borrow()
+                .as_ref()
+                .map(|first_unsupported| first_unsupported.index)
+        };
         understanding.found(9, "later".to_owned());
         understanding.found(5, "first".to_owned());
         understanding.found(7, "between".to_owned());
-        assert_eq!(first(), Some(5));
+        assert_eq!(first_unsupported(), Some(5));
         understanding.truncated(6);
-        assert_eq!(first(), Some(5));
+        assert_eq!(first_unsupported(), Some(5));
         understanding.truncated(5);
-        assert_eq!(first(), None);
+        assert_eq!(first_unsupported(), None);
     }
 }
