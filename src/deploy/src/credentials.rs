@@ -20,7 +20,7 @@ const SECRET_CHARS: usize = 32;
 
 /// A process with a certificate of its own.
 #[derive(Debug)]
-pub(crate) struct Holder {
+pub(crate) struct CertificateSubject {
     pub(crate) role: Role,
     pub(crate) name: String,
     /// Additional host names or addresses that the certificate must cover.
@@ -96,13 +96,13 @@ pub(crate) fn ensure(path: &Path) -> anyhow::Result<()> {
 }
 
 /// Issues a certificate, unless the existing one covers the holder's clusters and hosts and is not yet due for renewal.
-pub(crate) fn issue(pki: &Path, holder: &Holder) -> anyhow::Result<()> {
-    let Holder {
+pub(crate) fn issue(pki: &Path, subject: &CertificateSubject) -> anyhow::Result<()> {
+    let CertificateSubject {
         role,
         name,
         hosts,
         clusters,
-    } = holder;
+    } = subject;
     let present = CertificateDer::from_pem_file(pki.join(format!("{name}.crt"))).ok();
     let present = present.and_then(|it| Certificate::read(&[it]).ok());
     let good = present.is_some_and(|it| {

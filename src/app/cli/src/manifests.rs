@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use quorate_deploy::config::decode;
-use quorate_deploy::manifests::{self, Custody};
+use quorate_deploy::manifests::{self, SecretStorage};
 use quorate_model::mariadb::Gtid;
 use quorate_output::{Console, Exit, Problem};
 
@@ -58,7 +58,7 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         return restore_jobs(console, options);
     }
     if options.images {
-        let answers = manifests::answers(&options.dir)?;
+        let answers = manifests::values(&options.dir)?;
         let images = answers.images();
         if console.json {
             console.document(&images)?;
@@ -88,16 +88,16 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         answers.namespace
     ));
     console.remark(match answers.secrets {
-        Custody::Folder => {
+        SecretStorage::Folder => {
             format!("{dir}/secrets holds passwords and keys: keep it, and secrets/pki/ca.key on no server")
         }
-        Custody::Cluster => "the Secret quorate-root will hold passwords and keys: keep a copy of it".to_owned(),
+        SecretStorage::Cluster => "the Secret quorate-root will hold passwords and keys: keep a copy of it".to_owned(),
     });
     Ok(Exit::Ok)
 }
 
 fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<Exit> {
-    let answers = manifests::written(&options.dir)?;
+    let answers = manifests::read_existing(&options.dir)?;
     if options.to_gtid.is_some() && answers.clusters.len() > 1 {
         return Err(Problem::usage("--to-gtid cannot apply to several MariaDB clusters", "use --to-time").into());
     }
@@ -132,7 +132,7 @@ pub(super) fn inject(console: Console, options: &InjectOptions) -> anyhow::Resul
     for warning in warnings {
         console.remark(format_args!("warning: {warning}"));
     }
-    if manifests::written(&options.manifests)?.secrets == Custody::Cluster {
+    if manifests::read_existing(&options.manifests)?.secrets == SecretStorage::Cluster {
         console.remark(format_args!(
             "once for each namespace: quorate secrets share {} NAMESPACE",
             options.manifests.display()

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_deploy::kubernetes::connect::kubernetes;
-use quorate_deploy::manifests::{custody, written};
+use quorate_deploy::manifests::{read_existing, secret_storage};
 use quorate_output::{Console, Exit, Problem};
 
 #[derive(Debug, Clone, clap::Args)]
@@ -40,7 +40,7 @@ enum Verb {
 
 pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Result<Exit> {
     let (Verb::Make { dir, .. } | Verb::Share { dir, .. }) = &options.verb;
-    let mut answers = written(dir)?;
+    let mut answers = read_existing(dir)?;
     if let (
         Verb::Make {
             shared_s3_account: true,
@@ -53,7 +53,7 @@ pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Re
     }
     let tier = kubernetes(&answers.namespace).await?;
     let changes = match &options.verb {
-        Verb::Make { .. } => custody::make(&tier, dir, &answers).await?,
+        Verb::Make { .. } => secret_storage::plan_changes(&tier, dir, &answers).await?,
         Verb::Share { namespace, cluster, .. } => {
             if !answers
                 .applications
@@ -66,7 +66,7 @@ pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Re
                 return Err(Problem::usage(format!("no pod in {namespace} may have a router"), remedy).into());
             }
             let cluster = answers.cluster(cluster.as_deref())?;
-            Vec::from_iter(custody::share(&tier, &kubernetes(namespace).await?, cluster).await?)
+            Vec::from_iter(secret_storage::share(&tier, &kubernetes(namespace).await?, cluster).await?)
         }
     };
     let names: Vec<String> = changes.iter().map(|change| change.name.clone()).collect();

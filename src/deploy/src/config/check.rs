@@ -32,7 +32,7 @@ pub fn check<T: RoleConfig>(path: &Path) -> Result<Vec<String>, Problem> {
     if let Some((files, expected)) = config.certificates().filter(|_| !config.enrols()) {
         errors.extend(inspect(files, &expected));
     }
-    errors.extend(config.key_complaint());
+    errors.extend(config.key_error());
     match config.conflicts() {
         Ok(conflicts) => warnings.extend(conflicts),
         Err(error) => errors.push(error),
@@ -43,7 +43,7 @@ pub fn check<T: RoleConfig>(path: &Path) -> Result<Vec<String>, Problem> {
 
 fn read<T: RoleConfig>(path: &Path) -> Result<Parsed<T>, Problem> {
     let parsed: Parsed<T> = parse(&load(path)?).map_err(|mistake| parse_failed(path, &mistake))?;
-    refuse(path, &parsed, &parsed.value.complaints())?;
+    refuse(path, &parsed, &parsed.value.validation_errors())?;
     Ok(parsed)
 }
 

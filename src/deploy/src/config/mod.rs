@@ -11,6 +11,6 @@ pub mod yaml;
 
 pub use check::{check, read_checked, read_with_warnings};
 pub(crate) use files::password as check_password_file;
-pub(crate) use read::read_answers;
+pub(crate) use read::read_values;
 pub use roles::RoleConfig;
 pub use text::decode;

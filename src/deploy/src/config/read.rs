@@ -102,7 +102,7 @@ pub(super) fn parse_failed(path: &Path, mistake: &str) -> Problem {
 }
 
 /// Reads a site's settings file: `quorate.yaml` or `hosts.yaml`.
-pub(crate) fn read_answers<T: DeserializeOwned>(path: &Path) -> Result<Parsed<T>, Problem> {
+pub(crate) fn read_values<T: DeserializeOwned>(path: &Path) -> Result<Parsed<T>, Problem> {
     let remedy = "correct that; docs/kubernetes.md has all fields";
     parse(&load(path)?).map_err(|mistake| Problem::usage(format!("{}:{mistake}", path.display()), remedy))
 }

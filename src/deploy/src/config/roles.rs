@@ -16,7 +16,7 @@ type NamedFile = (String, PathBuf, Check);
 /// A role's configuration.
 pub trait RoleConfig: DeserializeOwned + Serialize {
     /// The validation errors, each beginning with its field: `server.server_id: must not be 0`.
-    fn complaints(&self) -> Vec<String>;
+    fn validation_errors(&self) -> Vec<String>;
 
     /// A warning for each deprecated setting in use.
     fn deprecations(&self) -> Vec<String> {
@@ -41,7 +41,7 @@ pub trait RoleConfig: DeserializeOwned + Serialize {
     }
 
     /// The error from loading any further keys or credentials, such as the CA key for renewal.
-    fn key_complaint(&self) -> Option<String> {
+    fn key_error(&self) -> Option<String> {
         None
     }
 
@@ -52,7 +52,7 @@ pub trait RoleConfig: DeserializeOwned + Serialize {
 }
 
 impl RoleConfig for quorate_supervisor::Config {
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         self.check().err().map(|error| error.to_string()).into_iter().collect()
     }
 
@@ -102,7 +102,7 @@ impl RoleConfig for quorate_supervisor::Config {
         found
     }
 
-    fn key_complaint(&self) -> Option<String> {
+    fn key_error(&self) -> Option<String> {
         let error = self.renewer().err()?;
         Some(format!("renewal.ca_key: {}", quorate_api::chain(&error)))
     }
@@ -126,7 +126,7 @@ fn host(url: &str) -> Option<&str> {
 }
 
 impl RoleConfig for quorate_agent::Config {
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         Self::validation_errors(self)
     }
 
@@ -192,7 +192,7 @@ impl RoleConfig for quorate_router::Config {
         self.enrolment.is_some()
     }
 
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         match self.check() {
             Ok(()) => Vec::new(),
             Err(quorate_router::Error::Config { field, problem }) => vec![format!("{field}: {problem}")],
@@ -258,7 +258,7 @@ impl RoleConfig for quorate_router::Config {
 }
 
 impl RoleConfig for quorate_backup::Config {
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         Self::complaints(self)
     }
 
@@ -333,7 +333,7 @@ impl RoleConfig for quorate_backup::Config {
 }
 
 impl RoleConfig for quorate_registry::Config {
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         Self::complaints(self)
     }
 
@@ -351,14 +351,14 @@ impl RoleConfig for quorate_registry::Config {
         vec![("mariadb.address".to_owned(), self.mariadb.address.as_str())]
     }
 
-    fn key_complaint(&self) -> Option<String> {
+    fn key_error(&self) -> Option<String> {
         let error = quorate_registry::server::check_credentials(self).err()?;
         Some(format!("{error}; {}", error.hint))
     }
 }
 
 impl RoleConfig for quorate_registry::syncer::Config {
-    fn complaints(&self) -> Vec<String> {
+    fn validation_errors(&self) -> Vec<String> {
         Self::complaints(self)
     }
 

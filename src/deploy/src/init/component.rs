@@ -77,7 +77,7 @@ impl Component {
         let name = &self.name;
         let typed: T =
             serde_path_to_error::deserialize(config).map_err(|error| invalid(format!("{name}.{error}"), ""))?;
-        if let Some(complaint) = typed.complaints().first() {
+        if let Some(complaint) = typed.validation_errors().first() {
             return Err(invalid(format!("{name}.yaml would be invalid: {complaint}"), "").into());
         }
         let text = serde_saphyr::to_string(config).context("writing YAML")?;

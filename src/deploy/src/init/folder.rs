@@ -16,7 +16,7 @@ use super::secrets::{BACKUP_KEY, Secrets, TOKEN};
 use super::settings::{FILE, Settings};
 use super::validate::{invalid, validate};
 use super::{backup, redis, router, seaweedfs};
-use crate::config::read_answers;
+use crate::config::read_values;
 use crate::credentials::replace_private;
 
 const EXAMPLE: &str = include_str!("hosts.yaml");
@@ -92,7 +92,7 @@ pub fn generate(dir: &Path) -> anyhow::Result<Generated> {
 }
 
 fn read(path: &Path) -> Result<Settings, Problem> {
-    let parsed = read_answers::<Settings>(path).map_err(|mut problem| {
+    let parsed = read_values::<Settings>(path).map_err(|mut problem| {
         "correct the file; docs/install.md lists all settings".clone_into(&mut problem.remedy);
         problem
     })?;

@@ -12,7 +12,7 @@ use super::component::{Component, create_private_dir};
 use super::settings::Settings;
 use crate::config::check_password_file;
 use crate::credentials::replace_private;
-use crate::credentials::{self, Holder};
+use crate::credentials::{self, CertificateSubject};
 
 pub(super) const TOKEN: &str = "token";
 pub(super) const TOKENS: &str = "tokens.json";
@@ -105,7 +105,7 @@ impl Secrets {
         name: &str,
         address: &str,
     ) -> anyhow::Result<()> {
-        let holder = Holder {
+        let holder = CertificateSubject {
             role,
             name: name.to_owned(),
             hosts: vec![address.to_owned()],

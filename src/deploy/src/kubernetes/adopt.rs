@@ -17,12 +17,12 @@ use crate::platform::inspect::name;
 
 const POLL: Duration = Duration::from_secs(1);
 /// How long the pod may take to start, or stay unreachable.
-const SILENCE_MAX: Duration = Duration::from_secs(300);
+const UNREACHABLE_MAX: Duration = Duration::from_secs(300);
 
 /// Runs `adoption` in the tier of the folder `dir`. An interrupt stops the pod.
 pub async fn run(console: Console, dir: &Path, adoption: &Adoption) -> anyhow::Result<Exit> {
-    let answers = manifests::written(dir)?;
-    let (kubectl, wanted) = (Kubectl::new(&answers.namespace), adoption.pod(&answers)?);
+    let values = manifests::read_existing(dir)?;
+    let (kubectl, wanted) = (Kubectl::new(&values.namespace), adoption.pod(&values)?);
     let mut pod = Pod {
         kubectl,
         name: name(&wanted).to_owned(),
@@ -36,10 +36,7 @@ pub async fn run(console: Console, dir: &Path, adoption: &Adoption) -> anyhow::R
         .filter(|it| state(it).get("running").is_some())
     {
         Some(running) if arguments(&running) != arguments(&wanted) => {
-            let remedy = format!(
-                "stop it with `kubectl delete pod -n {} {}`",
-                answers.namespace, pod.name
-            );
+            let remedy = format!("stop it with `kubectl delete pod -n {} {}`", values.namespace, pod.name);
             return Err(
                 Problem::new(format!("pod {} is running with other options", pod.name), remedy)
                     .exiting(Exit::Refused)
@@ -92,8 +89,8 @@ impl Pod {
     }
 
     async fn watch(&mut self, console: Console) -> anyhow::Result<Exit> {
-        let mut heard = Instant::now();
-        while heard.elapsed() < SILENCE_MAX {
+        let mut last_contact = Instant::now();
+        while last_contact.elapsed() < UNREACHABLE_MAX {
             sleep(POLL).await;
             let Ok(found) = self.kubectl.get("pod", &self.name).await else {
                 continue;
@@ -102,7 +99,7 @@ impl Pod {
                 Problem::new(format!("pod {} was deleted", self.name), "repeat the command to resume")
             })?;
             if self.print_log(console).await.is_ok() && state(&pod).get("running").is_some() {
-                heard = Instant::now();
+                last_contact = Instant::now();
             }
             match state(&pod)["terminated"]["exitCode"].as_u64() {
                 Some(0) => return Ok(Exit::Ok),

@@ -16,20 +16,20 @@ use crate::manifests;
 use crate::platform::inspect::{name, namespace};
 
 /// Timeout of one command.
-const LIMIT: Duration = Duration::from_secs(120);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a pod may take to respond to `kubectl exec`.
-const PROBE_LIMIT: Duration = Duration::from_secs(15);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to wait for a former primary to rejoin as a replica.
 const REJOIN_MAX: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The error of a failed command.
-pub(super) struct Refusal {
+pub(super) struct CommandError {
     pub(super) message: String,
     pub(super) hint: Option<&'static str>,
 }
 
-impl Refusal {
+impl CommandError {
     fn of(ended: &Output) -> Self {
         // kubectl prints a rejected patch, which may contain secrets, so lines with JSON are dropped.
         let printed = String::from_utf8_lossy(&ended.stderr);
@@ -143,16 +143,21 @@ impl Kubectl {
     }
 
     /// The object as the API server would store it, from a server-side dry run.
-    pub(super) async fn rehearse(&self, object: &Value) -> anyhow::Result<Value> {
+    pub(super) async fn preview_apply(&self, object: &Value) -> anyhow::Result<Value> {
         let args = ["apply", "--dry-run=server", "--output", "json", "--filename", "-"];
         let text = self.run(&args, std::slice::from_ref(object)).await?;
         Ok(serde_json::from_str(&text)?)
     }
 
     /// Applies the objects as a server-side dry run, and returns the error if any is rejected.
-    pub(super) async fn dry_run(&self, objects: &[Value]) -> anyhow::Result<Option<Refusal>> {
-        let ended = output(&["apply", "--dry-run=server", "--filename", "-"], objects, LIMIT).await?;
-        Ok((!ended.status.success()).then(|| Refusal::of(&ended)))
+    pub(super) async fn dry_run(&self, objects: &[Value]) -> anyhow::Result<Option<CommandError>> {
+        let ended = output(
+            &["apply", "--dry-run=server", "--filename", "-"],
+            objects,
+            COMMAND_TIMEOUT,
+        )
+        .await?;
+        Ok((!ended.status.success()).then(|| CommandError::of(&ended)))
     }
 
     pub(super) async fn apply(&self, objects: &[Value]) -> anyhow::Result<()> {
@@ -171,14 +176,14 @@ impl Kubectl {
         }
         self.quorate(&["switchover", "--cluster", cluster, "--to", pod, "--why", why])
             .await?;
-        let whole = async {
+        let healthy = async {
             while self.quorate(&["status"]).await.is_err() {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         // `status` may keep failing for an unrelated reason. After the timeout the pod's readiness is accurate, so the
         // rollout can continue.
-        let _either_way = timeout(REJOIN_MAX, whole).await;
+        let _either_way = timeout(REJOIN_MAX, healthy).await;
         Ok(())
     }
 
@@ -190,15 +195,16 @@ impl Kubectl {
     }
 
     /// Runs a `quorate` subcommand in a supervisor's pod.
-    async fn quorate(&self, verb: &[&str]) -> anyhow::Result<String> {
-        self.run(&self.exec_args("statefulset/supervisor", verb), &[]).await
+    async fn quorate(&self, subcommand: &[&str]) -> anyhow::Result<String> {
+        self.run(&self.exec_args("statefulset/supervisor", subcommand), &[])
+            .await
     }
 
     /// Runs `quorate` in a supervisor that responds, and returns its output whatever the exit code.
     pub(super) async fn in_supervisor(&self, command: &[&str], limit: Duration) -> anyhow::Result<Output> {
         // The pods of a lost node count as ready for a while.
         for pod in ["supervisor-0", "supervisor-1", "supervisor-2"] {
-            let probe = output(&self.exec_args(pod, &["--version"]), &[], PROBE_LIMIT).await;
+            let probe = output(&self.exec_args(pod, &["--version"]), &[], PROBE_TIMEOUT).await;
             if probe.is_ok_and(|it| it.status.success()) {
                 return output(&self.exec_args(pod, command), &[], limit).await;
             }
@@ -216,15 +222,15 @@ impl Kubectl {
 
     /// Runs `kubectl` with `input` on standard input, and returns its standard output.
     pub(super) async fn run(&self, args: &[&str], input: &[Value]) -> anyhow::Result<String> {
-        let ended = output(args, input, LIMIT).await?;
+        let ended = output(args, input, COMMAND_TIMEOUT).await?;
         if !ended.status.success() {
-            let Refusal { message: said, hint } = Refusal::of(&ended);
+            let CommandError { message: stderr, hint } = CommandError::of(&ended);
             let hint = hint.unwrap_or(if input.is_empty() {
                 "`kubectl get nodes` must work here: see KUBECONFIG"
             } else {
                 "`kubectl diff -k DIR` shows what was to be changed"
             });
-            return Err(Problem::new(format!("`kubectl {}` failed: {said}", args.join(" ")), hint).into());
+            return Err(Problem::new(format!("`kubectl {}` failed: {stderr}", args.join(" ")), hint).into());
         }
         Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
     }

@@ -19,10 +19,10 @@ use crate::kubernetes::connect::kubernetes;
 use crate::manifests::PART_OF;
 use crate::platform::monitoring::PROMETHEUS;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for the new pods to become ready. After a timeout, Kubernetes still starts them once a node is
 /// available.
-const PLACE_WITHIN: Duration = Duration::from_secs(600);
+const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The arguments of `quorate replace-node`.
 #[derive(Debug, Clone, clap::Args)]
@@ -43,7 +43,7 @@ pub struct ReplaceOptions {
 
 /// A pod that is recreated, with its former claims and volumes.
 #[derive(Debug, Serialize)]
-struct Freed<'a> {
+struct ReplacedPod<'a> {
     pod: &'a str,
     claims: &'a [String],
     volumes: &'a [String],
@@ -57,7 +57,7 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
         let kubernetes = kubernetes(&options.namespace).await?;
         let name = &options.machine;
         let machine = kubernetes.machine(name, &format!("{PART_OF}=quorate")).await?;
-        refuse(name, &options.namespace, &machine)?;
+        check_replaceable(name, &options.namespace, &machine)?;
         let mut places = BTreeMap::new();
         if !options.dry_run {
             for bound in &machine.bound {
@@ -70,15 +70,15 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
                 places = wait(console, &kubernetes, &machine.bound).await?;
             }
         }
-        let freed = machine.bound.iter().map(|bound| Freed {
+        let replaced = machine.bound.iter().map(|bound| ReplacedPod {
             pod: &bound.pod,
             claims: &bound.claims,
             volumes: &bound.volumes,
             machine: places.get(&bound.pod),
         });
-        let freed: Vec<Freed<'_>> = freed.collect();
+        let replaced: Vec<ReplacedPod<'_>> = replaced.collect();
         if console.json {
-            console.document(&freed)?;
+            console.document(&replaced)?;
             return Ok(Exit::Ok);
         }
         let would = if options.dry_run {
@@ -86,7 +86,7 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
         } else {
             "is being recreated"
         };
-        for it in &freed {
+        for it in &replaced {
             match it.machine {
                 Some(machine) => console.line(format_args!("{} runs on {machine}", it.pod)),
                 None => console.line(format_args!("{} {would}, without its data from {name}", it.pod)),
@@ -109,7 +109,7 @@ pub fn run(console: Console, options: ReplaceOptions) -> LocalBoxFuture<'static,
 }
 
 /// Fails if the node's claims must not be deleted, or if it has none.
-fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem> {
+fn check_replaceable(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem> {
     let refused = |why: String, hint: &str| Err(Problem::new(why, hint).exiting(Exit::Refused));
     if machine.ready == Some(true) {
         let hint = "this command is for permanently lost nodes. To empty a working node, use `kubectl drain`";
@@ -124,12 +124,12 @@ fn refuse(name: &str, namespace: &str, machine: &Machine) -> Result<(), Problem>
     }
     // The last pod of a set may have the only copy of its data. A new supervisor can join only if the other two form a
     // quorum.
-    let lonely = machine.bound.iter().find(|bound| {
+    let at_risk = machine.bound.iter().find(|bound| {
         let (ready, all) = machine.others.get(&bound.set).copied().unwrap_or_default();
         // Prometheus copies nothing from its peers, and its samples must not block the repair of the databases.
         bound.set != PROMETHEUS && (ready * 2 < all || ready == 0)
     });
-    match lonely {
+    match at_risk {
         Some(bound) => refused(
             format!(
                 "too few other pods of {} are ready: {} may have the only copy of its data",
@@ -149,7 +149,7 @@ async fn wait(console: Console, kubernetes: &Kubernetes, all: &[BoundPod]) -> an
         let (mut ready, mut stage) = (BTreeMap::new(), None);
         for bound in all {
             let pod = &bound.pod;
-            let said = match kubernetes.placement(pod).await? {
+            let status = match kubernetes.placement(pod).await? {
                 PodPlacement::Ready(machine) => {
                     ready.insert(pod.clone(), machine);
                     continue;
@@ -160,19 +160,19 @@ async fn wait(console: Console, kubernetes: &Kubernetes, all: &[BoundPod]) -> an
                 }
                 PodPlacement::Pending(why) => format!("{pod}: not scheduled: {why}"),
             };
-            stage.get_or_insert(said);
+            stage.get_or_insert(status);
         }
         let Some(stage) = stage else {
             progress.done();
             return Ok(ready);
         };
-        if begun.elapsed() > PLACE_WITHIN {
+        if begun.elapsed() > RESCHEDULE_TIMEOUT {
             let hint =
                 "the PVCs and pods are deleted; the pods start once a node is available: `kubectl get pods -o wide`";
             return Err(Problem::new(stage, hint).into());
         }
         progress.stage(stage);
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -197,13 +197,13 @@ mod tests {
     fn a_single_prometheus_does_not_block_the_replacement() {
         let mut lost = machine(Some(false), (0, 0));
         lost.bound[0].set = PROMETHEUS.to_owned();
-        assert!(refuse("n3", "quorate", &lost).is_ok());
+        assert!(check_replaceable("n3", "quorate", &lost).is_ok());
     }
 
     #[test]
     fn only_what_is_surely_gone_and_has_siblings_is_freed() {
         let why = |machine: &Machine| {
-            refuse("n3", "quorate", machine)
+            check_replaceable("n3", "quorate", machine)
                 .err()
                 .map(|problem| problem.to_string())
         };

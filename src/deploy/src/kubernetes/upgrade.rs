@@ -1,7 +1,7 @@
 //! `quorate upgrade`: applies changed manifests one workload at a time.
 //!
 //! Inputs: the rendered manifests and the live workloads. Rule: refuse to start while a workload of the tier is
-//! degraded, then roll the workloads out in the order of `turn`, each only after the previous one is ready.
+//! degraded, then roll the workloads out in the order of `upgrade_order`, each only after the previous one is ready.
 //!
 //! `kubectl apply -k` restarts all workloads at once. That loses no data either, but components that restart together
 //! cannot cover for each other, and the rollout does not stop when the first one fails to return.
@@ -19,12 +19,12 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::kubectl::Kubectl;
-use crate::manifests::{self, Answers, Backup};
+use crate::manifests::{self, Backup, Values};
 use crate::platform::COMPONENT;
 use crate::platform::inspect::Readiness;
 use crate::platform::workloads::route;
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The arguments of `quorate upgrade`.
 #[derive(Debug, Clone, clap::Args)]
@@ -42,7 +42,7 @@ pub struct UpgradeOptions {
 
 /// The planned rollout of one StatefulSet, Deployment or `DaemonSet`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(super) struct Part {
+pub(super) struct WorkloadUpgrade {
     /// For example `statefulset/mariadb`.
     name: String,
     /// Its pods in restart order.
@@ -61,7 +61,7 @@ pub(super) struct Part {
 /// Supervisors go first because they are compatible with older agents and routers. Routers precede databases because
 /// they must understand the protocol of the agents' proxy ports. SeaweedFS requires the order masters, volume servers,
 /// filers.
-pub(super) fn turn(answers: &Answers, object: &Value) -> usize {
+pub(super) fn upgrade_order(values: &Values, object: &Value) -> usize {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     match (object["kind"].as_str(), name) {
         _ if object["metadata"]["labels"][COMPONENT] == "registry" => 8,
@@ -70,8 +70,8 @@ pub(super) fn turn(answers: &Answers, object: &Value) -> usize {
         // The backup worker is a client of all the others.
         (Some("Deployment"), Backup::NAME) => 7,
         (Some("Deployment"), _) => 1,
-        _ if answers.clusters.contains_key(name) => 2,
-        _ if answers.redis.iter().any(|it| it.name == name) => 3,
+        _ if values.clusters.contains_key(name) => 2,
+        _ if values.redis.iter().any(|it| it.name == name) => 3,
         _ if name.ends_with("-master") => 4,
         _ if name.ends_with("-volume") => 5,
         _ => 6,
@@ -106,29 +106,29 @@ pub(super) async fn prepare_route(kubectl: &Kubectl, traffic: &[Value]) -> anyho
 /// Applies changed manifests, one component at a time.
 pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static, anyhow::Result<Exit>> {
     Box::pin(async move {
-        let answers = manifests::written(&options.dir)?;
-        let kubectl = Kubectl::new(&answers.namespace);
-        if !manifests::is_current(&options.dir, &answers) {
+        let values = manifests::read_existing(&options.dir)?;
+        let kubectl = Kubectl::new(&values.namespace);
+        if !manifests::is_current(&options.dir, &values) {
             let remedy = format!("run `quorate manifests {}` first", options.dir.display());
             return Err(Problem::usage("the manifests are older than quorate.yaml", remedy).into());
         }
         let mut objects = kubectl.render(&options.dir).await?;
-        preflight::prepare(&kubectl, &answers, &mut objects).await?;
-        let secrets = preflight::secrets(&kubectl, &options.dir, &answers).await?;
+        preflight::prepare(&kubectl, &values, &mut objects).await?;
+        let secrets = preflight::secrets(&kubectl, &options.dir, &values).await?;
         let (mut sets, others): (Vec<Value>, Vec<Value>) = objects.into_iter().partition(|object| {
             matches!(
                 object["kind"].as_str(),
                 Some("StatefulSet" | "Deployment" | "DaemonSet")
             )
         });
-        sets.sort_by_key(|set| turn(&answers, set));
-        let mut parts = Vec::new();
+        sets.sort_by_key(|set| upgrade_order(&values, set));
+        let mut workloads = Vec::new();
         for object in sets {
-            parts.push(part(&kubectl, &answers, object).await?);
+            workloads.push(workload(&kubectl, &values, object).await?);
         }
-        let changed = parts.iter().filter(|part| !part.changes.is_empty()).count();
+        let changed = workloads.iter().filter(|part| !part.changes.is_empty()).count();
         if !options.dry_run {
-            whole(&kubectl, &parts).await?;
+            require_healthy(&kubectl, &workloads).await?;
             let (namespaces, others): (Vec<Value>, Vec<Value>) =
                 others.into_iter().partition(|it| it["kind"] == "Namespace");
             kubectl.apply(&namespaces).await?;
@@ -138,15 +138,21 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
             let (traffic, others): (Vec<Value>, Vec<Value>) = others.into_iter().partition(routes_inference);
             kubectl.apply(&others).await?;
             prepare_route(&kubectl, &traffic).await?;
-            roll(console, &kubectl, &parts, Duration::from_secs(options.patience * 60)).await?;
+            roll(
+                console,
+                &kubectl,
+                &workloads,
+                Duration::from_secs(options.patience * 60),
+            )
+            .await?;
             kubectl.apply(&traffic).await?;
         }
         if console.json {
-            console.document(&parts)?;
+            console.document(&workloads)?;
             return Ok(Exit::Ok);
         }
         if options.dry_run {
-            for part in parts.iter().filter(|part| !part.changes.is_empty()) {
+            for part in workloads.iter().filter(|part| !part.changes.is_empty()) {
                 console.line(format_args!("{}: {}", part.name, part.changes.join(", ")));
                 if let Some(primary) = &part.primary {
                     console.line(format_args!(
@@ -170,13 +176,13 @@ pub fn run(console: Console, options: UpgradeOptions) -> LocalBoxFuture<'static,
 pub(super) async fn roll(
     console: Console,
     kubectl: &Kubectl,
-    parts: &[Part],
-    patience: Duration,
+    workloads: &[WorkloadUpgrade],
+    stall_timeout: Duration,
 ) -> anyhow::Result<()> {
     let mut progress = Progress::new(console);
-    for part in parts {
-        let is_changed = !part.changes.is_empty();
-        if let Some(primary) = &part.primary {
+    for workload in workloads {
+        let is_changed = !workload.changes.is_empty();
+        if let Some(primary) = &workload.primary {
             // The switchover may be refused, for example during a pause. That only causes additional switchovers during
             // the rollout.
             progress.milestone(match kubectl.switch_over(primary, "upgrade").await {
@@ -185,12 +191,12 @@ pub(super) async fn roll(
             });
         }
         if is_changed {
-            kubectl.apply(std::slice::from_ref(&part.object)).await?;
+            kubectl.apply(std::slice::from_ref(&workload.object)).await?;
         }
         // Also waits for an unchanged workload: an interrupted run may have applied it without waiting.
-        until_new(&Kubectl::of(&part.object), part, patience, &mut progress).await?;
+        wait_for_rollout(&Kubectl::of(&workload.object), workload, stall_timeout, &mut progress).await?;
         if is_changed {
-            progress.milestone(format!("{}: all pods are new and ready", part.name));
+            progress.milestone(format!("{}: all pods are new and ready", workload.name));
         }
     }
     progress.done();
@@ -198,13 +204,13 @@ pub(super) async fn roll(
 }
 
 /// Plans a workload's rollout by comparing its live state with a server-side dry run.
-pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) -> anyhow::Result<Part> {
+pub(super) async fn workload(kubectl: &Kubectl, values: &Values, object: Value) -> anyhow::Result<WorkloadUpgrade> {
     let kind = object["kind"].as_str().unwrap_or_default().to_lowercase();
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let (changes, restarts) = match Kubectl::of(&object).get(&kind, &name).await? {
         None => (vec!["is new".to_owned()], false),
         Some(present) => {
-            let next = kubectl.rehearse(&object).await?;
+            let next = kubectl.preview_apply(&object).await?;
             (
                 changes(&present, &next),
                 present["spec"]["template"] != next["spec"]["template"],
@@ -219,10 +225,10 @@ pub(super) async fn part(kubectl: &Kubectl, answers: &Answers, object: Value) ->
     } else {
         vec![format!("{count} pods")]
     };
-    Ok(Part {
+    Ok(WorkloadUpgrade {
         name: format!("{kind}/{name}"),
         pods,
-        primary: (restarts && is_in_tier(&object) && answers.clusters.contains_key(&name)).then(|| format!("{name}-0")),
+        primary: (restarts && is_in_tier(&object) && values.clusters.contains_key(&name)).then(|| format!("{name}-0")),
         changes,
         object,
     })
@@ -262,16 +268,16 @@ fn images(template: &Value) -> BTreeMap<&str, &str> {
 }
 
 /// Fails if a workload of the tier has unready pods outside a rollout: the remaining pods may be the last working ones.
-pub(super) async fn whole(kubectl: &Kubectl, parts: &[Part]) -> anyhow::Result<()> {
-    for part in parts.iter().filter(|part| is_in_tier(&part.object)) {
-        let (kind, name) = part.name.split_once('/').unwrap_or_default();
+pub(super) async fn require_healthy(kubectl: &Kubectl, workloads: &[WorkloadUpgrade]) -> anyhow::Result<()> {
+    for workload in workloads.iter().filter(|workload| is_in_tier(&workload.object)) {
+        let (kind, name) = workload.name.split_once('/').unwrap_or_default();
         let Some(present) = kubectl.get(kind, name).await? else {
             continue;
         };
         let (ready, all) = (count(&present, "readyReplicas"), replicas(&present));
         // An unfinished rollout may continue, or an interrupted upgrade could never be completed.
-        if ready < all && is_settled(&present) {
-            let why = format!("{}: {ready} of {all} pods are ready", part.name);
+        if ready < all && is_fully_updated(&present) {
+            let why = format!("{}: {ready} of {all} pods are ready", workload.name);
             let hint = "restore the other pods first; see `quorate status` and `kubectl get pods`. If the new manifests fix them, run `kubectl apply -k`";
             return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
         }
@@ -288,30 +294,35 @@ fn replicas(set: &Value) -> u64 {
 }
 
 /// Whether every pod has the newest template, ready or not.
-fn is_settled(set: &Value) -> bool {
-    is_seen(set) && count(set, "updatedReplicas") == replicas(set)
+fn is_fully_updated(set: &Value) -> bool {
+    is_generation_observed(set) && count(set, "updatedReplicas") == replicas(set)
 }
 
 /// Whether every pod has the newest template and is ready.
-fn is_new(set: &Value) -> bool {
+fn is_rolled_out(set: &Value) -> bool {
     Readiness::of(set).complete
 }
 
 /// Whether the workload's status refers to its newest generation.
-fn is_seen(set: &Value) -> bool {
+fn is_generation_observed(set: &Value) -> bool {
     set["status"]["observedGeneration"] == set["metadata"]["generation"]
 }
 
-/// Waits for a rollout to complete. Fails if it makes no progress for `patience`.
-async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress: &mut Progress) -> anyhow::Result<()> {
-    let (kind, name) = part.name.split_once('/').unwrap_or_default();
+/// Waits for a rollout to complete. Fails if it makes no progress for `stall_timeout`.
+async fn wait_for_rollout(
+    kubectl: &Kubectl,
+    workload: &WorkloadUpgrade,
+    stall_timeout: Duration,
+    progress: &mut Progress,
+) -> anyhow::Result<()> {
+    let (kind, name) = workload.name.split_once('/').unwrap_or_default();
     let (mut advanced_at, mut most) = (Instant::now(), None);
     loop {
         let set = kubectl.get(kind, name).await?.unwrap_or_default();
-        if is_new(&set) {
+        if is_rolled_out(&set) {
             return Ok(());
         }
-        let new = if is_seen(&set) {
+        let new = if is_generation_observed(&set) {
             count(&set, "updatedReplicas") + count(&set, "updatedNumberScheduled")
         } else {
             0
@@ -319,20 +330,20 @@ async fn until_new(kubectl: &Kubectl, part: &Part, patience: Duration, progress:
         let Readiness {
             ready, desired: all, ..
         } = Readiness::of(&set);
-        let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", part.name);
+        let stage = format!("{}: {new} of {all} pods are new, {ready} are ready", workload.name);
         if Some((new, ready)) > most {
             (advanced_at, most) = (Instant::now(), Some((new, ready)));
         }
-        if advanced_at.elapsed() > patience {
+        if advanced_at.elapsed() > stall_timeout {
             let hint = format!(
                 "`kubectl get pods -n {}` shows the pod that is not ready. Unless `quorate status` shows it copying data, fix the \
                  cause and delete that pod. Then repeat the command",
                 kubectl.namespace()
             );
-            return Err(Problem::new(format!("{stage} after {} minutes", patience.as_secs() / 60), hint).into());
+            return Err(Problem::new(format!("{stage} after {} minutes", stall_timeout.as_secs() / 60), hint).into());
         }
         progress.stage(stage);
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -352,10 +363,10 @@ mod tests {
 
     #[test]
     fn a_part_is_new_once_every_pod_is_made_from_the_newest_template() {
-        assert!(is_new(&set("a", 2, 3)));
-        assert!(!is_new(&set("a", 2, 2)));
-        assert!(!is_new(&set("a", 3, 3)), "Kubernetes has not looked at it yet");
-        assert!(is_settled(&set("a", 2, 3)) && !is_settled(&set("a", 2, 2)));
+        assert!(is_rolled_out(&set("a", 2, 3)));
+        assert!(!is_rolled_out(&set("a", 2, 2)));
+        assert!(!is_rolled_out(&set("a", 3, 3)), "Kubernetes has not looked at it yet");
+        assert!(is_fully_updated(&set("a", 2, 3)) && !is_fully_updated(&set("a", 2, 2)));
     }
 
     #[test]
@@ -382,8 +393,8 @@ mod tests {
             object("Deployment", "mariadb-router"),
             object("StatefulSet", "supervisor"),
         ];
-        let answers = serde_json::from_value(json!({"redis": {"name": "cache"}})).unwrap();
-        all.sort_by_key(|set| turn(&answers, set));
+        let values = serde_json::from_value(json!({"redis": {"name": "cache"}})).unwrap();
+        all.sort_by_key(|set| upgrade_order(&values, set));
         let names = all.map(|it| it["metadata"]["name"].as_str().unwrap().to_owned());
         assert_eq!(
             names,

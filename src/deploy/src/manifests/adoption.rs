@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quorate_output::Problem;
 use serde_json::{Value, json};
 
-use super::answers::Answers;
 use super::files::{ADMIN_TOKEN, CA};
-use super::objects::{MYSQL, NAME, container_security, on_gpu_nodes, pod_security};
+use super::objects::{MYSQL, NAME, container_security, gpu_toleration, pod_security};
 use super::placement::on_nodes_of;
+use super::values::Values;
 use super::{routers, sidecar, supervisors};
 
 const FILES: &str = "/etc/quorate-adopt";
@@ -36,9 +36,9 @@ impl std::fmt::Debug for Adoption {
 impl Adoption {
     pub(crate) const CONTAINER: &str = "adopt";
 
-    pub(crate) fn pod(&self, answers: &Answers) -> Result<Value, Problem> {
-        let cluster = answers.cluster(self.cluster.as_deref())?;
-        if !answers.clusters.contains_key(cluster) {
+    pub(crate) fn pod(&self, values: &Values) -> Result<Value, Problem> {
+        let cluster = values.cluster(self.cluster.as_deref())?;
+        if !values.clusters.contains_key(cluster) {
             return Err(Problem::usage(
                 format!("`{cluster}` is not a MariaDB cluster"),
                 "name one with --cluster",
@@ -48,7 +48,7 @@ impl Adoption {
         let mut arguments = vec![
             "adopt".to_owned(),
             format!("--cluster={cluster}"),
-            format!("--api={}", supervisors::apis(answers).join(",")),
+            format!("--api={}", supervisors::apis(values).join(",")),
             format!("--ca={FILES}/{CA}"),
             format!("--token-file={FILES}/{ADMIN_TOKEN}"),
             format!("--to=127.0.0.1:{}", routers::TUNNEL),
@@ -71,20 +71,20 @@ impl Adoption {
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "securityContext": pod_security(MYSQL),
-            "tolerations": [on_gpu_nodes()],
+            "tolerations": [gpu_toleration()],
             "containers": [{
-                "name": Self::CONTAINER, "image": answers.image, "args": arguments,
+                "name": Self::CONTAINER, "image": values.image, "args": arguments,
                 "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
                 "securityContext": container_security(),
                 "volumeMounts": [{"name": "files", "mountPath": FILES, "readOnly": true}],
             }],
             "volumes": [{"name": "files", "projected": {"sources": sources, "defaultMode": 0o440}}],
         });
-        sidecar::add(&mut spec, answers, cluster);
+        sidecar::add(&mut spec, values, cluster);
         Ok(json!({
             "apiVersion": "v1", "kind": "Pod",
-            "metadata": {"name": name, "namespace": answers.namespace, "labels": {NAME: "quorate-adopt"}},
-            "spec": on_nodes_of(spec, &answers.router_pod),
+            "metadata": {"name": name, "namespace": values.namespace, "labels": {NAME: "quorate-adopt"}},
+            "spec": on_nodes_of(spec, &values.router_pod),
         }))
     }
 

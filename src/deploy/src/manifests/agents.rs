@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::answers::Answers;
 use super::databases::METRICS;
 use super::files::CA;
-use super::objects::{probe, whereabouts};
+use super::objects::{downward_api_env, probe};
 use super::supervisors::{self, LINK};
+use super::values::Values;
 
 /// The settings of an agent's link to the supervisors.
 pub(super) struct Link<'a> {
@@ -19,17 +19,17 @@ pub(super) struct Link<'a> {
 }
 
 /// Adds variables, probes and the port `metrics` to a container.
-pub(super) fn connect(container: &mut Value, answers: &Answers, link: &Link<'_>) {
+pub(super) fn connect(container: &mut Value, values: &Values, link: &Link<'_>) {
     let Link {
         cluster,
         secrets,
         certificate,
         state,
     } = *link;
-    let links = Vec::from_iter(supervisors::names().map(|name| supervisors::address(answers, &name, LINK)));
+    let links = Vec::from_iter(supervisors::names().map(|name| supervisors::address(values, &name, LINK)));
     let variables = [
         ("SUPERVISORS", links.join(",")),
-        ("TIER", answers.router_groups().next().unwrap_or_default().to_owned()),
+        ("TIER", values.router_groups().next().unwrap_or_default().to_owned()),
         ("CLUSTER", cluster.to_owned()),
         ("NODE", "$(POD_NAME)".to_owned()),
         ("HOST", "$(NODE_NAME)".to_owned()),
@@ -41,7 +41,7 @@ pub(super) fn connect(container: &mut Value, answers: &Answers, link: &Link<'_>)
     ];
     let variables = variables.map(|(name, value)| json!({"name": format!("QUORATE_AGENT_{name}"), "value": value}));
     // Kubernetes expands only variables that are defined earlier in the list.
-    container["env"] = whereabouts().into_iter().chain(variables).collect();
+    container["env"] = downward_api_env().into_iter().chain(variables).collect();
     if let Some(ports) = container["ports"].as_array_mut() {
         ports.push(json!({"name": "metrics", "containerPort": METRICS}));
     }

@@ -9,14 +9,14 @@ mod restore;
 use serde_json::{Value, json};
 
 pub use self::restore::restore_jobs;
-use super::answers::{Answers, Backup, Disk};
 use super::configs::SECRETS;
 use super::databases::{METRICS, PROGRAM, program_container};
 use super::objects::{
-    MYSQL, SETTINGS, container_security, digest, labels, network_policy, on_gpu_nodes, pod_security, probe,
+    MYSQL, SETTINGS, container_security, digest, gpu_toleration, labels, network_policy, pod_security, probe,
     secrets_volume, selector,
 };
 use super::placement::place;
+use super::values::{Backup, Disk, Values};
 use super::{redis, routers};
 
 /// Not below `/etc/quorate`, where routers mount a read-only Secret.
@@ -29,7 +29,7 @@ const REDIS_DIR: &str = "/var/lib/redis-scratch";
 const EVICTION_S: u32 = 20;
 
 /// The worker's Deployment and network policy. A change of `settings` restarts the pod.
-pub(super) fn objects(answers: &Answers, backup: &Backup, settings: &str) -> Vec<Value> {
+pub(super) fn objects(values: &Values, backup: &Backup, settings: &str) -> Vec<Value> {
     let name = Backup::NAME;
     let metadata = json!({
         "labels": labels(name),
@@ -41,16 +41,16 @@ pub(super) fn objects(answers: &Answers, backup: &Backup, settings: &str) -> Vec
         "spec": {
             "replicas": 1, "strategy": {"type": "Recreate"},
             "selector": {"matchLabels": selector(name)},
-            "template": {"metadata": metadata, "spec": pod(answers, backup)},
+            "template": {"metadata": metadata, "spec": pod(values, backup)},
         },
     });
     vec![network_policy(name, &["metrics", "quorate-admin"]), deployment]
 }
 
-fn pod(answers: &Answers, backup: &Backup) -> Value {
-    let image = answers.clusters.values().next().map_or(&answers.image, |it| &it.image);
+fn pod(values: &Values, backup: &Backup) -> Value {
+    let image = values.clusters.values().next().map_or(&values.image, |it| &it.image);
     let arguments = ["backup", "serve", "--log-format=json"].map(str::to_owned);
-    let mut pod = repository_pod(answers, backup, image, &arguments, backup.memory_mib);
+    let mut pod = repository_pod(values, backup, image, &arguments, backup.memory_mib);
     pod["serviceAccountName"] = routers::ACCOUNT.into();
     for key in ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"] {
         let toleration =
@@ -66,18 +66,18 @@ fn pod(answers: &Answers, backup: &Backup) -> Value {
     mount(
         &mut pod,
         SECRETS,
-        secrets_volume(answers, Backup::FILES, [Backup::NAME.to_owned()]),
+        secrets_volume(values, Backup::FILES, [Backup::NAME.to_owned()]),
     );
-    mount(&mut pod, SAVED, files::saved_volume(answers, backup));
-    for (index, group) in files::router_groups(answers) {
-        add_router(&mut pod, answers, index, group);
+    mount(&mut pod, SAVED, files::saved_volume(values, backup));
+    for (index, group) in files::router_groups(values) {
+        add_router(&mut pod, values, index, group);
     }
-    add_redis(&mut pod, answers);
+    add_redis(&mut pod, values);
     place(pod, &backup.pod)
 }
 
 /// A pod that runs `quorate ARGUMENTS --config backup.yaml` in `image`, with access to the repository.
-fn repository_pod(answers: &Answers, backup: &Backup, image: &str, arguments: &[String], memory_mib: u32) -> Value {
+fn repository_pod(values: &Values, backup: &Backup, image: &str, arguments: &[String], memory_mib: u32) -> Value {
     let mut command = vec![format!("{PROGRAM}/quorate")];
     command.extend_from_slice(arguments);
     command.push(format!("--config={CONFIG}/backup.yaml"));
@@ -85,8 +85,8 @@ fn repository_pod(answers: &Answers, backup: &Backup, image: &str, arguments: &[
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "securityContext": pod_security(MYSQL),
-        "tolerations": [on_gpu_nodes()],
-        "initContainers": [program_container(answers)],
+        "tolerations": [gpu_toleration()],
+        "initContainers": [program_container(values)],
         "containers": [{
             "name": Backup::NAME, "image": image, "command": command,
             "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"memory": format!("{memory_mib}Mi")}},
@@ -141,12 +141,12 @@ fn scratch(disk: &Disk) -> Value {
 }
 
 /// Adds a router with the sidecars' credentials and a configuration of its own.
-fn add_router(pod: &mut Value, answers: &Answers, index: u32, group: &str) {
+fn add_router(pod: &mut Value, values: &Values, index: u32, group: &str) {
     let rename =
         |named: &mut Value| named["name"] = format!("{}-{index}", named["name"].as_str().unwrap_or_default()).into();
     let (mut router, mut volumes) = (
-        routers::container(answers, false),
-        routers::volumes(answers, group, false),
+        routers::container(values, false),
+        routers::volumes(values, group, false),
     );
     volumes[0]["secret"]["secretName"] = routers::secret(group, true).into();
     for volume in volumes.as_array_mut().into_iter().flatten() {
@@ -177,9 +177,9 @@ fn add_router(pod: &mut Value, answers: &Answers, index: u32, group: &str) {
 }
 
 /// Adds the server that loads snapshots for drills and restores, one shard at a time.
-fn add_redis(pod: &mut Value, answers: &Answers) {
-    let Some(first) = answers.redis.first() else { return };
-    let memory_mib = answers.redis.iter().map(|it| it.memory_mib).fold(64, u32::max);
+fn add_redis(pod: &mut Value, values: &Values) {
+    let Some(first) = values.redis.first() else { return };
+    let memory_mib = values.redis.iter().map(|it| it.memory_mib).fold(64, u32::max);
     mount(pod, REDIS_DIR, json!({"name": "redis", "emptyDir": {}}));
     let mut command = vec![
         format!("{PROGRAM}/quorate"),
@@ -187,7 +187,7 @@ fn add_redis(pod: &mut Value, answers: &Answers) {
         "redis-server".to_owned(),
     ];
     command.extend(
-        answers
+        values
             .redis
             .iter()
             .any(|it| it.modules)

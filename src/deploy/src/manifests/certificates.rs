@@ -3,54 +3,58 @@
 use quorate_api::tls::{Role, cluster_name};
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Backup};
-use super::objects::{issued, labels, pod_host};
+use super::objects::{issued_secret_name, labels, pod_host};
+use super::values::{Backup, Values};
 use super::{databases, redis, seaweedfs, supervisors};
-use crate::credentials::Holder;
+use crate::credentials::CertificateSubject;
 
 /// Every process that needs a certificate. A MariaDB agent's is valid for its own cluster, the others for all router
 /// groups.
-pub(super) fn holders(answers: &Answers) -> Vec<Holder> {
-    let holder = |role, name| Holder {
+pub(super) fn subjects(values: &Values) -> Vec<CertificateSubject> {
+    let holder = |role, name| CertificateSubject {
         role,
         name,
         hosts: Vec::new(),
-        clusters: answers.router_groups().map(str::to_owned).collect(),
+        clusters: values.router_groups().map(str::to_owned).collect(),
     };
     let mut all = Vec::new();
-    all.extend(supervisors::names().map(|name| Holder {
+    all.extend(supervisors::names().map(|name| CertificateSubject {
         hosts: vec![
-            pod_host(answers, &name, supervisors::PEERS),
-            format!("quorate-api.{}.svc", answers.namespace),
+            pod_host(values, &name, supervisors::PEERS),
+            format!("quorate-api.{}.svc", values.namespace),
         ],
         ..holder(Role::Supervisor, name)
     }));
-    let servers = answers.redis.iter().flat_map(redis::names);
+    let servers = values.redis.iter().flat_map(redis::names);
     all.extend(servers.map(|name| holder(Role::Redis, name)));
-    all.extend(answers.seaweedfs.iter().map(|store| Holder {
-        hosts: vec![seaweedfs::volume_hosts(answers, store)],
+    all.extend(values.seaweedfs.iter().map(|store| CertificateSubject {
+        hosts: vec![seaweedfs::volume_hosts(values, store)],
         ..holder(Role::Seaweedfs, seaweedfs::certificate(store))
     }));
     all.extend(
-        answers
+        values
             .backup
             .iter()
             .map(|_| holder(Role::Backup, Backup::NAME.to_owned())),
     );
-    for (cluster, database) in &answers.clusters {
-        all.extend(databases::names(cluster, database).into_iter().map(|name| Holder {
-            clusters: vec![cluster.clone()],
-            ..holder(Role::Agent, name)
-        }));
+    for (cluster, database) in &values.clusters {
+        all.extend(
+            databases::names(cluster, database)
+                .into_iter()
+                .map(|name| CertificateSubject {
+                    clusters: vec![cluster.clone()],
+                    ..holder(Role::Agent, name)
+                }),
+        );
     }
     all
 }
 
 /// One cert-manager `Certificate` per process; empty without cert-manager.
-pub(super) fn requests(answers: &Answers) -> Vec<Value> {
-    let issuer = answers.cert_manager.as_ref().and_then(|it| it.issuer.split_once('/'));
+pub(super) fn requests(values: &Values) -> Vec<Value> {
+    let issuer = values.cert_manager.as_ref().and_then(|it| it.issuer.split_once('/'));
     let Some((kind, name)) = issuer else { return Vec::new() };
-    let request = |holder: &Holder| {
+    let request = |holder: &CertificateSubject| {
         let subject = holder.role.dns_name(&holder.name);
         let mut names = vec![
             subject.clone(),
@@ -63,7 +67,7 @@ pub(super) fn requests(answers: &Answers) -> Vec<Value> {
             "apiVersion": "cert-manager.io/v1", "kind": "Certificate",
             "metadata": {"name": holder.name, "labels": labels("quorate")},
             "spec": {
-                "secretName": issued(&holder.name), "issuerRef": {"kind": kind, "name": name},
+                "secretName": issued_secret_name(&holder.name), "issuerRef": {"kind": kind, "name": name},
                 "commonName": subject, "dnsNames": names, "ipAddresses": ["127.0.0.1"],
                 "usages": ["digital signature", "server auth", "client auth"],
                 "privateKey": {"algorithm": "ECDSA", "encoding": "PKCS8", "rotationPolicy": "Always"},
@@ -72,5 +76,5 @@ pub(super) fn requests(answers: &Answers) -> Vec<Value> {
             },
         })
     };
-    holders(answers).iter().map(request).collect()
+    subjects(values).iter().map(request).collect()
 }

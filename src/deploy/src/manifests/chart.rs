@@ -13,7 +13,7 @@ pub(super) const IGNORED: &str =
     ".gitignore\nsecrets/pki/ca.key\nsecrets/pki/issued/\nnamespace.yaml\nkustomization.yaml\n";
 /// The content of Helm's `values.yaml`. It sets nothing: certificates contain the pods' names, so everything is
 /// computed from `quorate.yaml`.
-pub(super) const VALUES: &str =
+pub(super) const HELM_VALUES: &str =
     "# Nothing is set here: change quorate.yaml, run `quorate manifests` again, then `helm upgrade`.\n";
 /// Keeps Secrets after `helm uninstall`: volumes outlive a release and are useless without their passwords.
 const KEEP: &str = "  annotations: {helm.sh/resource-policy: keep}\n";
@@ -48,7 +48,7 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
         ("Secret", "b64enc", KEEP, secrets),
     ] {
         for Generated {
-            seal,
+            secret_type,
             name,
             namespace,
             files,
@@ -58,10 +58,13 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
                 .as_ref()
                 .map(|it| format!("  namespace: \"{it}\"\n"))
                 .unwrap_or_default();
-            let seal = seal.as_ref().map(|seal| format!("type: {seal}\n")).unwrap_or_default();
+            let secret_type = secret_type
+                .as_ref()
+                .map(|secret_type| format!("type: {secret_type}\n"))
+                .unwrap_or_default();
             let _written = write!(
                 text,
-                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{seal}data:\n"
+                "---\napiVersion: v1\nkind: {kind}\nmetadata:\n  name: {name}\n{namespace}  labels: {{{PART_OF}: quorate, {NAME}: quorate}}\n{keep}{secret_type}data:\n"
             );
             for file in files {
                 let (key, path) = entry(file);
@@ -77,7 +80,7 @@ pub(super) fn generated(configs: &[Generated], secrets: &[Generated]) -> String 
 pub(super) struct Generated {
     /// A Secret's type, if it is not `Opaque`.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
-    pub(super) seal: Option<String>,
+    pub(super) secret_type: Option<String>,
     pub(super) name: String,
     /// Its namespace, if that is not the tier's.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,7 +92,7 @@ pub(super) struct Generated {
 impl Generated {
     pub(super) fn new(name: impl Into<String>, files: impl IntoIterator<Item = String>) -> Self {
         Self {
-            seal: None,
+            secret_type: None,
             name: name.into(),
             namespace: None,
             files: files.into_iter().collect(),

@@ -11,11 +11,11 @@ use quorate_supervisor::config::{
     RedisConfig, RedisGrace, RenewalConfig, RouterCertificatesConfig, SeaweedfsConfig, UPGRADE_PATIENCE_S,
 };
 
-use super::answers::{Answers, Database, Seaweedfs};
 use super::files::{ADMIN_TOKENS, CA, RENEWAL_KEY, ROUTER};
 use super::previous::Previous;
 use super::routers::ADMIN;
 use super::supervisors::{self, API, LINK, RAFT};
+use super::values::{Database, Seaweedfs, Values};
 use super::{databases, redis, routers, seaweedfs};
 
 /// `server_id` of a cluster's first node; the others follow.
@@ -39,23 +39,23 @@ pub(super) fn tls(name: &str) -> TlsFiles {
 }
 
 /// The configuration of one supervisor.
-pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> quorate_supervisor::Config {
-    let address = |name: &str, port| supervisors::address(answers, name, port);
+pub(super) fn supervisor(values: &Values, previous: &Previous, name: &str) -> quorate_supervisor::Config {
+    let address = |name: &str, port| supervisors::address(values, name, port);
     let peers = supervisors::names().map(|it| PeerConfig {
         raft: address(&it, RAFT),
         link: address(&it, LINK),
         api: format!("https://{}", address(&it, API)),
         id: it,
     });
-    let clusters = answers
+    let clusters = values
         .clusters
         .iter()
-        .map(|(name, database)| (name.clone(), cluster(answers, name, database)));
+        .map(|(name, database)| (name.clone(), cluster(values, name, database)));
     let file = |name: &str| Path::new(SECRETS).join(name);
     let own = tls(name);
-    let redis = answers.redis.iter().map(|servers| {
+    let redis = values.redis.iter().map(|servers| {
         let config = RedisConfig {
-            nodes: redis::addresses(answers, servers),
+            nodes: redis::addresses(values, servers),
             tls: Some(redis::tls(own.ca.clone(), &own.cert, &own.key)),
             user: None,
             password_file: Some(file(&servers.password_key())),
@@ -65,17 +65,17 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
         };
         (servers.name.clone(), config)
     });
-    let seaweedfs = answers
+    let seaweedfs = values
         .seaweedfs
         .iter()
-        .map(|it| (it.name.clone(), store(answers, previous, it, name)));
+        .map(|it| (it.name.clone(), store(values, previous, it, name)));
     quorate_supervisor::Config {
         id: name.to_owned(),
-        tier: answers.tier().map(str::to_owned),
+        tier: values.tier().map(str::to_owned),
         clusters: clusters.collect(),
         redis: redis.collect(),
         seaweedfs: seaweedfs.collect(),
-        backup: answers.backup.as_ref().map(|it| it.schedule.clone()),
+        backup: values.backup.as_ref().map(|it| it.schedule.clone()),
         peers: peers.collect(),
         listen: ListenConfig {
             raft: any(RAFT),
@@ -89,7 +89,7 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
         raft_profile: RaftProfile::Tolerant,
         upgrade_patience_s: UPGRADE_PATIENCE_S,
         cluster: None,
-        renewal: answers.renew_certificates.then(|| RenewalConfig {
+        renewal: values.renew_certificates.then(|| RenewalConfig {
             ca_key: file(RENEWAL_KEY),
         }),
         kubernetes: Some(KubernetesConfig {
@@ -99,7 +99,7 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
             routers: Some(RouterCertificatesConfig {
                 cert: file(ROUTERS_CERT),
                 key: file(ROUTERS_KEY),
-                service_accounts: routers::accounts(answers),
+                service_accounts: routers::accounts(values),
                 audience: routers::AUDIENCE.to_owned(),
                 days: ROUTER_DAYS,
             }),
@@ -107,7 +107,7 @@ pub(super) fn supervisor(answers: &Answers, previous: &Previous, name: &str) -> 
     }
 }
 
-fn store(answers: &Answers, previous: &Previous, store: &Seaweedfs, supervisor: &str) -> SeaweedfsConfig {
+fn store(values: &Values, previous: &Previous, store: &Seaweedfs, supervisor: &str) -> SeaweedfsConfig {
     SeaweedfsConfig {
         tls: store.tls.then(|| seaweedfs::tls(SECRETS, supervisor)),
         repair: store.repair,
@@ -115,13 +115,13 @@ fn store(answers: &Answers, previous: &Previous, store: &Seaweedfs, supervisor: 
             .default_policy
             .or_else(|| previous.default_policy(&store.name))
             .unwrap_or(true),
-        ..SeaweedfsConfig::with_masters(seaweedfs::masters(answers, store))
+        ..SeaweedfsConfig::with_masters(seaweedfs::masters(values, store))
     }
 }
 
-fn cluster(answers: &Answers, name: &str, database: &Database) -> ClusterConfig {
+fn cluster(values: &Values, name: &str, database: &Database) -> ClusterConfig {
     let nodes = databases::names(name, database).into_iter().map(|node| {
-        let door = databases::door(answers, name, &node);
+        let door = databases::door(values, name, &node);
         (node, NodeConfig { door, priority: 100 })
     });
     ClusterConfig {
@@ -135,12 +135,12 @@ fn cluster(answers: &Answers, name: &str, database: &Database) -> ClusterConfig 
 
 /// The configuration of one MariaDB agent.
 pub(super) fn agent(
-    answers: &Answers,
+    values: &Values,
     (cluster, database): (&str, &Database),
     (nth, node): (u32, &str),
 ) -> agent::Config {
     let supervisors = supervisors::names().map(|name| agent::Supervisor {
-        address: supervisors::address(answers, &name, LINK),
+        address: supervisors::address(values, &name, LINK),
     });
     let pool = database.buffer_pool_mib();
     let sets_redo_log = database
@@ -152,7 +152,7 @@ pub(super) fn agent(
         cluster: cluster.to_owned(),
         supervisors: supervisors.collect(),
         door: agent::Door {
-            listen: any(databases::DOOR),
+            listen: any(databases::PROXY_PORT),
             direct_clients: false,
             allow_unlogged_writes: false,
             routers: None,
@@ -185,35 +185,35 @@ pub(super) fn agent(
 }
 
 /// The configuration of a router. A sidecar listens on loopback, a router behind a Service on all addresses.
-pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_router::Config {
-    let listen = if beside { local } else { any };
+pub(super) fn router(values: &Values, cluster: &str, is_sidecar: bool) -> quorate_router::Config {
+    let listen = if is_sidecar { local } else { any };
     let own = |name: &str| Path::new(routers::RUN).join(name);
-    let given = |name: &str| Path::new(routers::GIVEN).join(name);
+    let given = |name: &str| Path::new(routers::CONFIG_DIR).join(name);
     let links = supervisors::names().map(|name| {
-        let address = supervisors::address(answers, &name, LINK);
+        let address = supervisors::address(values, &name, LINK);
         (name.as_str().into(), address)
     });
-    let redis = answers.redis.iter().map(|servers| quorate_router::RedisSide {
+    let redis = values.redis.iter().map(|servers| quorate_router::RedisSide {
         cache: Some(listen(servers.cache_port())),
         durability: servers.durability,
         password_file: Some(given(&servers.password_key())),
         tls: Some(redis::tls(given(CA), &own("router.crt"), &own("router.key"))),
-        ..quorate_router::RedisSide::with_defaults(redis::addresses(answers, servers), listen(servers.port))
+        ..quorate_router::RedisSide::with_defaults(redis::addresses(values, servers), listen(servers.port))
     });
-    let s3 = answers.seaweedfs.iter().map(|store| {
-        let [gateways, filers] = seaweedfs::gateways(answers, store);
+    let s3 = values.seaweedfs.iter().map(|store| {
+        let [gateways, filers] = seaweedfs::gateways(values, store);
         quorate_router::S3Side {
             filers,
             filers_paired: true,
             filers_tls: store.tls,
             gateways_tls: store.encrypt_content,
             refuse_sse: store.refuse_sse,
-            cache: routers::cache(store, beside),
+            cache: routers::cache(store, is_sidecar),
             spool_dir: Some(PathBuf::from(routers::SPOOL)),
             ..quorate_router::S3Side::with_defaults(gateways, listen(store.port))
         }
     });
-    let mariadb = answers.clusters.contains_key(cluster);
+    let mariadb = values.clusters.contains_key(cluster);
     quorate_router::Config {
         mariadb,
         router: "".into(),
@@ -222,13 +222,13 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         listen: quorate_router::Listen {
             rw: listen(3306),
             ro: listen(3307),
-            tunnel: beside.then(|| local(routers::TUNNEL)),
+            tunnel: is_sidecar.then(|| local(routers::TUNNEL)),
             admin: Some(any(ADMIN)),
             proxy_from: Vec::new(),
         },
         tls: TlsFiles::new(given(CA), own("router.crt"), own("router.key")),
         enrolment: Some(Enrolment {
-            api: supervisors::apis(answers),
+            api: supervisors::apis(values),
             token_file: PathBuf::from(routers::TOKEN),
         }),
         state_file: own("routes.json"),
@@ -239,7 +239,7 @@ pub(super) fn router(answers: &Answers, cluster: &str, beside: bool) -> quorate_
         service: mariadb.then(|| quorate_router::ServiceAccount::with_defaults(given(ROUTER))),
         credentials_file: None,
         client_tls: None,
-        self_signed_tls: answers.self_signed_tls,
+        self_signed_tls: values.self_signed_tls,
         server: quorate_router::ServerSide::default(),
         local_infile: true,
         redis: redis.collect(),

@@ -2,15 +2,15 @@
 
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Database};
 use super::objects::{
     MYSQL, container_security, disruption_budget, network_policy, pod_host, pod_name, pod_security, probe,
     secrets_volume, service, stateful_set,
 };
 use super::placement::place;
+use super::values::{Database, Values};
 
 /// The agent's proxy port.
-pub(super) const DOOR: u16 = 3306;
+pub(super) const PROXY_PORT: u16 = 3306;
 /// Port of health and metrics.
 pub(super) const METRICS: u16 = 9104;
 /// The directory into which an init container copies the `quorate` binary.
@@ -22,8 +22,8 @@ pub(super) fn names(cluster: &str, database: &Database) -> Vec<String> {
 }
 
 /// `host:port` of the proxy of a node's agent.
-pub(super) fn door(answers: &Answers, cluster: &str, node: &str) -> String {
-    format!("{}:{DOOR}", pod_host(answers, node, cluster))
+pub(super) fn door(values: &Values, cluster: &str, node: &str) -> String {
+    format!("{}:{PROXY_PORT}", pod_host(values, node, cluster))
 }
 
 /// The name of the option file in the cluster's ConfigMap, if it has `settings`.
@@ -41,13 +41,13 @@ pub(super) fn options(database: &Database) -> String {
 }
 
 /// The cluster's Service, disruption budget, network policy and StatefulSet.
-pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec<Value> {
+pub(super) fn objects(values: &Values, name: &str, database: &Database) -> Vec<Value> {
     vec![
         service(
             name,
             name,
             true,
-            &[("door", DOOR, "door"), ("metrics", METRICS, "metrics")],
+            &[("door", PROXY_PORT, "door"), ("metrics", METRICS, "metrics")],
         ),
         disruption_budget(name),
         network_policy(name, &["door", "metrics"]),
@@ -56,16 +56,16 @@ pub(super) fn objects(answers: &Answers, name: &str, database: &Database) -> Vec
             name,
             database.nodes,
             &database.disk,
-            place(pod(answers, name, database), &database.pod),
+            place(pod(values, name, database), &database.pod),
         ),
     ]
 }
 
 /// The init container that copies the `quorate` binary into the volume `program`, because the servers' images lack it.
-pub(super) fn program_container(answers: &Answers) -> Value {
+pub(super) fn program_container(values: &Values) -> Value {
     json!({
         "name": "program",
-        "image": answers.image,
+        "image": values.image,
         "args": ["copy-to", PROGRAM],
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
         "securityContext": container_security(),
@@ -73,7 +73,7 @@ pub(super) fn program_container(answers: &Answers) -> Value {
     })
 }
 
-fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
+fn pod(values: &Values, name: &str, database: &Database) -> Value {
     let memory = format!("{}Mi", database.memory_mib);
     let program = json!({"name": "program", "mountPath": PROGRAM});
     json!({
@@ -81,7 +81,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
         // Allows time for the switchover that precedes a planned stop of the primary.
         "terminationGracePeriodSeconds": 60,
         "securityContext": pod_security(MYSQL),
-        "initContainers": [program_container(answers)],
+        "initContainers": [program_container(values)],
         "containers": [{
             "name": "mariadb",
             "image": database.image,
@@ -89,7 +89,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
                 format!("{PROGRAM}/quorate"), "agent", "--config", "/etc/quorate/config/$(POD_NAME).yaml", "--log-format", "json",
             ],
             "env": [pod_name()],
-            "ports": [{"name": "door", "containerPort": DOOR}, {"name": "metrics", "containerPort": METRICS}],
+            "ports": [{"name": "door", "containerPort": PROXY_PORT}, {"name": "metrics", "containerPort": METRICS}],
             // Liveness covers the agent only: a replica that waits for its primary must not be restarted.
             "startupProbe": probe("/healthz", "metrics", "HTTP", (2, 150)),
             "livenessProbe": probe("/healthz", "metrics", "HTTP", (10, 6)),
@@ -108,7 +108,7 @@ fn pod(answers: &Answers, name: &str, database: &Database) -> Value {
             {"name": "program", "emptyDir": {}},
             {"name": "tmp", "emptyDir": {}},
             {"name": "config", "configMap": {"name": format!("quorate-{name}")}},
-            secrets_volume(answers, &format!("quorate-{name}"), names(name, database)),
+            secrets_volume(values, &format!("quorate-{name}"), names(name, database)),
         ],
     })
 }

@@ -9,15 +9,15 @@ use quorate_api::pki::CA_CERT;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Backup, Custody, Database, FILE, answers};
 use super::chart::Generated;
 use super::files::ROUTER;
-use super::objects::{PART_OF, digest, labels, started_with, yaml};
+use super::objects::{PART_OF, annotate_settings_digest, digest, labels, yaml};
 use super::previous::Previous;
 use super::secrets::Secrets;
+use super::values::{Backup, Database, FILE, SecretStorage, Values, values};
 use super::{
-    backup, certificates, chart, configs, contents, custodian, databases, platform, redis, routers, seaweedfs, sidecar,
-    supervisors,
+    backup, certificates, chart, configs, contents, databases, platform, redis, routers, seaweedfs, secrets_job,
+    sidecar, supervisors,
 };
 use crate::credentials::replace_private;
 
@@ -30,48 +30,48 @@ const NOTE: &str = "# Written by `quorate manifests`; change quorate.yaml and ru
 /// A separate file, because Helm creates the namespace itself.
 const NAMESPACE: &str = "namespace.yaml";
 /// The header of a generated `quorate.yaml`.
-const ANSWERS_NOTE: &str =
+const VALUES_NOTE: &str =
     "# What Quorate sets up in Kubernetes. Change it, run `quorate manifests` again, then `kubectl apply -k`.\n";
 
 /// Writes all files into `dir`, creating it if necessary. Existing secrets and an existing `quorate.yaml` are kept.
-pub fn write(dir: &Path) -> anyhow::Result<Answers> {
-    let answers = answers(dir)?;
+pub fn write(dir: &Path) -> anyhow::Result<Values> {
+    let answers = values(dir)?;
     Previous::read(dir).check(&answers)?;
     fill(dir, &answers)?;
     Ok(answers)
 }
 
 /// Whether the folder was generated from these settings.
-pub(crate) fn is_current(dir: &Path, answers: &Answers) -> bool {
-    fs::read_to_string(dir.join("kustomization.yaml")).is_ok_and(|text| text.ends_with(&written_from(answers)))
+pub(crate) fn is_current(dir: &Path, values: &Values) -> bool {
+    fs::read_to_string(dir.join("kustomization.yaml")).is_ok_and(|text| text.ends_with(&digest_footer(values)))
 }
 
-fn written_from(answers: &Answers) -> String {
-    format!("# From the answers {}.\n", digest(&json!(answers).to_string()))
+fn digest_footer(values: &Values) -> String {
+    format!("# From the answers {}.\n", digest(&json!(values).to_string()))
 }
 
 /// Writes the source files of a tier's Secrets into `dir`, even with `secrets: cluster`.
-pub(super) fn write_secrets(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
+pub(super) fn write_secrets(dir: &Path, values: &Values) -> anyhow::Result<()> {
     fill(
         dir,
-        &Answers {
-            secrets: Custody::Folder,
-            ..answers.clone()
+        &Values {
+            secrets: SecretStorage::Folder,
+            ..values.clone()
         },
     )
 }
 
-fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
-    let folder = Folder { dir, answers };
+fn fill(dir: &Path, values: &Values) -> anyhow::Result<()> {
+    let folder = Folder { dir, values };
     folder.make("config")?;
     if !dir.join(FILE).exists() {
-        let text = serde_saphyr::to_string(answers).context("writing YAML")?;
-        folder.put(FILE, &format!("{ANSWERS_NOTE}{text}"))?;
+        let text = serde_saphyr::to_string(values).context("writing YAML")?;
+        folder.put(FILE, &format!("{VALUES_NOTE}{text}"))?;
     }
-    if answers.secrets == Custody::Folder {
+    if values.secrets == SecretStorage::Folder {
         folder.put(".gitignore", "secrets/\nsidecar-*/\n")?;
         folder.make("secrets")?;
-        Secrets::new(dir).ensure(answers)?;
+        Secrets::new(dir).ensure(values)?;
     } else {
         // The folder of a cluster that was removed may still have its passwords.
         folder.put(
@@ -80,30 +80,30 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
         )?;
     }
     folder.supervisors()?;
-    for cluster in answers.router_groups() {
+    for cluster in values.router_groups() {
         folder.router_group(cluster)?;
         folder.sidecar(cluster)?;
     }
-    for redis in answers.redis.iter() {
-        let (settings, mut objects) = (redis::settings(redis), redis::objects(answers, redis));
-        started_with(&mut objects, &settings);
+    for redis in values.redis.iter() {
+        let (settings, mut objects) = (redis::settings(redis), redis::objects(values, redis));
+        annotate_settings_digest(&mut objects, &settings);
         folder.put(format!("config/{}.conf", redis.name), &settings)?;
         folder.objects(&redis.name, &objects)?;
     }
-    for config in answers.seaweedfs.iter() {
-        folder.objects(&config.name, &seaweedfs::objects(answers, config))?;
+    for config in values.seaweedfs.iter() {
+        folder.objects(&config.name, &seaweedfs::objects(values, config))?;
     }
-    if let Some(settings) = &answers.backup {
+    if let Some(settings) = &values.backup {
         folder.backup(settings)?;
     }
     for optional in [platform::DIR, "addons/coredns", "addons"] {
         folder.remove_generated(optional)?;
     }
-    for (name, objects) in platform::files(answers) {
+    for (name, objects) in platform::files(values) {
         folder.make(platform::DIR)?;
         folder.objects(&name, &objects)?;
     }
-    for (name, objects) in super::addons::files(answers) {
+    for (name, objects) in super::addons::files(values) {
         folder.make(Path::new(name).with_file_name(""))?;
         folder.objects(name, &objects)?;
     }
@@ -113,7 +113,7 @@ fn fill(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
 
 struct Folder<'a> {
     dir: &'a Path,
-    answers: &'a Answers,
+    values: &'a Values,
 }
 
 impl Folder<'_> {
@@ -153,22 +153,22 @@ impl Folder<'_> {
     fn supervisors(&self) -> anyhow::Result<()> {
         let (previous, mut settings) = (Previous::read(self.dir), String::new());
         for name in supervisors::names() {
-            let config = configs::supervisor(self.answers, &previous, &name);
+            let config = configs::supervisor(self.values, &previous, &name);
             settings = self.config(format!("config/{name}.yaml"), &config)?;
         }
         let namespace = json!({
             "apiVersion": "v1", "kind": "Namespace",
-            "metadata": {"name": self.answers.namespace, "labels": {
+            "metadata": {"name": self.values.namespace, "labels": {
                 PART_OF: "quorate", "pod-security.kubernetes.io/enforce": "restricted", "istio-injection": "disabled",
             }},
         });
         self.put(NAMESPACE, &format!("{NOTE}{}", yaml(&[namespace])?))?;
-        let mut objects = supervisors::objects(self.answers);
-        started_with(&mut objects, &settings);
+        let mut objects = supervisors::objects(self.values);
+        annotate_settings_digest(&mut objects, &settings);
         objects.push(routers::account());
-        objects.extend(certificates::requests(self.answers));
-        if self.answers.secrets == Custody::Cluster {
-            objects.extend(custodian::objects(self.answers, &contents::secrets(self.answers)));
+        objects.extend(certificates::requests(self.values));
+        if self.values.secrets == SecretStorage::Cluster {
+            objects.extend(secrets_job::objects(self.values, &contents::secrets(self.values)));
         }
         self.objects("supervisors", &objects)
     }
@@ -178,7 +178,7 @@ impl Folder<'_> {
         // node must not restart them.
         let mut settings = None;
         for (nth, node) in (0..).zip(databases::names(cluster, database)) {
-            let config = configs::agent(self.answers, (cluster, database), (nth, &node));
+            let config = configs::agent(self.values, (cluster, database), (nth, &node));
             let text = self.config(format!("config/{node}.yaml"), &config)?;
             settings.get_or_insert(text);
         }
@@ -188,34 +188,34 @@ impl Folder<'_> {
             self.put(format!("config/{file}"), &options)?;
             settings += &options;
         }
-        let mut objects = databases::objects(self.answers, cluster, database);
-        started_with(&mut objects, &settings);
+        let mut objects = databases::objects(self.values, cluster, database);
+        annotate_settings_digest(&mut objects, &settings);
         Ok(objects)
     }
 
     /// Writes a group's routers, with its MariaDB cluster if it has one.
     fn router_group(&self, cluster: &str) -> anyhow::Result<()> {
-        let mut objects = match self.answers.clusters.get(cluster) {
+        let mut objects = match self.values.clusters.get(cluster) {
             Some(database) => self.database(cluster, database)?,
             None => Vec::new(),
         };
-        if self.answers.routers > 0 {
+        if self.values.routers > 0 {
             self.config(
                 format!("config/{cluster}-router.yaml"),
-                &configs::router(self.answers, cluster, false),
+                &configs::router(self.values, cluster, false),
             )?;
-            objects.extend(routers::objects(self.answers, cluster));
+            objects.extend(routers::objects(self.values, cluster));
         }
         self.objects(cluster, &objects)
     }
 
     fn backup(&self, settings: &Backup) -> anyhow::Result<()> {
-        let mut texts = self.config("config/backup.yaml", &backup::files::worker(self.answers, settings))?;
-        for (index, group) in backup::files::router_groups(self.answers) {
+        let mut texts = self.config("config/backup.yaml", &backup::files::worker(self.values, settings))?;
+        for (index, group) in backup::files::router_groups(self.values) {
             let file = format!("config/{}", backup::files::router_file(group));
-            texts += &self.config(file, &backup::files::router(self.answers, index, group))?;
+            texts += &self.config(file, &backup::files::router(self.values, index, group))?;
         }
-        self.objects(Backup::NAME, &backup::objects(self.answers, settings, &texts))
+        self.objects(Backup::NAME, &backup::objects(self.values, settings, &texts))
     }
 
     fn sidecar(&self, cluster: &str) -> anyhow::Result<()> {
@@ -225,18 +225,18 @@ impl Folder<'_> {
             fs::remove_dir_all(self.dir.join(&dir)).with_context(|| format!("emptying `{}`", dir.display()))?;
         }
         self.make(&dir)?;
-        for (file, patch) in sidecar::patches(self.answers, cluster) {
+        for (file, patch) in sidecar::patches(self.values, cluster) {
             self.config(dir.join(file), &patch)?;
         }
         self.config(
             dir.join("kustomization.yaml"),
-            &sidecar::component(self.answers, cluster),
+            &sidecar::component(self.values, cluster),
         )?;
-        if self.answers.secrets == Custody::Cluster {
+        if self.values.secrets == SecretStorage::Cluster {
             return Ok(());
         }
-        self.config(dir.join("router.yaml"), &configs::router(self.answers, cluster, true))?;
-        for file in sidecar::credentials(self.answers, cluster) {
+        self.config(dir.join("router.yaml"), &configs::router(self.values, cluster, true))?;
+        for file in sidecar::credentials(self.values, cluster) {
             let (to, from) = chart::entry(&file);
             let path = self.dir.join(from);
             let text = fs::read_to_string(&path).with_context(|| format!("reading `{}`", path.display()))?;
@@ -251,28 +251,28 @@ impl Folder<'_> {
     /// replace the passwords of a running tier. The sidecars' Secrets keep the default type, because applications also
     /// install them.
     fn installed_secrets(&self) -> anyhow::Result<Vec<Generated>> {
-        if self.answers.secrets == Custody::Cluster {
+        if self.values.secrets == SecretStorage::Cluster {
             return Ok(Vec::new());
         }
         let root =
             fs::read_to_string(self.dir.join("secrets/pki").join(CA_CERT)).context("reading the root certificate")?;
-        let of_sidecars = |name: &str| self.answers.router_groups().any(|it| routers::secret(it, true) == name);
-        let mut secrets = contents::secrets(self.answers);
+        let of_sidecars = |name: &str| self.values.router_groups().any(|it| routers::secret(it, true) == name);
+        let mut secrets = contents::secrets(self.values);
         for secret in secrets.iter_mut().filter(|secret| !of_sidecars(&secret.name)) {
-            secret.seal = Some(format!("quorate.io/from-folder-{}", digest(&root)));
+            secret.secret_type = Some(format!("quorate.io/from-folder-{}", digest(&root)));
         }
         Ok(secrets)
     }
 
     /// The manifest files with objects other than ConfigMaps and Secrets.
     fn resources(&self) -> Vec<String> {
-        let has_objects = |group: &&str| self.answers.routers > 0 || self.answers.clusters.contains_key(*group);
+        let has_objects = |group: &&str| self.values.routers > 0 || self.values.clusters.contains_key(*group);
         ["supervisors"]
             .into_iter()
-            .chain(self.answers.router_groups().filter(has_objects))
-            .chain(self.answers.redis.iter().map(|it| it.name.as_str()))
-            .chain(self.answers.seaweedfs.iter().map(|it| it.name.as_str()))
-            .chain(self.answers.backup.iter().map(|_| Backup::NAME))
+            .chain(self.values.router_groups().filter(has_objects))
+            .chain(self.values.redis.iter().map(|it| it.name.as_str()))
+            .chain(self.values.seaweedfs.iter().map(|it| it.name.as_str()))
+            .chain(self.values.backup.iter().map(|_| Backup::NAME))
             .map(|name| format!("{name}.yaml"))
             .collect()
     }
@@ -282,17 +282,17 @@ impl Folder<'_> {
         resources.extend(self.resources());
         let mut kustomization = json!({
             "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",
-            "namespace": self.answers.namespace,
+            "namespace": self.values.namespace,
             "resources": resources,
-            "configMapGenerator": contents::configs(self.answers),
+            "configMapGenerator": contents::configs(self.values),
             "secretGenerator": self.installed_secrets()?,
             // Certificates, tokens and router settings are reloaded without a restart, which a hashed name would force.
             "generatorOptions": {"disableNameSuffixHash": true, "labels": labels("quorate")},
         });
-        platform::extend_kustomization(&mut kustomization, self.answers)?;
+        platform::extend_kustomization(&mut kustomization, self.values)?;
         self.put(
             "kustomization.yaml",
-            &format!("{NOTE}{}{}", yaml(&[kustomization])?, written_from(self.answers)),
+            &format!("{NOTE}{}{}", yaml(&[kustomization])?, digest_footer(self.values)),
         )
     }
 
@@ -301,11 +301,11 @@ impl Folder<'_> {
         self.make("templates")?;
         self.config("Chart.yaml", &chart::description())?;
         self.put(".helmignore", chart::IGNORED)?;
-        self.put("values.yaml", chart::VALUES)?;
+        self.put("values.yaml", chart::HELM_VALUES)?;
         let objects =
-            chart::objects(&self.answers.namespace, &self.resources()) + &platform::chart_template(self.answers);
+            chart::objects(&self.values.namespace, &self.resources()) + &platform::chart_template(self.values);
         self.put("templates/objects.yaml", &objects)?;
-        let generated = chart::generated(&contents::configs(self.answers), &self.installed_secrets()?);
+        let generated = chart::generated(&contents::configs(self.values), &self.installed_secrets()?);
         self.put("templates/generated.yaml", &generated)
     }
 }

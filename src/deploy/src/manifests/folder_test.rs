@@ -176,8 +176,8 @@ fn of_a_seaweedfs_only_gateways_and_filers_are_open_to_other_pods() {
 #[test]
 fn another_version_makes_new_jobs_and_changed_settings_start_pods_anew() {
     let home = tempfile::tempdir().unwrap();
-    let made = |answers: &str| -> BTreeMap<String, Value> {
-        fs::write(home.path().join(FILE), answers).unwrap();
+    let made = |values: &str| -> BTreeMap<String, Value> {
+        fs::write(home.path().join(FILE), values).unwrap();
         write(home.path()).unwrap();
         let files =
             ["supervisors", "mariadb", "redis", "seaweedfs"].map(|name| home.path().join(format!("{name}.yaml")));
@@ -225,7 +225,7 @@ fn a_second_run_changes_no_secret() {
 #[test]
 fn a_mistake_in_the_answers_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    for (answers, word) in [
+    for (values, word) in [
         ("clusters: {main: {node: 3}}", "node"),
         ("clusters: {main: {nodes: 0}}", "clusters.main.nodes"),
         ("applications: [apps]", "applications"),
@@ -239,9 +239,9 @@ fn a_mistake_in_the_answers_is_named() {
         ("cert_manager: {issuer: Issuer/site, ca: x}", "cert_manager.ca"),
         ("{sidecar: classic, seaweedfs: {}, routers: 0}", "routers"),
     ] {
-        fs::write(dir.path().join(FILE), answers).unwrap();
+        fs::write(dir.path().join(FILE), values).unwrap();
         let error = format!("{:?}", write(dir.path()).unwrap_err());
-        assert!(error.contains(word), "{answers}: {error}");
+        assert!(error.contains(word), "{values}: {error}");
     }
 }
 
@@ -354,7 +354,7 @@ fn a_second_cluster_does_not_take_the_place_of_the_first() {
     let dir = home.path();
     assert!(is_current(dir, &write(dir).unwrap()));
     fs::write(dir.join(FILE), "clusters: {second: {}}").unwrap();
-    assert!(!is_current(dir, &answers(dir).unwrap()));
+    assert!(!is_current(dir, &values(dir).unwrap()));
     assert!(write(dir).unwrap_err().to_string().contains("no longer has `mariadb`"));
     fs::remove_file(dir.join("mariadb.yaml")).unwrap();
     write(dir).unwrap();
@@ -366,7 +366,7 @@ fn certificates_are_valid_in_nineteen_years_and_replace_those_of_two() {
     let home = tempfile::tempdir().unwrap();
     let (dir, pki) = (home.path(), home.path().join("secrets/pki"));
     fs::write(dir.join(FILE), "redis: {}\nseaweedfs: {}\nbackup: {claim: nfs}\n").unwrap();
-    let holders = certificates::holders(&write(dir).unwrap());
+    let holders = certificates::subjects(&write(dir).unwrap());
     let expired = || {
         let later = (quorate_api::clock::Clock.unix().0 / 1000 + 19 * 365 * 86_400).to_string();
         let is_expired = |name: &&str| {

@@ -10,19 +10,16 @@
 //!                         ─► secrets_job  with `secrets: cluster`, generates the secrets there (secret_storage)
 //! ```
 //!
-//! Start reading at [`Answers`]; [`folder`] writes the files.
+//! Start reading at [`Values`]; [`folder`] writes the files.
 
 pub(crate) mod addons;
 mod adoption;
 mod agents;
-mod answers;
 mod backup;
 mod certificates;
 mod chart;
 mod configs;
 mod contents;
-mod custodian;
-pub mod custody;
 mod databases;
 mod files;
 mod folder;
@@ -34,13 +31,14 @@ mod previous;
 mod redis;
 mod routers;
 mod seaweedfs;
+pub mod secret_storage;
 mod secrets;
+mod secrets_job;
 mod sidecar;
 mod supervisors;
+mod values;
 
 pub use adoption::Adoption;
-pub(crate) use answers::{Answers, Backup};
-pub use answers::{Custody, answers, warnings, written};
 pub use backup::restore_jobs;
 pub(crate) use folder::is_current;
 pub use folder::write;
@@ -48,3 +46,5 @@ pub(crate) use objects::PART_OF;
 pub use objects::yaml;
 pub use routers::ADMIN;
 pub use sidecar::inject;
+pub(crate) use values::{Backup, Values};
+pub use values::{SecretStorage, read_existing, values, warnings};

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::answers::{Answers, Disk};
 use super::placement::tolerate;
+use super::values::{Disk, Values};
 
 /// Label of every object.
 pub(crate) const PART_OF: &str = "app.kubernetes.io/part-of";
@@ -48,7 +48,12 @@ pub(super) fn rule(group: &str, resource: &str, verbs: &[&str]) -> Value {
 }
 
 /// A `Role` or a `ClusterRole`, and its binding to a service account.
-pub(super) fn granted(kind: &str, name: &str, (namespace, account): (&str, &str), rules: &[Value]) -> [Value; 2] {
+pub(super) fn role_with_binding(
+    kind: &str,
+    name: &str,
+    (namespace, account): (&str, &str),
+    rules: &[Value],
+) -> [Value; 2] {
     let metadata = json!({"name": name, "labels": labels(account)});
     [
         json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": metadata, "rules": rules}),
@@ -97,7 +102,7 @@ pub(super) fn stateful_set(name: &str, service: &str, replicas: u16, disk: &Disk
         [
             stays("node.kubernetes.io/not-ready"),
             stays("node.kubernetes.io/unreachable"),
-            on_gpu_nodes(),
+            gpu_toleration(),
         ],
     );
     pod["priorityClassName"] = PRIORITY_CLASS.into();
@@ -128,13 +133,13 @@ pub(super) fn claim(disk: &Disk) -> Value {
 }
 
 /// A toleration for GPU nodes: small sites do not have three nodes without a GPU.
-pub(super) fn on_gpu_nodes() -> Value {
+pub(super) fn gpu_toleration() -> Value {
     json!({"key": "nvidia.com/gpu", "operator": "Exists", "effect": "NoSchedule"})
 }
 
 /// Annotates the pods of each StatefulSet with a digest of the settings that they read only at start, so that a change
 /// causes a rolling restart.
-pub(super) fn started_with(objects: &mut [Value], settings: &str) {
+pub(super) fn annotate_settings_digest(objects: &mut [Value], settings: &str) {
     let sets = objects.iter_mut().filter(|object| object["kind"] == "StatefulSet");
     sets.for_each(|set| set["spec"]["template"]["metadata"]["annotations"][SETTINGS] = digest(settings).into());
 }
@@ -142,7 +147,7 @@ pub(super) fn started_with(objects: &mut [Value], settings: &str) {
 /// A Job that runs `pod` once. Jobs are immutable, so its name contains a digest of the pod.
 pub(super) fn job(name: &str, pod: &Value) -> Value {
     let mut pod = pod.clone();
-    tolerate(&mut pod, [on_gpu_nodes()]);
+    tolerate(&mut pod, [gpu_toleration()]);
     let unique = format!("{name}-{}", digest(&pod.to_string()));
     json!({
         "apiVersion": "batch/v1", "kind": "Job",
@@ -176,7 +181,7 @@ pub(super) fn pod_name() -> Value {
 }
 
 /// The variables `POD_NAME`, `POD_IP` and `NODE_NAME`.
-pub(super) fn whereabouts() -> [Value; 3] {
+pub(super) fn downward_api_env() -> [Value; 3] {
     let field = |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     [
         pod_name(),
@@ -186,20 +191,20 @@ pub(super) fn whereabouts() -> [Value; 3] {
 }
 
 /// The Secret in which cert-manager keeps a pod's certificate.
-pub(super) fn issued(pod: &str) -> String {
+pub(super) fn issued_secret_name(pod: &str) -> String {
     format!("quorate-tls-{pod}")
 }
 
 /// The volume `secrets` of these pods. Certificates from cert-manager are projected to the same file names as Quorate's
 /// own.
-pub(super) fn secrets_volume(answers: &Answers, secret: &str, pods: impl IntoIterator<Item = String>) -> Value {
-    if answers.cert_manager.is_none() {
+pub(super) fn secrets_volume(values: &Values, secret: &str, pods: impl IntoIterator<Item = String>) -> Value {
+    if values.cert_manager.is_none() {
         return json!({"name": "secrets", "secret": {"secretName": secret, "defaultMode": 0o440}});
     }
     let mut sources = vec![json!({"secret": {"name": secret}})];
     sources.extend(pods.into_iter().map(|pod| {
         let items = ["crt", "key"].map(|end| json!({"key": format!("tls.{end}"), "path": format!("{pod}.{end}")}));
-        json!({"secret": {"name": issued(&pod), "items": items}})
+        json!({"secret": {"name": issued_secret_name(&pod), "items": items}})
     }));
     json!({"name": "secrets", "projected": {"sources": sources, "defaultMode": 0o440}})
 }
@@ -213,8 +218,8 @@ pub(super) fn probe(path: &str, port: &str, scheme: &str, (period_s, failures): 
 }
 
 /// The DNS name of a pod.
-pub(super) fn pod_host(answers: &Answers, pod: &str, service: &str) -> String {
-    format!("{pod}.{service}.{}.svc.{}", answers.namespace, answers.cluster_domain)
+pub(super) fn pod_host(values: &Values, pod: &str, service: &str) -> String {
+    format!("{pod}.{service}.{}.svc.{}", values.namespace, values.cluster_domain)
 }
 
 /// Renders objects as one YAML file.

@@ -9,9 +9,9 @@ pub(super) mod settings;
 
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Redis, Seaweedfs};
 use super::objects::{PART_OF, SETTINGS, digest, yaml};
 use super::sidecar;
+use super::values::{Redis, Seaweedfs, Values};
 use crate::platform::workloads::{Tier, Workload, registry, triton};
 use crate::platform::{COMPONENT, Platform};
 
@@ -21,24 +21,24 @@ pub(super) const DIR: &str = "platform";
 const NAMESPACES: &str = "platform/namespaces";
 
 /// Its files in installation order: each path without the extension, and the objects.
-pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
-    let Some(platform) = &answers.platform else {
+pub(super) fn files(values: &Values) -> Vec<(String, Vec<Value>)> {
+    let Some(platform) = &values.platform else {
         return Vec::new();
     };
     let tier = Tier {
-        image: &answers.image,
-        cluster_domain: &answers.cluster_domain,
-        s3_port: settings::store(answers, platform).map_or(Seaweedfs::PORT, |store| store.port),
-        cache_port: answers.response_cache().map(Redis::cache_port),
-        status_url: super::supervisors::apis(answers).into_iter().next(),
-        otlp_endpoint: otlp_endpoint(answers),
+        image: &values.image,
+        cluster_domain: &values.cluster_domain,
+        s3_port: settings::store(values, platform).map_or(Seaweedfs::PORT, |store| store.port),
+        cache_port: values.response_cache().map(Redis::cache_port),
+        status_url: super::supervisors::apis(values).into_iter().next(),
+        otlp_endpoint: otlp_endpoint(values),
     };
-    let group = settings::router_group(answers, platform);
+    let group = settings::router_group(values, platform);
     let mut stages = vec![("namespaces", vec![namespace(platform)])];
     if platform.has_registry() {
-        stages.push(("bootstrap", vec![bootstrap::job(answers, group)]));
+        stages.push(("bootstrap", vec![bootstrap::job(values, group)]));
         let mut workload = registry::workload(platform, &tier);
-        sidecar::add_to_template(&mut workload.deployment["spec"]["template"], answers, group);
+        sidecar::add_to_template(&mut workload.deployment["spec"]["template"], values, group);
         stages.push(("registry", objects(workload)));
     }
     let mut pools = triton::shared(platform);
@@ -53,15 +53,15 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
         let mut workload = triton::workload(platform, &tier, name, pool);
         if pool.sidecar {
             let template = &mut workload.deployment["spec"]["template"];
-            sidecar::add_to_template(template, answers, group);
+            sidecar::add_to_template(template, values, group);
             persist_router_state(&mut template["spec"]);
         }
         pools.extend(objects(workload));
     }
     if platform.has_route() {
-        pools.extend(objects(route::workload(answers, platform, group)));
+        pools.extend(objects(route::workload(values, platform, group)));
     }
-    stages.extend([("triton", pools), ("monitoring", monitoring(answers, platform))]);
+    stages.extend([("triton", pools), ("monitoring", monitoring(values, platform))]);
     stages.retain(|(_, objects)| !objects.is_empty());
     let label = |(stage, mut objects): (&str, Vec<Value>)| {
         for object in &mut objects {
@@ -73,19 +73,12 @@ pub(super) fn files(answers: &Answers) -> Vec<(String, Vec<Value>)> {
 }
 
 /// Where the tier and the platform send traces.
-pub(super) fn otlp_endpoint(answers: &Answers) -> Option<String> {
-    Some(
-        answers
-            .platform
-            .as_ref()?
-            .tracing
-            .as_ref()?
-            .endpoint(&answers.namespace),
-    )
+pub(super) fn otlp_endpoint(values: &Values) -> Option<String> {
+    Some(values.platform.as_ref()?.tracing.as_ref()?.endpoint(&values.namespace))
 }
 
-fn monitoring(answers: &Answers, platform: &Platform) -> Vec<Value> {
-    crate::platform::monitoring::objects(platform, &answers.namespace)
+fn monitoring(values: &Values, platform: &Platform) -> Vec<Value> {
+    crate::platform::monitoring::objects(platform, &values.namespace)
 }
 
 /// Other applications run there too, so it gets no Pod Security level, and Helm and Argo CD never delete it.
@@ -123,17 +116,17 @@ fn persist_router_state(pod: &mut Value) {
 }
 
 /// Lets the kustomization span namespaces: its `namespace` field would move every object into the tier's.
-pub(super) fn extend_kustomization(kustomization: &mut Value, answers: &Answers) -> anyhow::Result<()> {
-    if let Some(fields) = kustomization.as_object_mut().filter(|_| answers.platform.is_some()) {
+pub(super) fn extend_kustomization(kustomization: &mut Value, values: &Values) -> anyhow::Result<()> {
+    if let Some(fields) = kustomization.as_object_mut().filter(|_| values.platform.is_some()) {
         let transformer = json!({
             "apiVersion": "builtin", "kind": "NamespaceTransformer",
-            "metadata": {"name": "tier", "namespace": answers.namespace}, "unsetOnly": true,
+            "metadata": {"name": "tier", "namespace": values.namespace}, "unsetOnly": true,
         });
         fields.retain(|key, _| key != "namespace");
         fields.insert("transformers".to_owned(), json!([yaml(&[transformer])?]));
         if let Some(Value::Array(resources)) = fields.get_mut("resources") {
             resources.extend(
-                files(answers)
+                files(values)
                     .iter()
                     .map(|(name, _)| Value::from(format!("{name}.yaml"))),
             );
@@ -143,9 +136,9 @@ pub(super) fn extend_kustomization(kustomization: &mut Value, answers: &Answers)
 }
 
 /// The Helm template of its files. Helm refuses to adopt an existing namespace, so that is included only if it is missing.
-pub(super) fn chart_template(answers: &Answers) -> String {
+pub(super) fn chart_template(values: &Values) -> String {
     let mut text = String::new();
-    for (name, objects) in files(answers) {
+    for (name, objects) in files(values) {
         let include = format!("---\n{{{{ .Files.Get \"{name}.yaml\" }}}}\n");
         text += &match objects.first().filter(|_| name == NAMESPACES) {
             Some(namespace) => format!(

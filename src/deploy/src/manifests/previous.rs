@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use quorate_output::Problem;
 use serde_json::Value;
 
-use super::answers::{Answers, FILE};
+use super::values::{FILE, Values};
 use super::{kubectl_yaml, routers, sidecar};
 
 /// A folder before it is written again.
@@ -52,11 +52,11 @@ impl Previous {
     }
 
     /// Refuses settings that would drop a cluster or move the filers' metadata as a side effect.
-    pub(super) fn check(&self, answers: &Answers) -> Result<(), Problem> {
-        self.keeps_router_groups(answers)?;
-        for (path, store) in answers.seaweedfs.with_paths("seaweedfs") {
+    pub(super) fn check(&self, values: &Values) -> Result<(), Problem> {
+        self.keeps_router_groups(values)?;
+        for (path, store) in values.seaweedfs.with_paths("seaweedfs") {
             if store.database.is_none()
-                && let Some(next) = answers.filer_database(store)
+                && let Some(next) = values.filer_database(store)
                 && let Some(present) = self.filer_database(&store.name).filter(|present| present != next)
             {
                 return Err(Problem::usage(
@@ -72,13 +72,12 @@ impl Previous {
     }
 
     /// Adding `clusters: {second: {}}` is rarely meant to drop the default cluster, and the supervisors would not start without it.
-    fn keeps_router_groups(&self, answers: &Answers) -> Result<(), Problem> {
+    fn keeps_router_groups(&self, values: &Values) -> Result<(), Problem> {
         let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let names = files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".yaml")?.to_owned()));
         let mut groups = names.filter(|name| self.dir.join(sidecar::folder(name)).is_dir());
         let is_tier = |name: &str| self.supervisor["tier"] == name;
-        let is_kept =
-            |name: &str| answers.clusters.contains_key(name) || (is_tier(name) && answers.tier() == Some(name));
+        let is_kept = |name: &str| values.clusters.contains_key(name) || (is_tier(name) && values.tier() == Some(name));
         match groups.find(|name| !is_kept(name)) {
             None => Ok(()),
             Some(name) if is_tier(&name) => Err(Problem::usage(

@@ -8,13 +8,13 @@ use quorate_supervisor::config::RedisPolicy;
 use serde_json::{Value, json};
 
 use super::agents::{self, Link};
-use super::answers::{Answers, Redis};
 use super::databases::{METRICS, PROGRAM, program_container};
 use super::objects::{
     MYSQL, container_security, disruption_budget, job, network_policy, pod_host, pod_security, secrets_volume,
     selector, service, stateful_set,
 };
 use super::placement::{on_nodes_of, place};
+use super::values::{Redis, Values};
 use crate::server_settings;
 
 /// The port for clients and replication.
@@ -50,10 +50,10 @@ pub(super) fn names(redis: &Redis) -> Vec<String> {
 }
 
 /// `host:port` of every pod.
-pub(super) fn addresses(answers: &Answers, redis: &Redis) -> Vec<String> {
+pub(super) fn addresses(values: &Values, redis: &Redis) -> Vec<String> {
     let names = names(redis).into_iter();
     names
-        .map(|name| format!("{}:{PORT}", pod_host(answers, &name, &peers(redis))))
+        .map(|name| format!("{}:{PORT}", pod_host(values, &name, &peers(redis))))
         .collect()
 }
 
@@ -84,7 +84,7 @@ pub(super) fn settings(redis: &Redis) -> String {
 }
 
 /// The cluster's Service, disruption budget, network policy, StatefulSet and creation Job.
-pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
+pub(super) fn objects(values: &Values, redis: &Redis) -> Vec<Value> {
     let (name, peers) = (&redis.name, peers(redis));
     let ports = [
         ("redis", PORT, "redis"),
@@ -96,7 +96,7 @@ pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
         &peers,
         redis.nodes,
         &redis.disk,
-        place(pod(answers, redis), &redis.pod),
+        place(pod(values, redis), &redis.pod),
     );
     spread(&mut set["spec"]["template"]["spec"], redis);
     vec![
@@ -104,7 +104,7 @@ pub(super) fn objects(answers: &Answers, redis: &Redis) -> Vec<Value> {
         disruption_budget(name),
         network_policy(name, &["redis", "bus", "metrics"]),
         set,
-        create(answers, redis),
+        create(values, redis),
     ]
 }
 
@@ -136,16 +136,16 @@ fn certificates(name: &str) -> [String; 6] {
     ]
 }
 
-fn volumes(answers: &Answers, redis: &Redis) -> Value {
+fn volumes(values: &Values, redis: &Redis) -> Value {
     json!([
         {"name": "program", "emptyDir": {}},
         {"name": "tmp", "emptyDir": {}},
         {"name": "config", "configMap": {"name": secret(redis)}},
-        secrets_volume(answers, &secret(redis), names(redis)),
+        secrets_volume(values, &secret(redis), names(redis)),
     ])
 }
 
-fn pod(answers: &Answers, redis: &Redis) -> Value {
+fn pod(values: &Values, redis: &Redis) -> Value {
     let memory = format!("{}Mi", redis.memory_mib);
     let program = json!({"name": "program", "mountPath": PROGRAM});
     let mut command = vec![
@@ -157,8 +157,8 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         format!(
             "--nodes={}.{}.svc.{}:{PORT}",
             peers(redis),
-            answers.namespace,
-            answers.cluster_domain
+            values.namespace,
+            values.cluster_domain
         ),
     ];
     if matches!(redis.policy, RedisPolicy::Cache) {
@@ -184,7 +184,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         // A master hands over before it stops.
         "terminationGracePeriodSeconds": server_settings::redis_stop_timeout_s(redis.maxmemory_mib()),
         "securityContext": pod_security(MYSQL),
-        "initContainers": [program_container(answers)],
+        "initContainers": [program_container(values)],
         "containers": [{
             "name": "redis",
             "image": redis.image,
@@ -200,7 +200,7 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
                 {"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true},
             ],
         }],
-        "volumes": volumes(answers, redis),
+        "volumes": volumes(values, redis),
     });
     let link = Link {
         cluster: &redis.name,
@@ -208,12 +208,12 @@ fn pod(answers: &Answers, redis: &Redis) -> Value {
         certificate: "$(POD_NAME)",
         state: "/data",
     };
-    agents::connect(&mut pod["containers"][0], answers, &link);
+    agents::connect(&mut pod["containers"][0], values, &link);
     pod
 }
 
 /// The Job that forms the cluster. It changes nothing if the cluster already exists.
-fn create(answers: &Answers, redis: &Redis) -> Value {
+fn create(values: &Values, redis: &Redis) -> Value {
     let mut command = vec!["redis".to_owned(), "create".to_owned(), "--wait".to_owned()];
     command.extend(
         redis
@@ -223,18 +223,18 @@ fn create(answers: &Answers, redis: &Redis) -> Value {
     command.extend(certificates(&format!("{}-0", redis.name)));
     let password = format!("/etc/quorate/secrets/{PASSWORD}");
     command.extend(["--tls-name", Role::Redis.dns_suffix(), "--password-file", &password].map(str::to_owned));
-    command.extend(addresses(answers, redis));
+    command.extend(addresses(values, redis));
     let pod = json!({
         "restartPolicy": "OnFailure",
         "automountServiceAccountToken": false,
         "securityContext": pod_security(MYSQL),
         "containers": [{
-            "name": "create", "image": answers.image, "args": command,
+            "name": "create", "image": values.image, "args": command,
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
             "securityContext": container_security(),
             "volumeMounts": [{"name": "secrets", "mountPath": "/etc/quorate/secrets", "readOnly": true}],
         }],
-        "volumes": [secrets_volume(answers, &secret(redis), names(redis))],
+        "volumes": [secrets_volume(values, &secret(redis), names(redis))],
     });
     job(&format!("{}-create", redis.name), &on_nodes_of(pod, &redis.pod))
 }

@@ -3,18 +3,19 @@
 use quorate_router::S3Cache;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Redis, Seaweedfs};
 use super::objects::{
-    PRIORITY_CLASS, container_security, disruption_budget, labels, on_gpu_nodes, pod_security, probe, selector, service,
+    PRIORITY_CLASS, container_security, disruption_budget, gpu_toleration, labels, pod_security, probe, selector,
+    service,
 };
 use super::placement::{place, resize};
+use super::values::{Redis, Seaweedfs, Values};
 
 /// The audience of the tokens by which routers get their certificates.
 pub(super) const AUDIENCE: &str = "quorate";
 /// Directory for the certificate and the last route table; deleted with the pod.
 pub(super) const RUN: &str = "/run/quorate";
 /// Mount point of the router's Secret: its configuration, the CA bundle and its passwords.
-pub(super) const GIVEN: &str = "/etc/quorate";
+pub(super) const CONFIG_DIR: &str = "/etc/quorate";
 /// File of the service account token.
 pub(super) const TOKEN: &str = "/var/run/secrets/quorate/token";
 /// A sidecar's `tunnel` port, which connects directly to the primary.
@@ -28,27 +29,27 @@ pub(super) const ACCOUNT: &str = "quorate-router";
 const USER: u32 = 65_532;
 
 /// The service accounts whose pods may have a router.
-pub(super) fn accounts(answers: &Answers) -> Vec<String> {
-    let own = |account: &str| format!("{}/{account}", answers.namespace);
-    let filers = answers
+pub(super) fn accounts(values: &Values) -> Vec<String> {
+    let own = |account: &str| format!("{}/{account}", values.namespace);
+    let filers = values
         .seaweedfs
         .iter()
         .filter(|it| it.store_secret.is_none())
         .map(|it| own(&it.name));
-    let applications = answers.applications.iter().cloned();
+    let applications = values.applications.iter().cloned();
     applications.chain([own(ACCOUNT)]).chain(filers).collect()
 }
 
 /// The name of the Secret that a cluster's routers or sidecars mount.
-pub(super) fn secret(cluster: &str, beside: bool) -> String {
-    let kind = if beside { "sidecar" } else { "router" };
+pub(super) fn secret(cluster: &str, is_sidecar: bool) -> String {
+    let kind = if is_sidecar { "sidecar" } else { "router" };
     format!("quorate-{kind}-{cluster}")
 }
 
 /// The S3 object cache. Only sidecars have one, because request signatures are not checked when cached objects are
 /// served.
-pub(super) fn cache(store: &Seaweedfs, beside: bool) -> Option<S3Cache> {
-    (beside && !store.cached_buckets.is_empty()).then(|| S3Cache {
+pub(super) fn cache(store: &Seaweedfs, is_sidecar: bool) -> Option<S3Cache> {
+    (is_sidecar && !store.cached_buckets.is_empty()).then(|| S3Cache {
         buckets: store.cached_buckets.clone(),
         dir: format!("/var/cache/quorate{}", suffix(store)).into(),
         size_mb: store.cache_gib.map_or(10, |gib| gib.get().into()) * 1024,
@@ -64,19 +65,19 @@ fn suffix(store: &Seaweedfs) -> String {
 }
 
 /// Each cache with the name of its volume.
-fn caches(answers: &Answers, beside: bool) -> impl Iterator<Item = (String, S3Cache)> {
-    answers
+fn caches(values: &Values, is_sidecar: bool) -> impl Iterator<Item = (String, S3Cache)> {
+    values
         .seaweedfs
         .iter()
-        .filter_map(move |store| Some((format!("quorate-cache{}", suffix(store)), cache(store, beside)?)))
+        .filter_map(move |store| Some((format!("quorate-cache{}", suffix(store)), cache(store, is_sidecar)?)))
 }
 
 /// The router's container.
-pub(super) fn container(answers: &Answers, beside: bool) -> Value {
+pub(super) fn container(values: &Values, is_sidecar: bool) -> Value {
     let mut container = json!({
         "name": "quorate",
-        "image": answers.image,
-        "args": ["route", "--config", format!("{GIVEN}/router.yaml"), "--log-format", "json"],
+        "image": values.image,
+        "args": ["route", "--config", format!("{CONFIG_DIR}/router.yaml"), "--log-format", "json"],
         "ports": [{"name": "quorate-admin", "containerPort": ADMIN}],
         // Delays the application's start until the router has its certificate and accepts connections.
         "startupProbe": probe("/healthz", "quorate-admin", "HTTP", (1, 300)),
@@ -86,39 +87,39 @@ pub(super) fn container(answers: &Answers, beside: bool) -> Value {
             "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
         },
         "volumeMounts": [
-            {"name": "quorate", "mountPath": GIVEN, "readOnly": true},
+            {"name": "quorate", "mountPath": CONFIG_DIR, "readOnly": true},
             {"name": "quorate-run", "mountPath": RUN},
             {"name": "quorate-token", "mountPath": "/var/run/secrets/quorate", "readOnly": true},
         ],
     });
-    if let (Some(_), Some(mounts)) = (answers.seaweedfs.first(), container["volumeMounts"].as_array_mut()) {
+    if let (Some(_), Some(mounts)) = (values.seaweedfs.first(), container["volumeMounts"].as_array_mut()) {
         mounts.push(json!({"name": "quorate-spool", "mountPath": SPOOL}));
-        mounts.extend(caches(answers, beside).map(|(name, cache)| json!({"name": name, "mountPath": cache.dir})));
+        mounts.extend(caches(values, is_sidecar).map(|(name, cache)| json!({"name": name, "mountPath": cache.dir})));
     }
-    if beside {
-        resize(&mut container, &answers.sidecar_resources);
+    if is_sidecar {
+        resize(&mut container, &values.sidecar_resources);
     }
     container
 }
 
 /// The volumes of the router's container.
-pub(super) fn volumes(answers: &Answers, cluster: &str, beside: bool) -> Value {
+pub(super) fn volumes(values: &Values, cluster: &str, is_sidecar: bool) -> Value {
     let token = json!({"audience": AUDIENCE, "expirationSeconds": 3600, "path": "token"});
     let mut volumes = json!([
-        {"name": "quorate", "secret": {"secretName": secret(cluster, beside)}},
+        {"name": "quorate", "secret": {"secretName": secret(cluster, is_sidecar)}},
         {"name": "quorate-run", "emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}},
         {"name": "quorate-token", "projected": {"sources": [{"serviceAccountToken": token}]}},
     ]);
-    if let (Some(_), Some(all)) = (answers.seaweedfs.first(), volumes.as_array_mut()) {
-        let limit = format!("{}Gi", 2 * answers.seaweedfs.len());
+    if let (Some(_), Some(all)) = (values.seaweedfs.first(), volumes.as_array_mut()) {
+        let limit = format!("{}Gi", 2 * values.seaweedfs.len());
         all.push(json!({"name": "quorate-spool", "emptyDir": {"sizeLimit": limit}}));
-        all.extend(caches(answers, beside).map(|(name, _)| json!({"name": name, "emptyDir": {}})));
+        all.extend(caches(values, is_sidecar).map(|(name, _)| json!({"name": name, "emptyDir": {}})));
     }
     volumes
 }
 
 /// The container ports of the routers `pods` for Redis and S3, and a Service for each cluster. Services have the standard ports.
-fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
+fn engine_services(values: &Values, pods: &str) -> (Vec<Value>, Vec<Value>) {
     let (mut ports, mut services) = (Vec::new(), Vec::new());
     // A port's name has at most 15 characters, too few for the cluster's.
     let mut expose = |kind: &str, port: u16, standard: u16| {
@@ -130,7 +131,7 @@ fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
         ports.push(json!({"name": name, "containerPort": port}));
         name
     };
-    for redis in answers.redis.iter() {
+    for redis in values.redis.iter() {
         let store = expose("redis", redis.port, Redis::PORT);
         let cache = expose("cache", redis.cache_port(), Redis::PORT + 1);
         services.push(service(
@@ -140,7 +141,7 @@ fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
             &[("redis", Redis::PORT, &store), ("cache", Redis::PORT + 1, &cache)],
         ));
     }
-    for store in answers.seaweedfs.iter() {
+    for store in values.seaweedfs.iter() {
         let name = if store.has_default_name() { "s3" } else { &store.name };
         let target = expose("s3", store.port, Seaweedfs::PORT);
         services.push(service(name, pods, false, &[("s3", Seaweedfs::PORT, &target)]));
@@ -149,11 +150,11 @@ fn engine_services(answers: &Answers, pods: &str) -> (Vec<Value>, Vec<Value>) {
 }
 
 /// The objects of a group of routers behind Services.
-pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
+pub(super) fn objects(values: &Values, cluster: &str) -> Vec<Value> {
     let name = format!("{cluster}-router");
-    let mut container = container(answers, false);
+    let mut container = container(values, false);
     let (mut ports, mut objects) = (Vec::new(), Vec::new());
-    if answers.clusters.contains_key(cluster) {
+    if values.clusters.contains_key(cluster) {
         for (kind, port) in [("rw", 3306), ("ro", 3307)] {
             ports.push(json!({"name": kind, "containerPort": port}));
             objects.push(service(
@@ -165,12 +166,12 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
         }
     }
     ports.push(json!({"name": "quorate-admin", "containerPort": ADMIN}));
-    let (engine_ports, services) = engine_services(answers, &name);
+    let (engine_ports, services) = engine_services(values, &name);
     container["ports"] = [ports, engine_ports].concat().into();
     container["readinessProbe"] = probe("/readyz", "quorate-admin", "HTTP", (2, 2));
     container["securityContext"] = container_security();
     container["lifecycle"] = json!({"preStop": {"exec": {"command": ["/quorate", "sidecar", "await-service"]}}});
-    let apart = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
+    let anti_affinity = json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector(&name)}},
     }]}});
@@ -178,11 +179,11 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
         "serviceAccountName": ACCOUNT,
         "automountServiceAccountToken": false,
         "securityContext": pod_security(USER),
-        "affinity": apart,
+        "affinity": anti_affinity,
         "priorityClassName": PRIORITY_CLASS,
-        "tolerations": [on_gpu_nodes()],
+        "tolerations": [gpu_toleration()],
         "containers": [container],
-        "volumes": volumes(answers, cluster, false),
+        "volumes": volumes(values, cluster, false),
     });
     objects.extend([
         disruption_budget(&name),
@@ -190,14 +191,14 @@ pub(super) fn objects(answers: &Answers, cluster: &str) -> Vec<Value> {
             "apiVersion": "apps/v1", "kind": "Deployment",
             "metadata": {"name": name, "labels": labels(&name)},
             "spec": {
-                "replicas": answers.routers,
+                "replicas": values.routers,
                 "selector": {"matchLabels": selector(&name)},
-                "template": {"metadata": {"labels": labels(&name)}, "spec": place(pod, &answers.router_pod)},
+                "template": {"metadata": {"labels": labels(&name)}, "spec": place(pod, &values.router_pod)},
             },
         }),
     ]);
     // All routers serve Redis and S3; the Services lead to the first group.
-    if answers.router_groups().next() == Some(cluster) {
+    if values.router_groups().next() == Some(cluster) {
         objects.extend(services);
     }
     objects

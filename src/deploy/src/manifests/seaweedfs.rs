@@ -17,7 +17,6 @@ use crate::platform::placement::Placement;
 
 pub(super) use self::store::schema;
 use super::agents::{self, Link};
-use super::answers::{Answers, Disk, Seaweedfs};
 use super::databases::{METRICS, PROGRAM, program_container};
 use super::files::CA;
 use super::objects::{
@@ -26,6 +25,7 @@ use super::objects::{
 };
 use super::placement::place;
 use super::supervisors;
+use super::values::{Disk, Seaweedfs, Values};
 
 /// File with the password of the filers' database account.
 pub(super) const PASSWORD: &str = "seaweedfs";
@@ -51,20 +51,20 @@ const S3: u16 = 8334;
 /// One kind of server, with its HTTP port. Its gRPC port is 10,000 higher.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Kind {
-    verb: &'static str,
+    subcommand: &'static str,
     port: u16,
 }
 
 const MASTER: Kind = Kind {
-    verb: "master",
+    subcommand: "master",
     port: 9333,
 };
 const VOLUME: Kind = Kind {
-    verb: "volume",
+    subcommand: "volume",
     port: 8080,
 };
 const FILER: Kind = Kind {
-    verb: "filer",
+    subcommand: "filer",
     port: 8888,
 };
 
@@ -83,24 +83,24 @@ impl Kind {
 
     /// The name of its StatefulSet and Service.
     fn set(self, config: &Seaweedfs) -> String {
-        format!("{}-{}", config.name, self.verb)
+        format!("{}-{}", config.name, self.subcommand)
     }
 }
 
-fn addresses(answers: &Answers, set: &str, count: u16, port: u16) -> Vec<String> {
+fn addresses(values: &Values, set: &str, count: u16, port: u16) -> Vec<String> {
     (0..count)
-        .map(|nth| format!("{}:{port}", pod_host(answers, &format!("{set}-{nth}"), set)))
+        .map(|nth| format!("{}:{port}", pod_host(values, &format!("{set}-{nth}"), set)))
         .collect()
 }
 
 /// `host:port` of the masters.
-pub(super) fn masters(answers: &Answers, config: &Seaweedfs) -> Vec<String> {
-    addresses(answers, &MASTER.set(config), MASTERS, MASTER.port)
+pub(super) fn masters(values: &Values, config: &Seaweedfs) -> Vec<String> {
+    addresses(values, &MASTER.set(config), MASTERS, MASTER.port)
 }
 
 /// `host:port` of the S3 gateways, and of the filers that they are part of.
-pub(super) fn gateways(answers: &Answers, config: &Seaweedfs) -> [Vec<String>; 2] {
-    ROUTED_PORTS.map(|port| addresses(answers, &FILER.set(config), FILERS, port))
+pub(super) fn gateways(values: &Values, config: &Seaweedfs) -> [Vec<String>; 2] {
+    ROUTED_PORTS.map(|port| addresses(values, &FILER.set(config), FILERS, port))
 }
 
 /// The filers' Secret.
@@ -119,8 +119,8 @@ pub(super) fn certificate(config: &Seaweedfs) -> String {
 }
 
 /// The hosts of all volume servers, for their certificate.
-pub(super) fn volume_hosts(answers: &Answers, config: &Seaweedfs) -> String {
-    pod_host(answers, "*", &VOLUME.set(config))
+pub(super) fn volume_hosts(values: &Values, config: &Seaweedfs) -> String {
+    pod_host(values, "*", &VOLUME.set(config))
 }
 
 /// The TLS settings of a client whose certificate `name` is in `folder`.
@@ -148,13 +148,13 @@ pub(super) fn security(config: &Seaweedfs) -> String {
 }
 
 /// Variables with which `quorate storage` needs no options in a supervisor's pod. Several clusters have no default master.
-pub(super) fn environment(answers: &Answers) -> Vec<Value> {
+pub(super) fn environment(values: &Values) -> Vec<Value> {
     let variable = |name: &str, value: Value| json!({"name": format!("QUORATE_SEAWEEDFS_{name}"), "value": value});
     let mut all = Vec::new();
-    if let [only] = answers.seaweedfs.as_slice() {
-        all.push(variable("MASTER", masters(answers, only).join(",").into()));
+    if let [only] = values.seaweedfs.as_slice() {
+        all.push(variable("MASTER", masters(values, only).join(",").into()));
     }
-    if !answers.seaweedfs.is_empty() && answers.seaweedfs.iter().all(|it| it.tls) {
+    if !values.seaweedfs.is_empty() && values.seaweedfs.iter().all(|it| it.tls) {
         let SeaweedfsTls { ca, cert, key, name } = tls(super::configs::SECRETS, "$(POD_NAME)");
         let files = [
             ("CACERT", json!(ca)),
@@ -168,8 +168,8 @@ pub(super) fn environment(answers: &Answers) -> Vec<Value> {
 }
 
 /// All Kubernetes objects of the cluster.
-pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
-    let peers = masters(answers, config).join(",");
+pub(super) fn objects(values: &Values, config: &Seaweedfs) -> Vec<Value> {
+    let peers = masters(values, config).join(",");
     let small = Disk {
         size: "1Gi".to_owned(),
         ..config.disk.clone()
@@ -191,20 +191,20 @@ pub(super) fn objects(answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
     let mut filer = words(&["-s3.config=/etc/seaweedfs/s3.json", "-s3.port.iceberg=0"]);
     filer.push(format!("-s3.port={S3}"));
     filer.push(format!("-master={peers}"));
-    let set = |kind: Kind, count, disk, further| {
+    let set = |kind: Kind, count, disk, extra_flags| {
         let name = kind.set(config);
-        stateful_set(&name, &name, count, disk, pod(answers, config, kind, further))
+        stateful_set(&name, &name, count, disk, pod(values, config, kind, extra_flags))
     };
     let mut filers = set(FILER, FILERS, &small, filer);
     // The first filer initializes the store; two at once would give it two ids. Filers have no local state, so they
     // need no volume claim.
     filers["spec"]["podManagementPolicy"] = "OrderedReady".into();
     filers["spec"]["volumeClaimTemplates"] = json!([]);
-    gateway::split_off(&mut filers["spec"]["template"], answers, config);
+    gateway::split_off(&mut filers["spec"]["template"], values, config);
     let spec = &mut filers["spec"]["template"]["spec"];
-    let mut objects = store::connect(spec, answers, config);
+    let mut objects = store::connect(spec, values, config);
     objects.extend([
-        slowly(set(MASTER, MASTERS, &small, master)),
+        with_slow_rollout(set(MASTER, MASTERS, &small, master)),
         set(VOLUME, config.volumes, &config.disk, volume),
         filers,
     ]);
@@ -256,12 +256,12 @@ fn ingress(config: &Seaweedfs, kind: Kind) -> Value {
 }
 
 /// Slows the masters' rolling restart, so that writes resume after one election before the next begins.
-fn slowly(mut masters: Value) -> Value {
+fn with_slow_rollout(mut masters: Value) -> Value {
     masters["spec"]["minReadySeconds"] = 30.into();
     masters
 }
 
-fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) -> Vec<String> {
+fn command(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<String>) -> Vec<String> {
     let serve = format!("{PROGRAM}/quorate");
     let mut command = [&serve, "storage", "serve"].map(str::to_owned).to_vec();
     command.extend(
@@ -286,14 +286,14 @@ fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<Strin
     command.extend(tls.iter().flat_map(Tls::client_flags));
     let tls = tls.filter(|_| config.encrypt_content && kind != MASTER);
     command.extend(tls.iter().flat_map(Tls::restart_flags));
-    command.extend(["--", "weed", "-logtostderr=true", kind.verb].map(str::to_owned));
-    command.push(format!("-ip={}", pod_host(answers, "$(POD_NAME)", &kind.set(config))));
+    command.extend(["--", "weed", "-logtostderr=true", kind.subcommand].map(str::to_owned));
+    command.push(format!("-ip={}", pod_host(values, "$(POD_NAME)", &kind.set(config))));
     command.extend([format!("-ip.bind={bind}"), format!("-port={}", kind.port)]);
-    command.extend(further);
+    command.extend(extra_flags);
     if kind == FILER {
         command.extend(tls.iter().flat_map(|tls| tls.gateway_flags("-s3.")));
     }
-    for (name, value) in config.settings.get(kind.verb).into_iter().flatten() {
+    for (name, value) in config.settings.get(kind.subcommand).into_iter().flatten() {
         let flag = format!("-{name}=");
         command.retain(|word| !word.starts_with(&flag));
         // Kubernetes would expand `$(NAME)`.
@@ -302,7 +302,7 @@ fn command(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<Strin
     command
 }
 
-fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) -> Value {
+fn pod(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<String>) -> Value {
     let memory = format!("{}Mi", config.memory_mib);
     let mut mounts = vec![
         json!({"name": "program", "mountPath": PROGRAM}),
@@ -318,7 +318,7 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) 
     } else {
         mounts.push(json!({"name": "data", "mountPath": "/data"}));
     }
-    let mut volume = secrets_volume(answers, &tls_secret(config), [certificate(config)]);
+    let mut volume = secrets_volume(values, &tls_secret(config), [certificate(config)]);
     volume["name"] = "tls".into();
     volumes.push(volume);
     mounts.push(json!({"name": "tls", "mountPath": TLS_FOLDER, "readOnly": true}));
@@ -326,11 +326,11 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) 
         "automountServiceAccountToken": false,
         "terminationGracePeriodSeconds": 30,
         "securityContext": pod_security(USER),
-        "initContainers": [program_container(answers)],
+        "initContainers": [program_container(values)],
         "containers": [{
-            "name": kind.verb,
+            "name": kind.subcommand,
             "image": config.image,
-            "command": command(answers, config, kind, further),
+            "command": command(values, config, kind, extra_flags),
             "ports": [
                 {"name": "http", "containerPort": kind.port},
                 {"name": "grpc", "containerPort": kind.port + 10_000},
@@ -347,6 +347,6 @@ fn pod(answers: &Answers, config: &Seaweedfs, kind: Kind, further: Vec<String>) 
         certificate: &certificate(config),
         state: if kind == FILER { "/tmp" } else { "/data" },
     };
-    agents::connect(&mut pod["containers"][0], answers, &link);
+    agents::connect(&mut pod["containers"][0], values, &link);
     place(pod, kind.placement(config))
 }

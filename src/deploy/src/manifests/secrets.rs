@@ -7,11 +7,11 @@ use anyhow::Context as _;
 use quorate_api::pki::{Authority, CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY, RouterAuthority};
 use quorate_seaweedfs::store;
 
-use super::answers::Answers;
 use super::backup::files::S3_CREDENTIALS;
-use super::certificates::holders;
+use super::certificates::subjects;
 use super::files::{ADMIN_TOKEN, ADMIN_TOKENS, CA, PASSWORDS, RENEWAL_KEY};
 use super::routers::TUNNEL;
+use super::values::Values;
 use super::{redis, seaweedfs};
 use crate::credentials::replace_private;
 use crate::credentials::{
@@ -35,7 +35,7 @@ impl Secrets {
     }
 
     /// Generates the missing secrets, and rewrites the files derived from them.
-    pub(super) fn ensure(&self, answers: &Answers) -> anyhow::Result<()> {
+    pub(super) fn ensure(&self, values: &Values) -> anyhow::Result<()> {
         let pki = self.dir.join("pki");
         if !pki.join(CA_KEY).exists() {
             Authority::create(&pki, "Quorate").context("making the root certificate")?;
@@ -44,39 +44,39 @@ impl Secrets {
             RouterAuthority::create(&pki).context("making the routers' authority")?;
         }
         let read = |name: &str| fs::read(pki.join(name)).with_context(|| format!("reading `{name}`"));
-        let issuer = answers.cert_manager.as_ref().map(|it| it.ca.clone().into_bytes());
+        let issuer = values.cert_manager.as_ref().map(|it| it.ca.clone().into_bytes());
         let roots = [read(CA_CERT)?, read(ROUTERS_CERT)?, issuer.unwrap_or_default()].concat();
         replace_private(&self.dir.join(CA), &roots)?;
         let renewal = self.dir.join(RENEWAL_KEY);
-        if answers.renew_certificates {
+        if values.renew_certificates {
             replace_private(&renewal, &read(CA_KEY)?)?;
         } else if renewal.exists() {
             fs::remove_file(&renewal).with_context(|| format!("removing `{}`", renewal.display()))?;
         }
-        if answers.cert_manager.is_none() {
-            holders(answers).iter().try_for_each(|holder| issue(&pki, holder))?;
+        if values.cert_manager.is_none() {
+            subjects(values).iter().try_for_each(|holder| issue(&pki, holder))?;
         }
-        for cluster in answers.clusters.keys() {
+        for cluster in values.clusters.keys() {
             let dir = self.dir.join(cluster);
             fs::create_dir_all(&dir).with_context(|| format!("making `{}`", dir.display()))?;
             for account in PASSWORDS {
                 ensure(&dir.join(account))?;
             }
         }
-        for servers in answers.redis.iter() {
+        for servers in values.redis.iter() {
             let login = redis_login(&password(&self.root.join(servers.secret_file(redis::PASSWORD)))?);
             replace_private(&self.root.join(servers.secret_file(redis::LOGIN)), login.as_bytes())?;
         }
-        for config in answers.seaweedfs.iter() {
+        for config in values.seaweedfs.iter() {
             let schema = seaweedfs::schema(config);
             let mut accounts = Vec::new();
-            for account in super::platform::accounts::of(answers, config) {
+            for account in super::platform::accounts::of(values, config) {
                 let key = password(&self.root.join(account.key_file))?;
                 accounts.push(s3_identity(account.name, &key, &account.actions));
             }
             let secret = |name| password(&self.root.join(config.secret_file(name)));
             let (password, key) = (secret(seaweedfs::PASSWORD)?, secret(seaweedfs::KEY)?);
-            if answers.backup.is_some() {
+            if values.backup.is_some() {
                 replace_private(
                     &self.root.join(config.secret_file(S3_CREDENTIALS)),
                     s3_credentials(&key).as_bytes(),
@@ -97,7 +97,7 @@ impl Secrets {
                 replace_private(&self.root.join(config.secret_file(name)), text.as_bytes())?;
             }
         }
-        super::platform::secrets::ensure(&self.root, answers)?;
+        super::platform::secrets::ensure(&self.root, values)?;
         admin_token(&self.dir.join(ADMIN_TOKEN), &self.dir.join(ADMIN_TOKENS))
     }
 }

@@ -10,32 +10,32 @@ use anyhow::Context as _;
 use quorate_output::Problem;
 use serde_json::{Value, json};
 
-use super::answers::{Answers, Custody, Sidecar, written};
 use super::chart::entry;
 use super::files::{CA, ROUTER};
 use super::objects::yaml;
 use super::routers::{container, secret, volumes};
+use super::values::{SecretStorage, Sidecar, Values, read_existing};
 use super::{databases, kubectl_yaml, redis, seaweedfs, supervisors};
 
 /// Label by which the component finds the workloads that get a router; its value is the cluster.
 pub(super) const LABEL: &str = "quorate.io/sidecar";
 
 /// The secret files that a router needs, as `PATH` or `KEY=PATH`.
-pub(super) fn credentials(answers: &Answers, cluster: &str) -> Vec<String> {
+pub(super) fn credentials(values: &Values, cluster: &str) -> Vec<String> {
     let mut files = vec![format!("secrets/{CA}")];
     files.extend(
-        answers
+        values
             .clusters
             .get(cluster)
             .map(|_| format!("secrets/{cluster}/{ROUTER}")),
     );
-    files.extend(answers.redis.iter().map(redis::password_entry));
+    files.extend(values.redis.iter().map(redis::password_entry));
     files
 }
 
 /// The keys of a sidecar's Secret.
-pub(super) fn files(answers: &Answers, cluster: &str) -> Vec<String> {
-    let keys = credentials(answers, cluster)
+pub(super) fn files(values: &Values, cluster: &str) -> Vec<String> {
+    let keys = credentials(values, cluster)
         .into_iter()
         .map(|file| entry(&file).0.to_owned());
     ["router.yaml".to_owned()].into_iter().chain(keys).collect()
@@ -59,21 +59,21 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 const MESH_BYPASS: &str = "traffic.sidecar.istio.io/excludeOutboundPorts";
 
 /// The workloads that can have a router.
-fn kinds(answers: &Answers) -> impl Iterator<Item = (&'static str, &'static str)> {
+fn kinds(values: &Values) -> impl Iterator<Item = (&'static str, &'static str)> {
     KINDS
         .into_iter()
-        .filter(|(kind, _)| answers.sidecar == Sidecar::Native || !kind.ends_with("Job"))
+        .filter(|(kind, _)| values.sidecar == Sidecar::Native || !kind.ends_with("Job"))
 }
 
 /// Adds a router to a pod spec, replacing an existing one. It starts before the application and stops after it.
-pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
-    let mut ours = container(answers, true);
+pub(super) fn add(pod: &mut Value, values: &Values, cluster: &str) {
+    let mut ours = container(values, true);
     for list in ["initContainers", "containers"] {
         if let Some(Value::Array(present)) = pod.get_mut(list) {
             present.retain(|it| it["name"] != ours["name"]);
         }
     }
-    let list = match answers.sidecar {
+    let list = match values.sidecar {
         Sidecar::Native => {
             ours["restartPolicy"] = "Always".into();
             "initContainers"
@@ -87,26 +87,26 @@ pub(super) fn add(pod: &mut Value, answers: &Answers, cluster: &str) {
     };
     let present = |list: &Value| list.as_array().cloned().unwrap_or_default();
     pod[list] = [vec![ours], present(&pod[list])].concat().into();
-    let (mut theirs, ours) = (present(&pod["volumes"]), present(&volumes(answers, cluster, true)));
+    let (mut theirs, ours) = (present(&pod["volumes"]), present(&volumes(values, cluster, true)));
     theirs.retain(|volume| ours.iter().all(|it| it["name"] != volume["name"]));
     pod["volumes"] = [theirs, ours].concat().into();
 }
 
 /// As [`add`], for a pod template, which also gets the annotations for Istio and `kubectl`.
-pub(super) fn add_to_template(template: &mut Value, answers: &Answers, cluster: &str) {
-    add(&mut template["spec"], answers, cluster);
+pub(super) fn add_to_template(template: &mut Value, values: &Values, cluster: &str) {
+    add(&mut template["spec"], values, cluster);
     let application = template.pointer("/spec/containers/1/name").cloned();
     let annotations = &mut template["metadata"]["annotations"];
-    if answers.sidecar == Sidecar::Classic
+    if values.sidecar == Sidecar::Classic
         && annotations.get(DEFAULT_CONTAINER).is_none()
         && let Some(application) = application
     {
         annotations[DEFAULT_CONTAINER] = application;
     }
     let mut upstream = vec![supervisors::LINK, supervisors::API];
-    upstream.extend(answers.clusters.get(cluster).map(|_| databases::DOOR));
-    upstream.extend(answers.redis.first().map(|_| redis::PORT));
-    upstream.extend(answers.seaweedfs.iter().flat_map(|_| seaweedfs::ROUTED_PORTS));
+    upstream.extend(values.clusters.get(cluster).map(|_| databases::PROXY_PORT));
+    upstream.extend(values.redis.first().map(|_| redis::PORT));
+    upstream.extend(values.seaweedfs.iter().flat_map(|_| seaweedfs::ROUTED_PORTS));
     let present = match annotations[MESH_BYPASS].take() {
         Value::Null => String::new(),
         Value::String(list) => list,
@@ -124,26 +124,26 @@ pub(super) fn add_to_template(template: &mut Value, answers: &Answers, cluster: 
 }
 
 /// The component's kustomization.
-pub(super) fn component(answers: &Answers, cluster: &str) -> Value {
-    let patches: Vec<Value> = kinds(answers)
+pub(super) fn component(values: &Values, cluster: &str) -> Value {
+    let patches: Vec<Value> = kinds(values)
         .map(|(kind, _)| json!({"path": PATCHES[usize::from(kind == "CronJob")], "target": {"kind": kind, "labelSelector": format!("{LABEL}={cluster}")}}))
         .collect();
     let mut component =
         json!({"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": patches});
-    if answers.secrets == Custody::Folder {
-        component["secretGenerator"] = json!([{"name": secret(cluster, true), "files": files(answers, cluster), "options": {"disableNameSuffixHash": true}}]);
+    if values.secrets == SecretStorage::Folder {
+        component["secretGenerator"] = json!([{"name": secret(cluster, true), "files": files(values, cluster), "options": {"disableNameSuffixHash": true}}]);
     }
     component
 }
 
 /// The component's patches by their files. Kustomize takes kind and name from the target.
-pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = (&'static str, Value)> {
+pub(super) fn patches(values: &Values, cluster: &str) -> impl Iterator<Item = (&'static str, Value)> {
     let mut template = json!({});
     // A patch cannot merge Istio's list of ports with the pod's own.
-    if answers.istio_annotation {
-        add_to_template(&mut template, answers, cluster);
+    if values.istio_annotation {
+        add_to_template(&mut template, values, cluster);
     } else {
-        add(&mut template["spec"], answers, cluster);
+        add(&mut template["spec"], values, cluster);
     }
     let (metadata, spec) = (json!({"name": "any"}), json!({"template": template}));
     PATCHES.into_iter().zip([
@@ -155,8 +155,8 @@ pub(super) fn patches(answers: &Answers, cluster: &str) -> impl Iterator<Item = 
 /// Adds a router to every workload in `manifests`, along with its Secret if the folder has it. `dir` is the folder that
 /// `quorate manifests` has written. Returns the manifests and warnings.
 pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Result<(String, Vec<String>)> {
-    let answers = written(dir)?;
-    let cluster = answers.cluster(cluster)?;
+    let values = read_existing(dir)?;
+    let cluster = values.cluster(cluster)?;
     let parsed = kubectl_yaml::parse(manifests).map_err(|error| {
         Problem::usage(
             format!("the manifests, line {error}"),
@@ -172,18 +172,18 @@ pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Res
     let (mut objects, mut namespaces, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
     for mut object in parsed.filter(|object| !is_ours(object)) {
         let namespace = object["metadata"]["namespace"].clone();
-        if equip(&mut object, &answers, cluster, &mut warnings)? && !namespaces.contains(&namespace) {
+        if inject_into(&mut object, &values, cluster, &mut warnings)? && !namespaces.contains(&namespace) {
             // The Secret goes directly before the first workload that uses it, because an earlier object may create the
             // namespace.
-            if answers.secrets == Custody::Folder {
-                objects.push(given(&answers, dir, cluster, &namespace)?);
+            if values.secrets == SecretStorage::Folder {
+                objects.push(sidecar_secret(&values, dir, cluster, &namespace)?);
             }
             namespaces.push(namespace);
         }
         objects.push(object);
     }
     if namespaces.is_empty() {
-        let kinds: Vec<&str> = kinds(&answers).map(|(kind, _)| kind).collect();
+        let kinds: Vec<&str> = kinds(&values).map(|(kind, _)| kind).collect();
         let remedy = format!("it is added to: {}", kinds.join(", "));
         return Err(Problem::usage("nothing in the manifests needs a router", remedy).into());
     }
@@ -191,15 +191,20 @@ pub fn inject(dir: &Path, cluster: Option<&str>, manifests: &str) -> anyhow::Res
 }
 
 /// Adds a router to `object`. Returns false if it is not a workload.
-fn equip(object: &mut Value, answers: &Answers, cluster: &str, warnings: &mut Vec<String>) -> Result<bool, Problem> {
+fn inject_into(
+    object: &mut Value,
+    values: &Values,
+    cluster: &str,
+    warnings: &mut Vec<String>,
+) -> Result<bool, Problem> {
     let Some((kind, template)) = KINDS.into_iter().find(|(kind, _)| object["kind"] == *kind) else {
         return Ok(false);
     };
     let name = format!("the {kind} {}", object["metadata"]["name"]);
-    if kinds(answers).all(|(fit, _)| fit != kind) {
+    if kinds(values).all(|(fit, _)| fit != kind) {
         let remedy = format!(
             "leave it out, and let it use the routers' Services in the namespace {}",
-            answers.namespace
+            values.namespace
         );
         return Err(Problem::usage(
             format!("{name} would never end with a classic sidecar"),
@@ -218,18 +223,18 @@ fn equip(object: &mut Value, answers: &Answers, cluster: &str, warnings: &mut Ve
             "write metadata and annotations as maps",
         ));
     }
-    add_to_template(template, answers, cluster);
+    add_to_template(template, values, cluster);
     warnings.extend(
-        lint::warnings(answers, namespace.as_str(), &template["spec"])
+        lint::warnings(values, namespace.as_str(), &template["spec"])
             .into_iter()
             .map(|it| format!("{name} {it}")),
     );
     Ok(true)
 }
 
-fn given(answers: &Answers, dir: &Path, cluster: &str, namespace: &Value) -> anyhow::Result<Value> {
+fn sidecar_secret(values: &Values, dir: &Path, cluster: &str, namespace: &Value) -> anyhow::Result<Value> {
     let mut texts = serde_json::Map::new();
-    for name in files(answers, cluster) {
+    for name in files(values, cluster) {
         let path = dir.join(folder(cluster)).join(&name);
         let text = fs::read_to_string(&path)
             .with_context(|| format!("reading `{}`; `quorate manifests` writes it", path.display()))?;

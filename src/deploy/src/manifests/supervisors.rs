@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::answers::Answers;
 use super::objects::{
-    PRIORITY_CLASS, container_security, disruption_budget, granted, labels, network_policy, pod_host, pod_name,
-    pod_security, probe, rule, secrets_volume, service, stateful_set,
+    PRIORITY_CLASS, container_security, disruption_budget, labels, network_policy, pod_host, pod_name, pod_security,
+    probe, role_with_binding, rule, secrets_volume, service, stateful_set,
 };
 use super::placement::place;
+use super::values::Values;
 
 /// Name of the StatefulSet; its pods are `supervisor-0` to `supervisor-2`.
 pub(super) const SET: &str = "supervisor";
@@ -30,21 +30,21 @@ pub(super) fn names() -> impl Iterator<Item = String> {
 }
 
 /// `host:port` of one of their ports.
-pub(super) fn address(answers: &Answers, name: &str, port: u16) -> String {
-    format!("{}:{port}", pod_host(answers, name, PEERS))
+pub(super) fn address(values: &Values, name: &str, port: u16) -> String {
+    format!("{}:{port}", pod_host(values, name, PEERS))
 }
 
 /// Base URLs of their APIs.
-pub(super) fn apis(answers: &Answers) -> Vec<String> {
+pub(super) fn apis(values: &Values) -> Vec<String> {
     names()
-        .map(|name| format!("https://{}", address(answers, &name, API)))
+        .map(|name| format!("https://{}", address(values, &name, API)))
         .collect()
 }
 
 /// Their RBAC objects, Services, disruption budget, network policy and StatefulSet.
-pub(super) fn objects(answers: &Answers) -> Vec<Value> {
+pub(super) fn objects(values: &Values) -> Vec<Value> {
     let ports = [("raft", RAFT, "raft"), ("link", LINK, "link"), ("api", API, "api")];
-    let mut objects = rights(&answers.namespace);
+    let mut objects = rbac(&values.namespace);
     objects.extend([
         service(PEERS, SET, true, &ports),
         service("quorate-api", SET, false, &[("api", API, "api")]),
@@ -54,8 +54,8 @@ pub(super) fn objects(answers: &Answers) -> Vec<Value> {
             SET,
             PEERS,
             COUNT,
-            &answers.supervisor_disk,
-            place(pod(answers), &answers.supervisor_pod),
+            &values.supervisor_disk,
+            place(pod(values), &values.supervisor_pod),
         ),
     ]);
     objects
@@ -63,7 +63,7 @@ pub(super) fn objects(answers: &Answers) -> Vec<Value> {
 
 /// Their priority class, service account and minimal RBAC rules. `make test-kubernetes` removes each permission and
 /// checks that something fails.
-fn rights(namespace: &str) -> Vec<Value> {
+fn rbac(namespace: &str) -> Vec<Value> {
     let mut objects = vec![
         json!({
             "apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass",
@@ -77,10 +77,10 @@ fn rights(namespace: &str) -> Vec<Value> {
         rule("", "pods/status", &["patch"]),
         rule("", "events", &["create"]),
     ];
-    objects.extend(granted("Role", ACCOUNT, (namespace, ACCOUNT), &here));
+    objects.extend(role_with_binding("Role", ACCOUNT, (namespace, ACCOUNT), &here));
     // The name includes the namespace, or a second tier would overwrite the first one's binding.
     let everywhere = [rule("authentication.k8s.io", "tokenreviews", &["create"])];
-    objects.extend(granted(
+    objects.extend(role_with_binding(
         "ClusterRole",
         &format!("{ACCOUNT}-{namespace}"),
         (namespace, ACCOUNT),
@@ -89,9 +89,9 @@ fn rights(namespace: &str) -> Vec<Value> {
     objects
 }
 
-fn pod(answers: &Answers) -> Value {
+fn pod(values: &Values) -> Value {
     let port = |name: &str, port: u16| json!({"name": name, "containerPort": port});
-    let api = apis(answers).join(",");
+    let api = apis(values).join(",");
     // With these, `kubectl exec supervisor-0 -- quorate status` needs no options.
     let mut environment = vec![
         pod_name(),
@@ -99,8 +99,8 @@ fn pod(answers: &Answers) -> Value {
         json!({"name": "QUORATE_CA", "value": "/etc/quorate/secrets/ca.crt"}),
         json!({"name": "QUORATE_TOKEN_FILE", "value": "/etc/quorate/secrets/token"}),
     ];
-    environment.extend(super::seaweedfs::environment(answers));
-    if let Some(endpoint) = super::platform::otlp_endpoint(answers) {
+    environment.extend(super::seaweedfs::environment(values));
+    if let Some(endpoint) = super::platform::otlp_endpoint(values) {
         environment.push(json!({"name": "QUORATE_OTLP_ENDPOINT", "value": endpoint}));
         environment.push(json!({"name": "OTEL_SERVICE_NAME", "value": "quorate-supervisor"}));
     }
@@ -110,7 +110,7 @@ fn pod(answers: &Answers) -> Value {
         "securityContext": pod_security(USER),
         "containers": [{
             "name": "supervisor",
-            "image": answers.image,
+            "image": values.image,
             "args": ["supervise", "--config", "/etc/quorate/config/$(POD_NAME).yaml", "--log-format", "json"],
             "env": environment,
             "ports": [port("raft", RAFT), port("link", LINK), port("api", API)],
@@ -128,7 +128,7 @@ fn pod(answers: &Answers) -> Value {
         }],
         "volumes": [
             {"name": "config", "configMap": {"name": "quorate-supervisors"}},
-            secrets_volume(answers, "quorate-supervisors", names()),
+            secrets_volume(values, "quorate-supervisors", names()),
         ],
     })
 }

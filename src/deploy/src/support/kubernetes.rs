@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::source::{Format, LOG_BYTES, LOG_LINES, Origin};
 use super::{Plan, hosts};
-use crate::manifests::{self, Answers, PART_OF};
+use crate::manifests::{self, PART_OF, Values};
 use crate::platform::addons;
 use crate::platform::inspect::{is_ours, items, name, namespace, text};
 use crate::platform::workloads::{registry, triton};
@@ -20,11 +20,11 @@ fn kubectl(command: &str) -> Origin {
 }
 
 pub(super) async fn plan(dir: &Path) -> anyhow::Result<Plan> {
-    let (answers, mut plan) = (manifests::written(dir)?, Plan::default());
+    let (values, mut plan) = (manifests::read_existing(dir)?, Plan::default());
     hosts::add_secrets(&mut plan, &dir.join("secrets"));
     hosts::add_configuration(&mut plan, &dir.join("config"));
     plan.add("quorate.yaml", Format::Yaml, Origin::File(dir.join("quorate.yaml")));
-    if let Err(error) = add_cluster(&mut plan, &answers).await {
+    if let Err(error) = add_cluster(&mut plan, &values).await {
         plan.omitted
             .push(("everything in the cluster".to_owned(), format!("{error:#}")));
     }
@@ -36,13 +36,13 @@ async fn list(selection: &str) -> anyhow::Result<Vec<Value>> {
     Ok(items(&list["items"]).to_vec())
 }
 
-async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
+async fn add_cluster(plan: &mut Plan, values: &Values) -> anyhow::Result<()> {
     let namespaces = BTreeSet::from_iter(
-        answers
+        values
             .platform
             .iter()
             .map(|it| it.namespace.as_str())
-            .chain([answers.namespace.as_str()]),
+            .chain([values.namespace.as_str()]),
     );
     // Nothing is collected unless the Secrets are known.
     for within in &namespaces {
@@ -60,8 +60,8 @@ async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
         }
     }
     let pods = list("pods --all-namespaces").await?;
-    add_reports(plan, &answers.namespace).await;
-    if let Some(platform) = answers.platform.as_ref().filter(|it| it.has_registry()) {
+    add_reports(plan, &values.namespace).await;
+    if let Some(platform) = values.platform.as_ref().filter(|it| it.has_registry()) {
         let status = format!(
             "exec -n {} deployment/{} -c registry -- quorate model status --json",
             platform.namespace,
@@ -72,14 +72,14 @@ async fn add_cluster(plan: &mut Plan, answers: &Answers) -> anyhow::Result<()> {
     add_objects(plan, &namespaces);
     for pod in pods.iter().filter(|it| namespace(it) != addons::NAMESPACE) {
         // The pods of the tier's Jobs have no `part-of` label.
-        let is_job = pod["metadata"]["labels"]["job-name"].is_string() && namespace(pod) == answers.namespace;
+        let is_job = pod["metadata"]["labels"]["job-name"].is_string() && namespace(pod) == values.namespace;
         add_pod(
             plan,
             pod,
             is_job || (is_ours(pod) && namespaces.contains(namespace(pod))),
         );
         let set = text(&pod["metadata"]["labels"]["app.kubernetes.io/name"]);
-        if namespace(pod) == answers.namespace && answers.clusters.contains_key(set) {
+        if namespace(pod) == values.namespace && values.clusters.contains_key(set) {
             let (within, pod) = (namespace(pod), name(pod));
             let tail = format!("exec -n {within} {pod} -- tail -c {LOG_BYTES} /var/lib/quorate/mariadb/mariadbd.log");
             plan.add(format!("logs/{within}/{pod}.mariadbd.log"), Format::Log, kubectl(&tail));

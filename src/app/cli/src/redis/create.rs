@@ -1,6 +1,6 @@
 //! `redis create`: forms a cluster of empty servers. There is nothing to supervise yet, so it always acts directly.
 
-use quorate_deploy::redis_cluster::{join, planned};
+use quorate_deploy::redis_cluster::{join, plan_creation};
 use quorate_output::{Console, Exit};
 
 use super::execute::Terminal;
@@ -15,7 +15,7 @@ pub(super) async fn create(
 ) -> anyhow::Result<Exit> {
     let client = target.client()?;
     let sights = client.poll_with_retries(&target.nodes).await;
-    let steps = planned(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
+    let steps = plan_creation(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
     if dry_run {
         if console.json {
             console.document(&steps)?;

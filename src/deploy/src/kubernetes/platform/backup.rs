@@ -9,7 +9,7 @@ use quorate_output::{Console, Exit, Problem, Progress};
 use super::installation::Installation;
 use super::{Step, Target, Timeout, backup_key, export};
 use crate::kubernetes::kubectl::Kubectl;
-use crate::manifests::{self, Answers};
+use crate::manifests::{self, Values};
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct Options {
@@ -30,12 +30,12 @@ pub(super) struct Options {
 
 pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<Exit> {
     let target = &options.target;
-    let answers = manifests::written(&target.dir)?;
-    if answers.backup.is_none() && !options.objects_only {
+    let values = manifests::read_existing(&target.dir)?;
+    if values.backup.is_none() && !options.objects_only {
         let remedy = "add one and run `quorate platform install`, or use --objects-only";
         return Err(Problem::usage("quorate.yaml has no `backup` section", remedy).into());
     }
-    let (output, key) = (options.output()?, options.key(&answers).await?);
+    let (output, key) = (options.output()?, options.key(&values).await?);
     let installation = Installation::load(&target.dir).await?;
     let objects = export::collect(&installation).await?;
     let mut steps = Vec::from_iter(objects.iter().map(|it| Step::on("export", it)));
@@ -78,10 +78,10 @@ impl Options {
         Ok(output)
     }
 
-    async fn key(&self, answers: &Answers) -> anyhow::Result<Key> {
+    async fn key(&self, values: &Values) -> anyhow::Result<Key> {
         let key = match &self.backup_key {
             Some(path) => Some(backup_key::from_file(path)?),
-            None => backup_key::from_cluster(answers).await?,
+            None => backup_key::from_cluster(values).await?,
         };
         let remedy = "run `quorate backup keygen FILE`, and add --backup-key FILE";
         key.ok_or_else(|| Problem::usage("the tier has no backup key to encrypt its Secrets with", remedy).into())

@@ -10,13 +10,13 @@ use quorate_output::{Console, Exit, Problem};
 
 use super::Step;
 use crate::kubernetes::connect::kubernetes;
-use crate::manifests::Answers;
+use crate::manifests::Values;
 
 const DEFAULT_FILE: &str = "backup.key";
 const SECRET_ENTRY: &str = "key";
 
-fn secret_name(answers: &Answers) -> Option<&str> {
-    answers.backup.as_ref()?.key_secret.as_deref()
+fn secret_name(values: &Values) -> Option<&str> {
+    values.backup.as_ref()?.key_secret.as_deref()
 }
 
 pub(super) fn from_file(path: &Path) -> Result<Key, Problem> {
@@ -24,11 +24,11 @@ pub(super) fn from_file(path: &Path) -> Result<Key, Problem> {
 }
 
 /// `None` if the Secret is not configured or does not exist.
-pub(super) async fn from_cluster(answers: &Answers) -> anyhow::Result<Option<Key>> {
-    let Some(name) = secret_name(answers) else {
+pub(super) async fn from_cluster(values: &Values) -> anyhow::Result<Option<Key>> {
+    let Some(name) = secret_name(values) else {
         return Ok(None);
     };
-    let files = kubernetes(&answers.namespace).await?.secret(name).await?.files;
+    let files = kubernetes(&values.namespace).await?.secret(name).await?.files;
     if files.is_empty() {
         return Ok(None);
     }
@@ -57,12 +57,12 @@ pub(super) struct NewKey {
 
 impl NewKey {
     /// An existing Secret is never replaced: the backups depend on it.
-    pub(super) async fn plan(answers: &Answers, dir: &Path, given: Option<&Path>) -> anyhow::Result<Option<Self>> {
-        let Some(secret) = secret_name(answers) else {
+    pub(super) async fn plan(values: &Values, dir: &Path, given: Option<&Path>) -> anyhow::Result<Option<Self>> {
+        let Some(secret) = secret_name(values) else {
             let unused = Problem::usage("--backup-key needs backup.key_secret", "set it in quorate.yaml");
             return if given.is_some() { Err(unused.into()) } else { Ok(None) };
         };
-        if let Some(installed) = from_cluster(answers).await? {
+        if let Some(installed) = from_cluster(values).await? {
             if given
                 .map(from_file)
                 .transpose()?
@@ -83,7 +83,7 @@ impl NewKey {
             return Err(Problem::usage(problem, "name a file elsewhere with --backup-key").into());
         }
         Ok(Some(Self {
-            namespace: answers.namespace.clone(),
+            namespace: values.namespace.clone(),
             secret: secret.to_owned(),
             file: std::path::absolute(file)?,
         }))

@@ -8,7 +8,7 @@ use super::installation::{Installation, secret};
 use super::{Target, admission};
 use crate::kubernetes::kubectl::Kubectl;
 use crate::kubernetes::upgrade;
-use crate::manifests::{self, Answers};
+use crate::manifests::{self, Values};
 use crate::platform::addons::{self, COREDNS};
 use crate::platform::inspect::{find, items, name, namespace, text};
 use crate::platform::preflight::{Check, Finding, RESOURCES, Site};
@@ -26,7 +26,7 @@ pub(super) struct Options {
 pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<Exit> {
     options.warn(console)?;
     let mut installation = Installation::load(&options.target.dir).await?;
-    upgrade::preflight::prepare(&installation.kubectl, &installation.answers, &mut installation.objects).await?;
+    upgrade::preflight::prepare(&installation.kubectl, &installation.values, &mut installation.objects).await?;
     let findings = options.findings(&installation).await?;
     options.print(console, &findings)?;
     Ok(if findings.iter().any(Finding::blocks) {
@@ -50,14 +50,14 @@ impl Options {
     }
 
     pub(super) async fn findings(&self, installation: &Installation) -> anyhow::Result<Vec<Finding>> {
-        let Installation { answers, kubectl, .. } = installation;
+        let Installation { values, kubectl, .. } = installation;
         let version: Value = serde_json::from_str(&kubectl.run(&["get", "--raw", "/version"], &[]).await?)?;
         let system = Kubectl::new(addons::NAMESPACE);
         let mut present = kubectl.objects(&["get", RESOURCES, "--all-namespaces"], &[]).await?;
         present.extend(system.get("configmap", COREDNS).await?);
         let mut wanted = [&installation.objects[..], &installation.addons[..]].concat();
         let mut findings = missing_secrets(installation).await?;
-        if let Some(settings) = manifests::addons::coredns(answers) {
+        if let Some(settings) = manifests::addons::coredns(values) {
             let deployment = system.get("deployment", COREDNS).await?.unwrap_or_default();
             if items(&deployment["spec"]["template"]["spec"]["volumes"])
                 .iter()
@@ -71,10 +71,10 @@ impl Options {
         }
         let site = Site {
             version: text(&version["gitVersion"]),
-            cluster_domain: &answers.cluster_domain,
+            cluster_domain: &values.cluster_domain,
             present: &present,
             wanted: &wanted,
-            has_open_volume_servers: answers.seaweedfs.iter().any(|it| !it.encrypt_content),
+            has_open_volume_servers: values.seaweedfs.iter().any(|it| !it.encrypt_content),
         };
         findings.extend(site.findings());
         findings.extend(installation.existing.iter().map(|it| {
@@ -124,7 +124,7 @@ impl Options {
 }
 
 async fn missing_secrets(installation: &Installation) -> anyhow::Result<Vec<Finding>> {
-    let required = user_secrets(&installation.answers);
+    let required = user_secrets(&installation.values);
     let live = installation.kubectl.live(&required).await?;
     let missing = required.iter().filter(|it| find(&live, it).is_none()).map(|it| {
         let problem = format!(
@@ -138,21 +138,21 @@ async fn missing_secrets(installation: &Installation) -> anyhow::Result<Vec<Find
 }
 
 /// The Secrets that the user provides. The install creates the backup key's Secret itself.
-fn user_secrets(answers: &Answers) -> Vec<Value> {
-    let mut in_tier = Vec::from_iter(answers.seaweedfs.iter().filter_map(|it| it.store_secret.as_ref()));
-    if let Some(s3) = answers.backup.as_ref().and_then(|it| it.s3.as_ref()) {
+fn user_secrets(values: &Values) -> Vec<Value> {
+    let mut in_tier = Vec::from_iter(values.seaweedfs.iter().filter_map(|it| it.store_secret.as_ref()));
+    if let Some(s3) = values.backup.as_ref().and_then(|it| it.s3.as_ref()) {
         in_tier.push(&s3.credentials_secret);
         in_tier.extend(s3.ca_secret.as_ref());
     }
-    let mut secrets = Vec::from_iter(in_tier.into_iter().map(|it| secret(&answers.namespace, it)));
-    if let Some(platform) = &answers.platform {
+    let mut secrets = Vec::from_iter(in_tier.into_iter().map(|it| secret(&values.namespace, it)));
+    if let Some(platform) = &values.platform {
         let tls = platform.ingress.as_ref().and_then(|it| it.tls_secret.as_ref());
         secrets.extend(tls.map(|it| secret(&platform.namespace, it)));
         let alerts = platform
             .monitoring
             .as_ref()
             .and_then(|it| it.alertmanager_secret.as_ref());
-        secrets.extend(alerts.map(|it| secret(&answers.namespace, it)));
+        secrets.extend(alerts.map(|it| secret(&values.namespace, it)));
         let logs = platform
             .addons
             .fluent_bit

@@ -13,8 +13,8 @@ use super::stage::Stage;
 use super::wait::Waiter;
 use super::{Step, Timeout, check};
 use crate::kubernetes::connect::kubernetes;
-use crate::kubernetes::upgrade::{self, Part};
-use crate::manifests::{self, Answers, Custody, custody};
+use crate::kubernetes::upgrade::{self, WorkloadUpgrade};
+use crate::manifests::{self, SecretStorage, Values, secret_storage};
 use crate::platform::addons::{self, COREDNS};
 use crate::platform::inspect::{Readiness, find, has_condition, is_workload, kind, name};
 use crate::platform::preflight::{Check, Finding};
@@ -40,8 +40,8 @@ struct Plan {
     /// The workloads that exist.
     live: Vec<Value>,
     /// Those with ready pods, which are updated one at a time.
-    serving: Vec<Part>,
-    secrets: Vec<custody::Change>,
+    serving: Vec<WorkloadUpgrade>,
+    secrets: Vec<secret_storage::Change>,
     key: Option<NewKey>,
 }
 
@@ -50,11 +50,11 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
     options.checks.warn(console)?;
     if !target.dry_run {
         // `write` alone would create a default tier in a mistyped directory.
-        manifests::written(&target.dir)?;
+        manifests::read_existing(&target.dir)?;
         manifests::write(&target.dir)?;
     }
     let mut installation = Installation::load(&target.dir).await?;
-    upgrade::preflight::prepare(&installation.kubectl, &installation.answers, &mut installation.objects).await?;
+    upgrade::preflight::prepare(&installation.kubectl, &installation.values, &mut installation.objects).await?;
     preflight(console, &options.checks, &installation).await?;
     let plan = Plan::new(&installation, &target.dir, options.backup_key.as_deref()).await?;
     let steps = plan.steps(&installation);
@@ -66,7 +66,7 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
         };
         plan.apply(&installation, waiter).await?;
     }
-    target.report(console, &steps, &summary(&installation.answers))
+    target.report(console, &steps, &summary(&installation.values))
 }
 
 async fn preflight(console: Console, checks: &check::Options, installation: &Installation) -> anyhow::Result<()> {
@@ -101,7 +101,7 @@ async fn preflight(console: Console, checks: &check::Options, installation: &Ins
 impl Plan {
     async fn new(installation: &Installation, dir: &Path, key_file: Option<&Path>) -> anyhow::Result<Self> {
         let Installation {
-            answers,
+            values,
             kubectl,
             objects,
             ..
@@ -112,17 +112,19 @@ impl Plan {
         let mut serving = Vec::new();
         for object in installation.servers() {
             if find(&live, &object).is_some_and(|it| Readiness::of(it).ready > 0) {
-                serving.push(upgrade::part(kubectl, answers, object).await?);
+                serving.push(upgrade::workload(kubectl, values, object).await?);
             }
         }
         if serving.iter().any(|it| !it.changes.is_empty()) {
-            upgrade::whole(kubectl, &serving).await?;
+            upgrade::require_healthy(kubectl, &serving).await?;
         }
-        let secrets = match answers.secrets {
-            Custody::Cluster => custody::make(&kubernetes(&answers.namespace).await?, dir, answers).await?,
-            Custody::Folder => Vec::new(),
+        let secrets = match values.secrets {
+            SecretStorage::Cluster => {
+                secret_storage::plan_changes(&kubernetes(&values.namespace).await?, dir, values).await?
+            }
+            SecretStorage::Folder => Vec::new(),
         };
-        let key = NewKey::plan(answers, dir, key_file).await?;
+        let key = NewKey::plan(values, dir, key_file).await?;
         Ok(Self {
             live,
             serving,
@@ -131,7 +133,7 @@ impl Plan {
         })
     }
 
-    fn part(&self, object: &Value) -> Option<&Part> {
+    fn part(&self, object: &Value) -> Option<&WorkloadUpgrade> {
         self.serving.iter().find(|it| it.object == *object)
     }
 
@@ -143,7 +145,7 @@ impl Plan {
                 .chain(&installation.addons)
                 .map(|it| Step::on("apply", it)),
         );
-        if manifests::addons::coredns(&installation.answers).is_some() {
+        if manifests::addons::coredns(&installation.values).is_some() {
             steps.push(Step::new(
                 "patch",
                 format!("{}/deployment/{COREDNS}", addons::NAMESPACE),
@@ -170,11 +172,11 @@ impl Plan {
     }
 
     async fn apply(mut self, installation: &Installation, waiter: Waiter<'_>) -> anyhow::Result<()> {
-        let Installation { answers, kubectl, .. } = installation;
+        let Installation { values, kubectl, .. } = installation;
         kubectl.apply(&installation.stage(Stage::Namespaces)).await?;
         let mut addons = installation.addons.clone();
         kubectl.apply(&addons).await?;
-        if let Some(settings) = manifests::addons::coredns(answers) {
+        if let Some(settings) = manifests::addons::coredns(values) {
             addons.extend(installation.patch_coredns(settings, false).await?);
         }
         waiter.ready("add-ons", &addons).await?;
@@ -205,7 +207,7 @@ impl Plan {
         if serving.iter().any(|it| !it.changes.is_empty()) {
             upgrade::roll(waiter.console, waiter.kubectl, &serving, waiter.timeout.duration()).await?;
         }
-        for (deployment, repository) in self.pools_without_models(&installation.answers, stage) {
+        for (deployment, repository) in self.pools_without_models(&installation.values, stage) {
             workloads.retain(|it| name(it) != deployment);
             waiter.console.remark(format_args!(
                 "not waiting for {deployment}, which needs models in {repository}"
@@ -215,8 +217,8 @@ impl Plan {
     }
 
     /// Pools that read S3 directly and have no ready pod: their bucket can only be filled after the install.
-    fn pools_without_models<'a>(&self, answers: &'a Answers, stage: Stage) -> Vec<(String, &'a str)> {
-        let Some(platform) = answers.platform.as_ref().filter(|_| stage == Stage::Inference) else {
+    fn pools_without_models<'a>(&self, values: &'a Values, stage: Stage) -> Vec<(String, &'a str)> {
+        let Some(platform) = values.platform.as_ref().filter(|_| stage == Stage::Inference) else {
             return Vec::new();
         };
         let serves = |pool: &str| {
@@ -238,15 +240,15 @@ impl Plan {
     }
 }
 
-fn summary(answers: &Answers) -> String {
-    match &answers.platform {
+fn summary(values: &Values) -> String {
+    match &values.platform {
         Some(platform) => format!(
             "installed: Triton is at http://triton.{}.svc:8000; docs/triton.md shows how to deploy a model",
             platform.namespace
         ),
         None => format!(
             "installed: the data tier is ready in the namespace {}",
-            answers.namespace
+            values.namespace
         ),
     }
 }

@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use super::stage::Stage;
 use crate::kubernetes::kubectl::Kubectl;
 use crate::kubernetes::upgrade;
-use crate::manifests::{self, Answers};
+use crate::manifests::{self, Values};
 use crate::platform::addons::{self, COREDNS, CoreDns, Existing};
 use crate::platform::inspect::{is_workload, kind, name};
 
 pub(super) struct Installation {
-    pub(super) answers: Answers,
+    pub(super) values: Values,
     /// For the tier's namespace.
     pub(super) kubectl: Kubectl,
     /// The objects of the tier and the platform, in installation order.
@@ -28,9 +28,9 @@ pub(super) struct Installation {
 impl Installation {
     /// Leaves `dir` unchanged: outdated manifests are regenerated in a temporary copy.
     pub(super) async fn load(dir: &Path) -> anyhow::Result<Self> {
-        let answers = manifests::written(dir)?;
-        let kubectl = Kubectl::new(&answers.namespace);
-        let mut objects = if manifests::is_current(dir, &answers) {
+        let values = manifests::read_existing(dir)?;
+        let kubectl = Kubectl::new(&values.namespace);
+        let mut objects = if manifests::is_current(dir, &values) {
             kubectl.render(dir).await?
         } else {
             let copy = tempfile::tempdir().context("creating a temporary directory")?;
@@ -38,13 +38,18 @@ impl Installation {
             manifests::write(copy.path())?;
             kubectl.render(copy.path()).await?
         };
-        objects.sort_by_key(|it| (Stage::of(it), is_workload(it).then(|| upgrade::turn(&answers, it))));
-        let mut addons = manifests::addons::objects(&answers);
-        addons.extend(manifests::addons::coredns(&answers).map(|it| it.config_map(&answers.cluster_domain)));
-        let existing = existing_addons(&kubectl, &answers).await?;
+        objects.sort_by_key(|it| {
+            (
+                Stage::of(it),
+                is_workload(it).then(|| upgrade::upgrade_order(&values, it)),
+            )
+        });
+        let mut addons = manifests::addons::objects(&values);
+        addons.extend(manifests::addons::coredns(&values).map(|it| it.config_map(&values.cluster_domain)));
+        let existing = existing_addons(&kubectl, &values).await?;
         addons.retain(|object| existing.iter().all(|it| !it.replaces.contains(object)));
         Ok(Self {
-            answers,
+            values,
             kubectl,
             objects,
             addons,
@@ -86,8 +91,8 @@ impl Installation {
     }
 }
 
-async fn existing_addons(kubectl: &Kubectl, answers: &Answers) -> anyhow::Result<Vec<Existing>> {
-    let Some(platform) = &answers.platform else {
+async fn existing_addons(kubectl: &Kubectl, values: &Values) -> anyhow::Result<Vec<Existing>> {
+    let Some(platform) = &values.platform else {
         return Ok(Vec::new());
     };
     let all = async |kinds| kubectl.objects(&["get", kinds, "--all-namespaces"], &[]).await;

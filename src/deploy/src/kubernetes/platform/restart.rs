@@ -45,7 +45,7 @@ async fn restart(installation: &Installation, waiter: Waiter<'_>, workload: &Val
     let (kubectl, target) = (waiter.kubectl, reference(workload));
     // Kubernetes restarts pod 0 last. If the switchover is refused, each primary still hands over when it stops.
     if is_in_tier(workload)
-        && installation.answers.clusters.contains_key(name(workload))
+        && installation.values.clusters.contains_key(name(workload))
         && let Err(error) = kubectl.switch_over(&format!("{}-0", name(workload)), "restart").await
     {
         waiter

@@ -10,7 +10,7 @@ use super::stage::Stage;
 use super::wait::Waiter;
 use super::{Step, Target, Timeout};
 use crate::kubernetes::upgrade;
-use crate::manifests::{self, custody};
+use crate::manifests::{self, secret_storage};
 use crate::platform::inspect::{items, kind, name, namespace};
 
 /// Longer than any namespace.
@@ -35,13 +35,13 @@ pub(super) async fn run(console: Console, options: &Options) -> anyhow::Result<E
     if options.delete_data && !target.dry_run {
         confirm(
             console,
-            &manifests::written(&target.dir)?.namespace,
+            &manifests::read_existing(&target.dir)?.namespace,
             options.confirm.as_deref(),
         )?;
     }
     let mut installation = Installation::load(&target.dir).await?;
     // Refuses the directory of another tier, and one that would leave workloads behind.
-    upgrade::preflight::prepare(&installation.kubectl, &installation.answers, &mut installation.objects).await?;
+    upgrade::preflight::prepare(&installation.kubectl, &installation.values, &mut installation.objects).await?;
     let kubectl = &installation.kubectl;
     let mut groups = Vec::new();
     for stage in [Stage::Traffic]
@@ -116,7 +116,7 @@ async fn claims(installation: &Installation) -> anyhow::Result<Vec<Value>> {
 }
 
 async fn secrets(installation: &Installation) -> anyhow::Result<Vec<Value>> {
-    let generated = custody::generated(&installation.answers);
+    let generated = secret_storage::generated(&installation.values);
     installation
         .kubectl
         .live(&Vec::from_iter(

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::connect::kubernetes;
 use crate::kubernetes::kubectl::Kubectl;
-use crate::manifests::{Answers, Custody, PART_OF, custody};
+use crate::manifests::{PART_OF, SecretStorage, Values, secret_storage};
 use crate::platform::COMPONENT;
 use crate::platform::inspect;
 use crate::platform::workloads::{
@@ -18,20 +18,20 @@ use crate::platform::workloads::{
 /// to `objects`, without which Helm would later refuse to manage them.
 pub(in crate::kubernetes) async fn prepare(
     kubectl: &Kubectl,
-    answers: &Answers,
+    values: &Values,
     objects: &mut [Value],
 ) -> anyhow::Result<()> {
     let mut present = kubectl
         .list("statefulsets,deployments", &format!("{PART_OF}=quorate"))
         .await?;
-    if let Some(platform) = &answers.platform {
+    if let Some(platform) = &values.platform {
         let kubectl = Kubectl::new(&platform.namespace);
         present.extend(kubectl.list("statefulsets,deployments", COMPONENT).await?);
         refuse_foreign(&kubectl, objects).await?;
     }
     let secret = kubectl.get("secret", "quorate-supervisors").await?;
     for present in secret.iter().chain(&present) {
-        if let Some((why, remedy)) = misfit(present, objects) {
+        if let Some((why, remedy)) = conflict(present, objects) {
             return Err(Problem::new(why, remedy).exiting(Exit::Refused).into());
         }
     }
@@ -91,16 +91,20 @@ fn is_foreign(live: &Value) -> bool {
 
 /// With `secrets: cluster`, returns the Secret changes that the tier's Job would make. Applying them first ensures that
 /// no new pod starts with outdated Secrets. Fails if the tier's root CA is neither in the cluster nor in the folder.
-pub(super) async fn secrets(kubectl: &Kubectl, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<custody::Change>> {
-    if answers.secrets == Custody::Folder || kubectl.get("secret", "quorate-supervisors").await?.is_none() {
+pub(super) async fn secrets(
+    kubectl: &Kubectl,
+    dir: &Path,
+    values: &Values,
+) -> anyhow::Result<Vec<secret_storage::Change>> {
+    if values.secrets == SecretStorage::Folder || kubectl.get("secret", "quorate-supervisors").await?.is_none() {
         return Ok(Vec::new());
     }
-    custody::make(&kubernetes(&answers.namespace).await?, dir, answers).await
+    secret_storage::plan_changes(&kubernetes(&values.namespace).await?, dir, values).await
 }
 
 /// The problem and its remedy if a live object conflicts with the manifests: a Secret from another folder, or a
 /// workload that the manifests lack.
-fn misfit(present: &Value, objects: &[Value]) -> Option<(String, String)> {
+fn conflict(present: &Value, objects: &[Value]) -> Option<(String, String)> {
     let (kind, name) = (present["kind"].as_str()?, present["metadata"]["name"].as_str()?);
     let namespace = present["metadata"]["namespace"].as_str().unwrap_or_default();
     let next = objects
@@ -144,9 +148,9 @@ mod tests {
         let object =
             |kind: &str, name: &str, seal: &str| json!({"kind": kind, "type": seal, "metadata": {"name": name}});
         let folder = [object("Secret", "keys", "a"), object("StatefulSet", "second", "")];
-        assert!(folder.iter().all(|it| misfit(it, &folder).is_none()));
-        assert!(misfit(&object("Secret", "keys", "b"), &folder).is_some());
-        assert!(misfit(&object("StatefulSet", "mariadb", ""), &folder).is_some());
-        assert!(misfit(&folder[0], &[]).is_none(), "they are made in the cluster");
+        assert!(folder.iter().all(|it| conflict(it, &folder).is_none()));
+        assert!(conflict(&object("Secret", "keys", "b"), &folder).is_some());
+        assert!(conflict(&object("StatefulSet", "mariadb", ""), &folder).is_some());
+        assert!(conflict(&folder[0], &[]).is_none(), "they are made in the cluster");
     }
 }

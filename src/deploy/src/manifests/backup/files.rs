@@ -9,20 +9,20 @@ use quorate_backup::seaweedfs::GatewayConfig;
 use serde_json::{Value, json};
 
 use super::{CONFIG, REDIS_DIR, SAVED, WORK};
-use crate::manifests::answers::{Answers, Backup, Custody, FILE};
 use crate::manifests::configs::{self, SECRETS};
 use crate::manifests::databases::METRICS;
 use crate::manifests::files::{ADMIN_TOKEN, ADMIN_TOKENS, PASSWORDS};
 use crate::manifests::routers::TUNNEL;
+use crate::manifests::values::{Backup, FILE, SecretStorage, Values};
 use crate::manifests::{redis, seaweedfs, supervisors};
 
 /// The worker's login at a SeaweedFS cluster.
 pub(in crate::manifests) const S3_CREDENTIALS: &str = "s3.env";
 
 /// The routers in the worker's pod: one per MariaDB cluster, or else the tier's.
-pub(in crate::manifests) fn router_groups(answers: &Answers) -> impl Iterator<Item = (u32, &str)> {
-    let groups = answers.router_groups();
-    (0..).zip(groups.filter(|group| answers.clusters.is_empty() || answers.clusters.contains_key(*group)))
+pub(in crate::manifests) fn router_groups(values: &Values) -> impl Iterator<Item = (u32, &str)> {
+    let groups = values.router_groups();
+    (0..).zip(groups.filter(|group| values.clusters.is_empty() || values.clusters.contains_key(*group)))
 }
 
 pub(in crate::manifests) fn router_file(group: &str) -> String {
@@ -35,8 +35,8 @@ fn loopback(index: u32, port: u16) -> SocketAddr {
 }
 
 /// Only the first router serves Redis and S3.
-pub(in crate::manifests) fn router(answers: &Answers, index: u32, group: &str) -> quorate_router::Config {
-    let mut own = answers.clone();
+pub(in crate::manifests) fn router(values: &Values, index: u32, group: &str) -> quorate_router::Config {
+    let mut own = values.clone();
     if index > 0 {
         (own.redis, own.seaweedfs) = Default::default();
     }
@@ -60,10 +60,10 @@ pub(in crate::manifests) fn router(answers: &Answers, index: u32, group: &str) -
     config
 }
 
-pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorate_backup::Config {
+pub(in crate::manifests) fn worker(values: &Values, backup: &Backup) -> quorate_backup::Config {
     let mounted = |file: String| Path::new(SECRETS).join(key(&file));
     let tls = configs::tls(Backup::NAME);
-    let mariadb = (0..).zip(answers.clusters.keys()).map(|(index, name)| {
+    let mariadb = (0..).zip(values.clusters.keys()).map(|(index, name)| {
         let access = MariadbAccess {
             router: loopback(index, TUNNEL).to_string(),
             user: "admin".to_owned(),
@@ -71,7 +71,7 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
         };
         (name.clone(), access)
     });
-    let redis = answers.redis.iter().map(|cluster| {
+    let redis = values.redis.iter().map(|cluster| {
         let access = RedisAccess {
             router: loopback(0, cluster.port).to_string(),
             user: None,
@@ -81,7 +81,7 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
         };
         (cluster.name.clone(), access)
     });
-    let seaweedfs = answers.seaweedfs.iter().map(|store| {
+    let seaweedfs = values.seaweedfs.iter().map(|store| {
         let gateway = GatewayConfig {
             endpoint: format!("http://{}", loopback(0, store.port)),
             credentials_file: Some(mounted(store.secret_file(S3_CREDENTIALS))),
@@ -90,9 +90,9 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
     });
     quorate_backup::Config {
         id: Backup::NAME.to_owned(),
-        tier: answers.router_groups().next().unwrap_or_default().to_owned(),
+        tier: values.router_groups().next().unwrap_or_default().to_owned(),
         supervisors: supervisors::names()
-            .map(|name| supervisors::address(answers, &name, supervisors::LINK))
+            .map(|name| supervisors::address(values, &name, supervisors::LINK))
             .collect(),
         tls: configs::tls(Backup::NAME),
         repository: backup.repository(),
@@ -101,7 +101,7 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
         mariadb: mariadb.collect(),
         mariadb_include: None,
         redis: redis.collect(),
-        redis_sidecar_dir: answers.redis.first().map(|_| REDIS_DIR.into()),
+        redis_sidecar_dir: values.redis.first().map(|_| REDIS_DIR.into()),
         seaweedfs: seaweedfs.collect(),
         files: Files {
             configs: vec![Path::new(CONFIG).join(FILE)],
@@ -114,21 +114,21 @@ pub(in crate::manifests) fn worker(answers: &Answers, backup: &Backup) -> quorat
 }
 
 /// The files of the ConfigMap.
-pub(in crate::manifests) fn config_entries(answers: &Answers) -> Vec<String> {
-    let routers = router_groups(answers).map(|(_, group)| format!("config/{}", router_file(group)));
+pub(in crate::manifests) fn config_entries(values: &Values) -> Vec<String> {
+    let routers = router_groups(values).map(|(_, group)| format!("config/{}", router_file(group)));
     routers.chain([FILE, "config/backup.yaml"].map(str::to_owned)).collect()
 }
 
 /// The files of the Secret as `KEY=PATH`, apart from the worker's certificate.
-pub(in crate::manifests) fn secret_entries(answers: &Answers, backup: &Backup) -> Vec<String> {
-    let logins = answers.seaweedfs.iter().map(|store| store.secret_file(S3_CREDENTIALS));
-    let files = saved(answers, backup).into_iter().chain(logins);
+pub(in crate::manifests) fn secret_entries(values: &Values, backup: &Backup) -> Vec<String> {
+    let logins = values.seaweedfs.iter().map(|store| store.secret_file(S3_CREDENTIALS));
+    let files = saved(values, backup).into_iter().chain(logins);
     files.map(|file| format!("{}={file}", key(&file))).collect()
 }
 
 /// A volume that lays the Secret out as the tier's `secrets` directory.
-pub(super) fn saved_volume(answers: &Answers, backup: &Backup) -> Value {
-    let items: Value = saved(answers, backup)
+pub(super) fn saved_volume(values: &Values, backup: &Backup) -> Value {
+    let items: Value = saved(values, backup)
         .iter()
         .map(|file| json!({"key": key(file), "path": relative(file)}))
         .collect();
@@ -136,20 +136,20 @@ pub(super) fn saved_volume(answers: &Answers, backup: &Backup) -> Value {
 }
 
 /// The secrets from which all others are derived.
-fn saved(answers: &Answers, backup: &Backup) -> Vec<String> {
+fn saved(values: &Values, backup: &Backup) -> Vec<String> {
     let mut files = Vec::new();
-    for cluster in answers.clusters.keys() {
+    for cluster in values.clusters.keys() {
         files.extend(PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
     }
-    files.extend(answers.redis.iter().map(|it| it.secret_file(redis::PASSWORD)));
-    for store in answers.seaweedfs.iter() {
+    files.extend(values.redis.iter().map(|it| it.secret_file(redis::PASSWORD)));
+    for store in values.seaweedfs.iter() {
         files.extend([seaweedfs::PASSWORD, seaweedfs::KEY].map(|file| store.secret_file(file)));
     }
     if backup.key_secret.is_some() {
         files.extend([ADMIN_TOKEN, ADMIN_TOKENS].map(|file| format!("secrets/{file}")));
-        files.extend(crate::manifests::platform::secrets::originals(answers));
+        files.extend(crate::manifests::platform::secrets::originals(values));
         // `secrets: folder` promises that the CA key stays off the cluster; such a tier is restored with a new CA.
-        if answers.secrets == Custody::Cluster {
+        if values.secrets == SecretStorage::Cluster {
             files.extend([CA_CERT, CA_KEY, ROUTERS_CERT, ROUTERS_KEY].map(|file| format!("secrets/pki/{file}")));
         }
     }

@@ -6,24 +6,24 @@ use quorate_output::Problem;
 use serde_json::{Value, json};
 
 use super::{WORK, mount, repository_pod};
-use crate::manifests::answers::{Answers, FILE};
 use crate::manifests::configs::SECRETS;
 use crate::manifests::objects::{NAME, claim, labels};
 use crate::manifests::placement::on_nodes_of;
+use crate::manifests::values::{FILE, Values};
 
 const LABEL: &str = "quorate-restore";
 const AGENT_CONFIG: &str = "/etc/quorate/config";
 
 /// A claim and a Job per MariaDB cluster. `point` has the options of `quorate restore` that select the restore point.
-pub fn restore_jobs(answers: &Answers, point: &[String]) -> Result<Vec<Value>, Problem> {
-    let backup = answers.backup.as_ref().ok_or_else(|| {
+pub fn restore_jobs(values: &Values, point: &[String]) -> Result<Vec<Value>, Problem> {
+    let backup = values.backup.as_ref().ok_or_else(|| {
         Problem::usage(
             format!("{FILE} has no `backup` section"),
             "add one that names the repository",
         )
     })?;
     let mut objects = Vec::new();
-    for (cluster, database) in answers
+    for (cluster, database) in values
         .clusters
         .iter()
         .filter(|(name, _)| !backup.schedule.exclude.contains(*name))
@@ -35,7 +35,7 @@ pub fn restore_jobs(answers: &Answers, point: &[String]) -> Result<Vec<Value>, P
         ]);
         arguments.extend_from_slice(point);
         let memory_mib = database.memory_mib.max(backup.memory_mib);
-        let pod = repository_pod(answers, backup, &database.image, &arguments, memory_mib);
+        let pod = repository_pod(values, backup, &database.image, &arguments, memory_mib);
         let mut pod = on_nodes_of(pod, &database.pod);
         pod["restartPolicy"] = "Never".into();
         // The volume binds to this pod's node, which must therefore have room for the database.
@@ -59,12 +59,12 @@ pub fn restore_jobs(answers: &Answers, point: &[String]) -> Result<Vec<Value>, P
         );
         objects.push(json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-            "metadata": {"name": data, "namespace": answers.namespace, "labels": {NAME: cluster}},
+            "metadata": {"name": data, "namespace": values.namespace, "labels": {NAME: cluster}},
             "spec": claim(&database.disk),
         }));
         objects.push(json!({
             "apiVersion": "batch/v1", "kind": "Job",
-            "metadata": {"name": format!("restore-{cluster}"), "namespace": answers.namespace, "labels": labels(LABEL)},
+            "metadata": {"name": format!("restore-{cluster}"), "namespace": values.namespace, "labels": labels(LABEL)},
             "spec": {"backoffLimit": 0, "template": {"metadata": {"labels": {NAME: LABEL}}, "spec": pod}},
         }));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::settings;
-use crate::manifests::answers::{Answers, Seaweedfs};
+use crate::manifests::values::{Seaweedfs, Values};
 use crate::platform::settings::TritonPool;
 use crate::platform::workloads::{registry, triton};
 
@@ -18,9 +18,9 @@ pub(in crate::manifests) struct Account {
 }
 
 /// The accounts that `store` has besides `app`.
-pub(in crate::manifests) fn of(answers: &Answers, store: &Seaweedfs) -> Vec<Account> {
-    let platform = answers.platform.as_ref();
-    let Some(platform) = platform.filter(|it| it.has_own_s3_accounts() && settings::store(answers, it) == Some(store))
+pub(in crate::manifests) fn of(values: &Values, store: &Seaweedfs) -> Vec<Account> {
+    let platform = values.platform.as_ref();
+    let Some(platform) = platform.filter(|it| it.has_own_s3_accounts() && settings::store(values, it) == Some(store))
     else {
         return Vec::new();
     };

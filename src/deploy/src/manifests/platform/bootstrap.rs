@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::manifests::answers::Answers;
 use crate::manifests::objects::{self, MYSQL, container_security, pod_security};
 use crate::manifests::placement::on_nodes_of;
+use crate::manifests::values::Values;
 use crate::platform::workloads::registry::{DATABASE, NAME};
 
 /// The Secret with its script.
@@ -25,13 +25,13 @@ pub(super) fn script(password: &str) -> String {
     )
 }
 
-pub(super) fn job(answers: &Answers, cluster: &str) -> Value {
+pub(super) fn job(values: &Values, cluster: &str) -> Value {
     // After an error the client echoes the statement, and with it the password.
-    let tls = if answers.self_signed_tls { "" } else { " --skip-ssl" };
+    let tls = if values.self_signed_tls { "" } else { " --skip-ssl" };
     let client =
         format!("mariadb --no-defaults{tls} --connect-timeout=5 -h {cluster}-rw -u admin < /etc/quorate/{SCRIPT}");
     let run = format!("until output=$({client} 2>&1); do echo \"$output\" | grep -v IDENTIFIED; sleep 2; done");
-    let database = answers.clusters.get(cluster).cloned().unwrap_or_default();
+    let database = values.clusters.get(cluster).cloned().unwrap_or_default();
     let pod = json!({
         "restartPolicy": "OnFailure",
         "automountServiceAccountToken": false,

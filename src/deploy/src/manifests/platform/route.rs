@@ -5,21 +5,21 @@ use std::net::{Ipv4Addr, SocketAddr};
 use quorate_router::{InferenceServer, InferenceSide};
 use serde_json::json;
 
-use crate::manifests::answers::Answers;
 use crate::manifests::files::CA;
+use crate::manifests::values::Values;
 use crate::manifests::{configs, routers};
 use crate::platform::Platform;
 use crate::platform::workloads::{Workload, route, triton};
 
-pub(super) fn workload(answers: &Answers, platform: &Platform, group: &str) -> Workload {
+pub(super) fn workload(values: &Values, platform: &Platform, group: &str) -> Workload {
     let [http, grpc, metrics] = triton::PORTS.map(|(_, port)| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
     // The final dot saves the lookups of the search domains.
-    let host = format!("{}.{}.svc.{}.", route::PODS, platform.namespace, answers.cluster_domain);
+    let host = format!("{}.{}.svc.{}.", route::PODS, platform.namespace, values.cluster_domain);
     let servers = vec![InferenceServer {
         host,
         ..InferenceServer::default()
     }];
-    let usual = configs::router(answers, group, false);
+    let usual = configs::router(values, group, false);
     let config = json!({
         "cluster": usual.cluster, "supervisors": usual.supervisors, "tls": usual.tls, "enrolment": usual.enrolment,
         "state_file": usual.state_file, "listen": {"admin": usual.listen.admin}, "limits": {"drain_ms": route::DRAIN_S * 1000},
@@ -27,11 +27,11 @@ pub(super) fn workload(answers: &Answers, platform: &Platform, group: &str) -> W
     });
     let identity = route::Identity {
         secret: &routers::secret(group, true),
-        ca: &format!("{}/{CA}", routers::GIVEN),
+        ca: &format!("{}/{CA}", routers::CONFIG_DIR),
         token: routers::TOKEN,
         audience: routers::AUDIENCE,
         state_dir: routers::RUN,
         admin_port: routers::ADMIN,
     };
-    route::workload(&platform.namespace, &answers.image, &config, &identity)
+    route::workload(&platform.namespace, &values.image, &config, &identity)
 }

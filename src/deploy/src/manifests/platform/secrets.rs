@@ -5,8 +5,8 @@ use std::path::Path;
 use super::{accounts, bootstrap, settings};
 use crate::credentials::password;
 use crate::credentials::replace_private;
-use crate::manifests::answers::Answers;
 use crate::manifests::chart::Generated;
+use crate::manifests::values::Values;
 use crate::manifests::{redis, routers, seaweedfs, sidecar};
 use crate::platform::Platform;
 use crate::platform::settings::TritonPool;
@@ -18,13 +18,13 @@ fn file(name: &str) -> String {
     format!("secrets/{}/{name}", registry::NAME)
 }
 
-fn has_registry(answers: &Answers) -> bool {
-    answers.platform.as_ref().is_some_and(Platform::has_registry)
+fn has_registry(values: &Values) -> bool {
+    values.platform.as_ref().is_some_and(Platform::has_registry)
 }
 
 /// The randomly generated files, by their paths in the folder.
-pub(in crate::manifests) fn originals(answers: &Answers) -> Vec<String> {
-    if has_registry(answers) {
+pub(in crate::manifests) fn originals(values: &Values) -> Vec<String> {
+    if has_registry(values) {
         [OPERATOR_TOKEN, SYNCER_TOKEN, DATABASE_PASSWORD].map(file).into()
     } else {
         Vec::new()
@@ -32,11 +32,11 @@ pub(in crate::manifests) fn originals(answers: &Answers) -> Vec<String> {
 }
 
 /// Generates the missing files in the tier's folder `dir`.
-pub(in crate::manifests) fn ensure(dir: &Path, answers: &Answers) -> anyhow::Result<()> {
-    if !has_registry(answers) {
+pub(in crate::manifests) fn ensure(dir: &Path, values: &Values) -> anyhow::Result<()> {
+    if !has_registry(values) {
         return Ok(());
     }
-    for path in originals(answers) {
+    for path in originals(values) {
         password(&dir.join(path))?;
     }
     let script = bootstrap::script(&password(&dir.join(file(DATABASE_PASSWORD)))?);
@@ -44,21 +44,21 @@ pub(in crate::manifests) fn ensure(dir: &Path, answers: &Answers) -> anyhow::Res
 }
 
 /// The Secrets. Those in the platform's namespace are copies: the tier's namespace has every original.
-pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
-    let Some(platform) = &answers.platform else {
+pub(in crate::manifests) fn generated(values: &Values) -> Vec<Generated> {
+    let Some(platform) = &values.platform else {
         return Vec::new();
     };
     let copy = |name: &str, files: Vec<String>| Generated {
         namespace: Some(platform.namespace.clone()),
         ..Generated::new(name, files)
     };
-    let group = settings::router_group(answers, platform);
-    let router_files = sidecar::files(answers, group).into_iter();
+    let group = settings::router_group(values, platform);
+    let router_files = sidecar::files(values, group).into_iter();
     let router_files = router_files.map(|name| sidecar::folder(group).join(name).display().to_string());
     let mut secrets = vec![copy(&routers::secret(group, true), router_files.collect())];
     let s3 = |name: &str| {
-        let store = settings::store(answers, platform)?;
-        let own = accounts::of(answers, store).into_iter().find(|it| it.name == name);
+        let store = settings::store(values, platform)?;
+        let own = accounts::of(values, store).into_iter().find(|it| it.name == name);
         Some(format!(
             "{S3_KEY}={}",
             own.map_or_else(|| store.secret_file(seaweedfs::KEY), |it| it.key_file)
@@ -66,7 +66,7 @@ pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
     };
     let mut triton_files = Vec::new();
     if platform.has_registry() {
-        let files = || originals(answers).into_iter();
+        let files = || originals(values).into_iter();
         secrets.push(Generated::new(
             bootstrap::SECRET,
             files().chain([file(bootstrap::SCRIPT)]),
@@ -75,7 +75,7 @@ pub(in crate::manifests) fn generated(answers: &Answers) -> Vec<Generated> {
         triton_files.push(file(SYNCER_TOKEN));
     }
     triton_files.extend(s3(triton::NAME).filter(|_| platform.pools.values().any(|pool| pool.repository.is_some())));
-    let cache = answers
+    let cache = values
         .response_cache()
         .filter(|_| platform.pools.values().any(TritonPool::uses_redis));
     triton_files.extend(cache.map(|cache| format!("{CACHE_PASSWORD}={}", cache.secret_file(redis::PASSWORD))));

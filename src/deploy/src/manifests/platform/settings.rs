@@ -2,30 +2,30 @@
 
 use quorate_output::Problem;
 
-use crate::manifests::answers::{Answers, FILE, Seaweedfs};
+use crate::manifests::values::{FILE, Seaweedfs, Values};
 use crate::platform::settings::TritonPool;
 use crate::platform::workloads::{registry, route, triton};
 use crate::platform::{Invalid, Platform};
 
 /// Validates the section, and adds the service accounts, cached buckets and response cache that it implies.
-pub(in crate::manifests) fn resolve(answers: &mut Answers) -> Result<(), Problem> {
-    let Some(platform) = answers.platform.clone() else {
+pub(in crate::manifests) fn resolve(values: &mut Values) -> Result<(), Problem> {
+    let Some(platform) = values.platform.clone() else {
         return Ok(());
     };
-    check(answers, &platform)
+    check(values, &platform)
         .map_err(|invalid| Problem::usage(format!("{FILE}: {}", invalid.problem), invalid.remedy))?;
     let account = |name: &str| format!("{}/{name}", platform.namespace);
-    if !answers.applications.contains(&account("*")) {
+    if !values.applications.contains(&account("*")) {
         for name in [registry::NAME, triton::NAME]
             .into_iter()
             .chain(platform.has_route().then_some(route::NAME))
         {
-            add(&mut answers.applications, account(name));
+            add(&mut values.applications, account(name));
         }
     }
     // A polling Triton unloads its models when S3 is unavailable.
-    let name = store(answers, &platform).map(|store| store.name.clone());
-    if let Some(store) = answers
+    let name = store(values, &platform).map(|store| store.name.clone());
+    if let Some(store) = values
         .seaweedfs
         .iter_mut()
         .find(|store| Some(&store.name) == name.as_ref())
@@ -35,7 +35,7 @@ pub(in crate::manifests) fn resolve(answers: &mut Answers) -> Result<(), Problem
         }
     }
     if platform.pools.values().any(TritonPool::uses_redis) {
-        answers.add_response_cache()?;
+        values.add_response_cache()?;
     }
     Ok(())
 }
@@ -47,32 +47,32 @@ fn add(list: &mut Vec<String>, entry: String) {
 }
 
 /// The group of the platform's sidecars: its MariaDB cluster, if the tier has any.
-pub(super) fn router_group<'a>(answers: &'a Answers, platform: &'a Platform) -> &'a str {
-    let database = platform.database.as_ref().or_else(|| answers.clusters.keys().next());
+pub(super) fn router_group<'a>(values: &'a Values, platform: &'a Platform) -> &'a str {
+    let database = platform.database.as_ref().or_else(|| values.clusters.keys().next());
     database
         .map(String::as_str)
-        .or_else(|| answers.tier())
+        .or_else(|| values.tier())
         .unwrap_or_default()
 }
 
 /// The SeaweedFS cluster with the models.
-pub(super) fn store<'a>(answers: &'a Answers, platform: &Platform) -> Option<&'a Seaweedfs> {
-    answers
+pub(super) fn store<'a>(values: &'a Values, platform: &Platform) -> Option<&'a Seaweedfs> {
+    values
         .seaweedfs
         .iter()
         .find(|store| platform.seaweedfs.as_ref().is_none_or(|name| *name == store.name))
 }
 
-fn check(answers: &Answers, platform: &Platform) -> Result<(), Invalid> {
+fn check(values: &Values, platform: &Platform) -> Result<(), Invalid> {
     platform.check()?;
-    if platform.namespace == answers.namespace {
+    if platform.namespace == values.namespace {
         return Err(Invalid::new(
             format!("platform.namespace is `{}`, the tier's own", platform.namespace),
             "use a separate namespace for applications",
         ));
     }
-    let databases: Vec<&str> = answers.clusters.keys().map(String::as_str).collect();
-    let stores: Vec<&str> = answers.seaweedfs.iter().map(|store| store.name.as_str()).collect();
+    let databases: Vec<&str> = values.clusters.keys().map(String::as_str).collect();
+    let stores: Vec<&str> = values.seaweedfs.iter().map(|store| store.name.as_str()).collect();
     if !platform.pools.is_empty() && stores.is_empty() {
         return Err(Invalid::new(
             "platform needs SeaweedFS for its models",
@@ -85,16 +85,16 @@ fn check(answers: &Answers, platform: &Platform) -> Result<(), Invalid> {
         return Ok(());
     }
     let bucket = &platform.registry.bucket;
-    let mut names = answers
+    let mut names = values
         .router_groups()
         .chain(stores)
-        .chain(answers.redis.iter().map(|it| it.name.as_str()));
+        .chain(values.redis.iter().map(|it| it.name.as_str()));
     let (problem, remedy) = if databases.is_empty() {
         (
             "the model registry needs MariaDB".to_owned(),
             "add a cluster to `clusters`, or give every pool a `repository`",
         )
-    } else if answers.routers == 0 {
+    } else if values.routers == 0 {
         (
             "routers is 0".to_owned(),
             "use 1 or more: the model registry's database is created through them",
@@ -104,7 +104,7 @@ fn check(answers: &Answers, platform: &Platform) -> Result<(), Invalid> {
             format!("a cluster is named `{}`, which the platform reserves", registry::NAME),
             "choose another name",
         )
-    } else if store(answers, platform).is_some_and(|store| store.cached_buckets.contains(bucket)) {
+    } else if store(values, platform).is_some_and(|store| store.cached_buckets.contains(bucket)) {
         (
             format!("cached_buckets has `{bucket}`, the model registry's bucket"),
             "remove it: syncers keep their own copies",

@@ -7,9 +7,9 @@
 use serde_json::{Value, json};
 
 use super::{FILER, FILERS, IDENTITIES, S3, masters};
-use crate::manifests::answers::{Answers, Seaweedfs};
 use crate::manifests::objects::{SETTINGS, digest, pod_host};
 use crate::manifests::platform::accounts;
+use crate::manifests::values::{Seaweedfs, Values};
 
 /// The annotation from which the container's `/etc/hosts` is projected.
 const HOSTS: &str = "quorate.io/s3-hosts";
@@ -18,12 +18,12 @@ const HEALTH: u16 = 9106;
 const HEALTH_NAME: &str = "s3-health";
 
 /// Moves the `-s3.` flags of the template's first container, the filer, into a new container.
-pub(super) fn split_off(template: &mut Value, answers: &Answers, config: &Seaweedfs) {
+pub(super) fn split_off(template: &mut Value, values: &Values, config: &Seaweedfs) {
     let set = FILER.set(config);
-    let names = Vec::from_iter((0..FILERS).map(|nth| pod_host(answers, &format!("{set}-{nth}"), &set)));
+    let names = Vec::from_iter((0..FILERS).map(|nth| pod_host(values, &format!("{set}-{nth}"), &set)));
     template["metadata"]["annotations"][HOSTS] = format!("127.0.0.1 localhost {}\n", names.join(" ")).into();
     // A gateway reads its accounts only at start.
-    let accounts = accounts::of(answers, config);
+    let accounts = accounts::of(values, config);
     if !accounts.is_empty() {
         template["metadata"]["annotations"][SETTINGS] = digest(&json!(accounts).to_string()).into();
     }
@@ -35,13 +35,13 @@ pub(super) fn split_off(template: &mut Value, answers: &Answers, config: &Seawee
     let (flags, filer): (Vec<&str>, Vec<&str>) = words.partition(|word| word.starts_with("-s3."));
     let agent = filer.iter().copied().take_while(|word| *word != "--");
     let mut command = Vec::from_iter(agent.map(str::to_owned));
-    command.push(format!("--master={}", masters(answers, config).join(",")));
+    command.push(format!("--master={}", masters(values, config).join(",")));
     if !accounts.is_empty() {
         // With Helm or Argo CD, the new pod can start before the Job has updated the Secret.
         command.push(format!("--restart-for=/etc/seaweedfs/{IDENTITIES}"));
     }
     command.extend(["--", "weed", "-logtostderr=true", "s3", "-ip.bind=$(POD_IP)"].map(str::to_owned));
-    let own = pod_host(answers, "$(POD_NAME)", &set);
+    let own = pod_host(values, "$(POD_NAME)", &set);
     command.push(format!("-filer={own}:{}", FILER.port));
     command.extend(flags.iter().map(|flag| flag.replacen("-s3.", "-", 1)));
     gateway["command"] = command.into();
@@ -99,8 +99,8 @@ mod tests {
     #[test]
     fn only_the_gateway_resolves_every_filer_to_loopback() {
         let settings = "seaweedfs: {encrypt_content: true, settings: {filer: {s3.idleTimeout: '30'}}}";
-        let answers: Answers = serde_saphyr::from_str(settings).unwrap();
-        let objects = super::super::objects(&answers, answers.seaweedfs.first().unwrap());
+        let values: Values = serde_saphyr::from_str(settings).unwrap();
+        let objects = super::super::objects(&values, values.seaweedfs.first().unwrap());
         let is_filer = |it: &&Value| it["kind"] == "StatefulSet" && it["metadata"]["name"] == "seaweedfs-filer";
         let template = &objects.iter().find(is_filer).unwrap()["spec"]["template"];
         let hosts = template["metadata"]["annotations"][HOSTS].as_str().unwrap();

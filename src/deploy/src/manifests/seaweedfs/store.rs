@@ -4,11 +4,11 @@ use quorate_seaweedfs::store::{SCHEMA, schema_of};
 use serde_json::{Value, json};
 
 use super::{DATABASE, FILER, PASSWORD, STORE, USER, secret};
-use crate::manifests::answers::{Answers, Seaweedfs, Sidecar};
 use crate::manifests::objects::{container_security, job, labels, pod_security};
 use crate::manifests::placement::on_nodes_of;
 use crate::manifests::routers::TUNNEL;
 use crate::manifests::sidecar;
+use crate::manifests::values::{Seaweedfs, Sidecar, Values};
 
 /// The name of the database and of its account.
 pub(in crate::manifests) fn schema(config: &Seaweedfs) -> String {
@@ -33,35 +33,41 @@ pub(super) fn volume(config: &Seaweedfs) -> Value {
 
 /// Connects the filers' pod to MariaDB, and returns the additional objects that this needs. An external store needs
 /// none.
-pub(super) fn connect(pod: &mut Value, answers: &Answers, config: &Seaweedfs) -> Vec<Value> {
-    let Some(cluster) = answers.filer_database(config) else {
+pub(super) fn connect(pod: &mut Value, values: &Values, config: &Seaweedfs) -> Vec<Value> {
+    let Some(cluster) = values.filer_database(config) else {
         return Vec::new();
     };
     if let Some(first) = pod["initContainers"].as_array_mut() {
-        first.push(waits(answers, config, cluster));
+        first.push(wait_for_database(values, config, cluster));
     }
-    add_router(pod, answers, config, cluster);
+    add_router(pod, values, config, cluster);
     let account = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "automountServiceAccountToken": false,
         "metadata": {"name": config.name, "labels": labels(&config.name)},
     });
-    vec![account, prepare(answers, config, cluster)]
+    vec![account, prepare(values, config, cluster)]
 }
 
-fn add_router(pod: &mut Value, answers: &Answers, config: &Seaweedfs, cluster: &str) {
+fn add_router(pod: &mut Value, values: &Values, config: &Seaweedfs, cluster: &str) {
     pod["serviceAccountName"] = config.name.as_str().into();
-    sidecar::add(pod, answers, cluster);
+    sidecar::add(pod, values, cluster);
 }
 
 /// A container that runs the `mariadb` client through a router, and retries until it succeeds.
-fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&str, &str, &str), end: &str) -> Value {
-    let image = answers.clusters.get(cluster).map(|database| database.image.clone());
-    let server = match answers.sidecar {
+fn client(
+    values: &Values,
+    cluster: &str,
+    name: &str,
+    (user, secret, key): (&str, &str, &str),
+    arguments: &str,
+) -> Value {
+    let image = values.clusters.get(cluster).map(|database| database.image.clone());
+    let server = match values.sidecar {
         Sidecar::Native => format!("-h 127.0.0.1 -P {TUNNEL}"),
         Sidecar::Classic => format!("-h {cluster}-rw"),
     };
-    let tls = if answers.self_signed_tls { "" } else { " --skip-ssl" };
-    let run = format!("until mariadb --no-defaults{tls} {server} -u {user} {end}; do sleep 1; done");
+    let tls = if values.self_signed_tls { "" } else { " --skip-ssl" };
+    let run = format!("until mariadb --no-defaults{tls} {server} -u {user} {arguments}; do sleep 1; done");
     json!({
         "name": name, "image": image, "command": ["sh", "-c", run],
         "env": [{"name": "MYSQL_PWD", "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}],
@@ -73,10 +79,10 @@ fn client(answers: &Answers, cluster: &str, name: &str, (user, secret, key): (&s
 
 /// The init container that waits for the filers' database. Without the database a filer exits, and Kubernetes restarts
 /// it with growing backoff.
-fn waits(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
+fn wait_for_database(values: &Values, config: &Seaweedfs, cluster: &str) -> Value {
     let schema = schema(config);
     client(
-        answers,
+        values,
         cluster,
         "database",
         (&schema, &secret(config), PASSWORD),
@@ -85,10 +91,10 @@ fn waits(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
 }
 
 /// The Job that creates the filers' database.
-fn prepare(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
+fn prepare(values: &Values, config: &Seaweedfs, cluster: &str) -> Value {
     let account = ("admin", format!("quorate-{cluster}"), "admin");
     let create = client(
-        answers,
+        values,
         cluster,
         "create",
         (account.0, &account.1, account.2),
@@ -101,8 +107,8 @@ fn prepare(answers: &Answers, config: &Seaweedfs, cluster: &str) -> Value {
         "containers": [create],
         "volumes": [volume(config)],
     });
-    if answers.sidecar == Sidecar::Native {
-        add_router(&mut pod, answers, config, cluster);
+    if values.sidecar == Sidecar::Native {
+        add_router(&mut pod, values, config, cluster);
     }
     job(
         &format!("{}-database", config.name),

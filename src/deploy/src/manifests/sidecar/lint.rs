@@ -2,21 +2,21 @@
 
 use serde_json::Value;
 
-use crate::manifests::answers::{Answers, FILE};
 use crate::manifests::routers;
+use crate::manifests::values::{FILE, Values};
 
 /// Each warning continues a sentence that begins with the workload's name.
-pub(super) fn warnings(answers: &Answers, namespace: Option<&str>, pod: &Value) -> Vec<String> {
-    let both = [service_account(answers, namespace, pod), response_cache(answers, pod)];
+pub(super) fn warnings(values: &Values, namespace: Option<&str>, pod: &Value) -> Vec<String> {
+    let both = [service_account(values, namespace, pod), response_cache(values, pod)];
     both.into_iter().flatten().collect()
 }
 
-fn service_account(answers: &Answers, namespace: Option<&str>, pod: &Value) -> Option<String> {
+fn service_account(values: &Values, namespace: Option<&str>, pod: &Value) -> Option<String> {
     let mut named = ["serviceAccountName", "serviceAccount"]
         .into_iter()
         .filter_map(|key| pod[key].as_str());
     let account = named.find(|it| !it.is_empty()).unwrap_or("default");
-    let accounts = routers::accounts(answers);
+    let accounts = routers::accounts(values);
     let entries = accounts.iter().filter_map(|it| it.split_once('/'));
     let allowed = Vec::from_iter(
         entries
@@ -40,7 +40,7 @@ fn service_account(answers: &Answers, namespace: Option<&str>, pod: &Value) -> O
 }
 
 /// Finds a Triton whose response cache would fill a cluster that does not evict.
-fn response_cache(answers: &Answers, pod: &Value) -> Option<String> {
+fn response_cache(values: &Values, pod: &Value) -> Option<String> {
     let containers = pod["containers"].as_array()?.iter();
     let lists = containers
         .flat_map(|it| [&it["command"], &it["args"]])
@@ -54,7 +54,7 @@ fn response_cache(answers: &Answers, pod: &Value) -> Option<String> {
     let option = |prefix: &str| words.iter().find_map(|word| Some(word.split_once(prefix)?.1));
     option("redis,host=").filter(|host| ["127.0.0.1", "localhost"].contains(host))?;
     let port: u16 = option("redis,port=")?.parse().ok()?;
-    let redis = answers
+    let redis = values
         .redis
         .iter()
         .find(|it| [it.port, it.cache_port()].contains(&port) && !it.evicts())?;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::check::wrong;
 use super::composition::is_label;
-use super::{Answers, Disk, FILE};
+use super::{Disk, FILE, Values};
 use crate::platform::placement::Placement;
 
 /// The worker and one scratch server need this much.
@@ -98,17 +98,17 @@ impl Backup {
         }
     }
 
-    pub(super) fn check(&self, answers: &Answers) -> Result<(), Problem> {
+    pub(super) fn check(&self, values: &Values) -> Result<(), Problem> {
         if self.claim.is_some() == self.s3.is_some() {
             return wrong(
                 "backup needs exactly one of `claim` and `s3`",
                 "see \"Backups\" in docs/kubernetes.md",
             );
         }
-        let clusters: Vec<&str> = answers
+        let clusters: Vec<&str> = values
             .router_groups()
-            .chain(answers.redis.iter().map(|it| it.name.as_str()))
-            .chain(answers.seaweedfs.iter().map(|it| it.name.as_str()))
+            .chain(values.redis.iter().map(|it| it.name.as_str()))
+            .chain(values.seaweedfs.iter().map(|it| it.name.as_str()))
             .collect();
         if clusters.contains(&Self::NAME) {
             return wrong(
@@ -135,7 +135,7 @@ impl Backup {
         }
         self.check_references()?;
         if let Some(s3) = &self.s3 {
-            s3.check(answers)?;
+            s3.check(values)?;
         }
         self.repository()
             .validate()
@@ -173,15 +173,15 @@ impl Backup {
         Ok(())
     }
 
-    pub(super) fn warnings(&self, answers: &Answers) -> Vec<String> {
+    pub(super) fn warnings(&self, values: &Values) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.key_secret.is_none() {
             warnings.push(format!(
                 "{FILE}: without backup.key_secret, backups are unencrypted and omit the tier's passwords and keys"
             ));
         }
-        let mariadb = Vec::from_iter(answers.clusters.values().map(|it| &it.image));
-        let redis = Vec::from_iter(answers.redis.iter().map(|it| &it.image));
+        let mariadb = Vec::from_iter(values.clusters.values().map(|it| &it.image));
+        let redis = Vec::from_iter(values.redis.iter().map(|it| &it.image));
         for images in [mariadb, redis] {
             if BTreeSet::from_iter(&images).len() > 1 {
                 warnings.push(format!(
@@ -196,7 +196,7 @@ impl Backup {
 
 impl S3Repository {
     /// Catches the tier's own Services by name. The worker detects other routes to its store when it starts.
-    fn check(&self, answers: &Answers) -> Result<(), Problem> {
+    fn check(&self, values: &Values) -> Result<(), Problem> {
         if !self.location.starts_with("s3://") {
             return wrong(
                 "backup.s3.location does not begin with s3://",
@@ -205,9 +205,9 @@ impl S3Repository {
         }
         let url = self.endpoint.as_deref().and_then(|it| reqwest::Url::parse(it).ok());
         let host = url.as_ref().and_then(reqwest::Url::host_str).unwrap_or_default();
-        let is_own = answers.seaweedfs.iter().any(|store| {
+        let is_own = values.seaweedfs.iter().any(|store| {
             let service = if store.has_default_name() { "s3" } else { &store.name };
-            format!("{service}.{}.svc.{}.", answers.namespace, answers.cluster_domain).starts_with(&format!("{host}."))
+            format!("{service}.{}.svc.{}.", values.namespace, values.cluster_domain).starts_with(&format!("{host}."))
         });
         if is_own {
             return wrong(

@@ -6,7 +6,7 @@ use quorate_output::Problem;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
-use super::{Answers, CertManager, FILE};
+use super::{CertManager, FILE, Values};
 
 /// The minimum leaves memory beside the buffer pool for connections, a rebuild's copy and the agent.
 const MEMORY_MIN_MIB: u32 = 384;
@@ -26,7 +26,7 @@ const EVICTION_POLICIES: [&str; 10] = [
     "volatile-lrm",
 ];
 /// Names of other files and objects, which a cluster's would overwrite.
-pub(super) const TAKEN: [&str; 13] = [
+pub(super) const RESERVED_NAMES: [&str; 13] = [
     "answers",
     "kustomization",
     "namespace",
@@ -42,11 +42,11 @@ pub(super) const TAKEN: [&str; 13] = [
     "values",
 ];
 
-impl Answers {
+impl Values {
     /// Checks the constraints that the types cannot express.
     pub(in crate::manifests) fn check(&self) -> Result<(), Problem> {
         self.check_composition()?;
-        self.check_together()?;
+        self.check_combinations()?;
         self.check_disks()?;
         self.check_pods()?;
         crate::manifests::addons::check(self).or_else(|invalid| wrong(invalid.problem, &invalid.remedy))?;
@@ -57,10 +57,13 @@ impl Answers {
             letters && text.starts_with(|first: char| first.is_ascii_lowercase()) && text.len() <= 40
         };
         for name in self.clusters.keys().chain([&self.namespace]) {
-            if !label(name) || (self.clusters.contains_key(name) && TAKEN.contains(&name.as_str())) {
+            if !label(name) || (self.clusters.contains_key(name) && RESERVED_NAMES.contains(&name.as_str())) {
                 return wrong(
                     format!("`{name}` is not a valid name"),
-                    &format!("use up to 40 of a-z, 0-9 and hyphens, and none of {}", TAKEN.join(", ")),
+                    &format!(
+                        "use up to 40 of a-z, 0-9 and hyphens, and none of {}",
+                        RESERVED_NAMES.join(", ")
+                    ),
                 );
             }
         }
@@ -172,7 +175,7 @@ impl Answers {
     }
 
     /// Checks settings that depend on each other.
-    fn check_together(&self) -> Result<(), Problem> {
+    fn check_combinations(&self) -> Result<(), Problem> {
         let mut stores = self.seaweedfs.with_paths("seaweedfs");
         if let Some((path, _)) = stores.find(|(_, store)| store.encrypt_content && !store.tls) {
             return wrong(

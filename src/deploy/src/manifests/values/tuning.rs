@@ -4,7 +4,7 @@ use quorate_mariadb::config::{Include, ServerConfig, Tuning};
 use quorate_mariadb::{Layout, contract};
 use quorate_output::Problem;
 
-use super::Answers;
+use super::Values;
 use super::check::wrong;
 use crate::platform::placement::Placement;
 use crate::server_settings::{self, MANAGED, check_settings};
@@ -34,7 +34,7 @@ const SEAWEEDFS_MANAGED: [&str; 20] = [
     "s3.port.grpc",
 ];
 
-impl Answers {
+impl Values {
     pub(super) fn check_tuning(&self) -> Result<(), Problem> {
         check_pod("supervisor_pod", &self.supervisor_pod, 0)?;
         check_pod("router_pod", &self.router_pod, 0)?;

@@ -5,24 +5,24 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::answers::Answers;
 use super::chart::Generated;
-use super::objects::{container_security, digest, granted, job, labels, pod_security, rule};
+use super::objects::{container_security, digest, job, labels, pod_security, role_with_binding, rule};
 use super::placement::on_nodes_of;
+use super::values::Values;
 
 /// The name of the Job, the `CronJob` and their service account.
 const NAME: &str = "quorate-secrets";
 /// The ConfigMap that holds `quorate.yaml`.
-pub(super) const ANSWERS: &str = "quorate-answers";
+pub(super) const VALUES_CONFIG_MAP: &str = "quorate-answers";
 /// The Secret from which all others are derived. No pod mounts it.
 pub(super) const ROOT: &str = "quorate-root";
 const USER: u32 = 65_532;
 
 /// The Job, the `CronJob` and their RBAC objects. They can read only `secrets`, which they generate, and the root
 /// Secret.
-pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
+pub(super) fn objects(values: &Values, secrets: &[Generated]) -> Vec<Value> {
     let mut arguments = vec!["secrets", "make", "/etc/quorate"];
-    if answers.platform.as_ref().is_some_and(|it| !it.has_own_s3_accounts()) {
+    if values.platform.as_ref().is_some_and(|it| !it.has_own_s3_accounts()) {
         arguments.push("--shared-s3-account");
     }
     let pod = json!({
@@ -30,16 +30,16 @@ pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
         "restartPolicy": "OnFailure",
         "securityContext": pod_security(USER),
         "containers": [{
-            "name": "secrets", "image": answers.image, "args": arguments,
+            "name": "secrets", "image": values.image, "args": arguments,
             // The Job's name is a digest of its pod, so changed settings create a new Job.
-            "env": [{"name": "ANSWERS", "value": format!("sha256-{}", digest(&json!(answers).to_string()))}],
+            "env": [{"name": "ANSWERS", "value": format!("sha256-{}", digest(&json!(values).to_string()))}],
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "128Mi"}},
             "securityContext": container_security(),
             "volumeMounts": [{"name": "answers", "mountPath": "/etc/quorate", "readOnly": true}, {"name": "tmp", "mountPath": "/tmp"}],
         }],
-        "volumes": [{"name": "answers", "configMap": {"name": ANSWERS}}, {"name": "tmp", "emptyDir": {"medium": "Memory"}}],
+        "volumes": [{"name": "answers", "configMap": {"name": VALUES_CONFIG_MAP}}, {"name": "tmp", "emptyDir": {"medium": "Memory"}}],
     });
-    let mut once = job(NAME, &on_nodes_of(pod, &answers.supervisor_pod));
+    let mut once = job(NAME, &on_nodes_of(pod, &values.supervisor_pod));
     let daily = json!({
         "apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": NAME, "labels": labels(NAME)},
         "spec": {"schedule": "17 3 * * *", "concurrencyPolicy": "Replace", "successfulJobsHistoryLimit": 1, "jobTemplate": {"spec": once["spec"]}},
@@ -50,13 +50,13 @@ pub(super) fn objects(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
     once["metadata"]["annotations"] = json!({"argocd.argoproj.io/hook": "Sync"});
     let mut objects =
         vec![json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": NAME, "labels": labels(NAME)}})];
-    objects.extend(roles(answers, secrets));
+    objects.extend(roles(values, secrets));
     objects.extend([once, daily]);
     objects
 }
 
 /// A Role and its binding in each namespace that has some of the Secrets.
-fn roles(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
+fn roles(values: &Values, secrets: &[Generated]) -> Vec<Value> {
     let mut namespaces: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
     for secret in secrets {
         namespaces
@@ -71,7 +71,7 @@ fn roles(answers: &Answers, secrets: &[Generated]) -> Vec<Value> {
         own["resourceNames"] = names.into();
         // Kubernetes cannot limit `create` by name.
         let rules = [own, rule("", "secrets", &["create"])];
-        for mut object in granted("Role", NAME, (&answers.namespace, NAME), &rules) {
+        for mut object in role_with_binding("Role", NAME, (&values.namespace, NAME), &rules) {
             if let Some(namespace) = namespace {
                 object["metadata"]["namespace"] = namespace.into();
             }

@@ -16,10 +16,10 @@ use quorate_api::pki::CA_CERT;
 use quorate_kubernetes::{Kubernetes, Secret};
 use quorate_output::{Exit, Problem};
 
-use super::answers::{Answers, Custody};
 use super::chart::{Generated, entry};
-use super::custodian::ROOT;
 use super::files::CA;
+use super::secrets_job::ROOT;
+use super::values::{SecretStorage, Values};
 use super::{contents, folder, routers};
 use crate::credentials::replace_private;
 
@@ -57,8 +57,8 @@ impl Change {
 
 /// Computes the pending updates. The root Secret comes first, so that no pod gets a password that is not stored there.
 /// If the cluster has no root Secret, `dir/secrets` is imported.
-pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> anyhow::Result<Vec<Change>> {
-    if answers.secrets == Custody::Folder {
+pub async fn plan_changes(kubernetes: &Kubernetes, dir: &Path, values: &Values) -> anyhow::Result<Vec<Change>> {
+    if values.secrets == SecretStorage::Folder {
         let remedy = "`quorate manifests` makes them; or set `secrets: cluster` in quorate.yaml";
         return Err(Problem::usage("this tier keeps its secrets in its folder", remedy).into());
     }
@@ -69,7 +69,7 @@ pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> any
         root.files.clone()
     };
     let mut wanted = Vec::new();
-    for secret in contents::secrets(answers) {
+    for secret in contents::secrets(values) {
         let client = match &secret.namespace {
             Some(namespace) => Kubernetes::from_kubeconfig(namespace).await?,
             None => kubernetes.clone(),
@@ -83,7 +83,7 @@ pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> any
     }
     let work = tempfile::tempdir().context("making a temporary folder")?;
     unpack(&known, &work.path().join("secrets"))?;
-    folder::write_secrets(work.path(), answers)?;
+    folder::write_secrets(work.path(), values)?;
     let mut changes = Vec::from_iter(Change::of(kubernetes, ROOT, root, pack(&work.path().join("secrets"))?));
     for (client, secret, present) in wanted {
         let mut files = Files::new();
@@ -99,11 +99,11 @@ pub async fn make(kubernetes: &Kubernetes, dir: &Path, answers: &Answers) -> any
 }
 
 /// The namespace and name of every generated Secret, in either mode.
-pub(crate) fn generated(answers: &Answers) -> Vec<(String, String)> {
-    let secrets = contents::secrets(answers).into_iter();
+pub(crate) fn generated(values: &Values) -> Vec<(String, String)> {
+    let secrets = contents::secrets(values).into_iter();
     secrets
-        .map(|it| (it.namespace.unwrap_or_else(|| answers.namespace.clone()), it.name))
-        .chain([(answers.namespace.clone(), ROOT.to_owned())])
+        .map(|it| (it.namespace.unwrap_or_else(|| values.namespace.clone()), it.name))
+        .chain([(values.namespace.clone(), ROOT.to_owned())])
         .collect()
 }
 
@@ -186,13 +186,13 @@ mod tests {
     #[test]
     fn secrets_that_went_through_the_cluster_stay_as_they_are() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let answers: Answers =
+        let values: Values =
             serde_saphyr::from_str("{secrets: cluster, redis: [{}, {name: b}], seaweedfs: [{}, {name: c}]}").unwrap();
-        folder::write_secrets(first.path(), &answers).unwrap();
+        folder::write_secrets(first.path(), &values).unwrap();
         let root = pack(&first.path().join("secrets")).unwrap();
         assert!(root.contains_key("pki_ca.key") && root.contains_key("mariadb_app"));
         unpack(&root, &second.path().join("secrets")).unwrap();
-        folder::write_secrets(second.path(), &answers).unwrap();
+        folder::write_secrets(second.path(), &values).unwrap();
         assert!(root == pack(&second.path().join("secrets")).unwrap());
     }
 

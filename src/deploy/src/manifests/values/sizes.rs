@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{Answers, Disk, FILE, Redis};
+use super::{Disk, FILE, Redis, Values};
 use crate::manifests::previous::Previous;
 use crate::platform::quantity::Quantity;
 
@@ -27,7 +27,7 @@ impl Disk {
     }
 }
 
-impl Answers {
+impl Values {
     /// Fills in the sizes that are not set. Kubernetes cannot change a claim template, so a Redis cluster that the
     /// folder already has keeps its size.
     pub(super) fn derive_sizes(&mut self, dir: &Path) {
@@ -102,8 +102,8 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::manifests::answers::warnings;
     use crate::manifests::folder::write;
+    use crate::manifests::values::warnings;
 
     const LARGE: &str = "clusters: {main: {disk: {size: 1500Gi}}}\nredis: {memory_mib: 13654, disk: {storage_class: local}}\n\
         seaweedfs: {}\nbackup: {claim: nfs}\nplatform: {pools: {default: {models_gib: 15}}}\n";

@@ -6,12 +6,12 @@ use quorate_output::Problem;
 use quorate_supervisor::config::RedisPolicy;
 
 use super::check::wrong;
-use super::{Answers, Redis};
+use super::{Redis, Values};
 
 const NAME: &str = "triton-cache";
 const PORT: u16 = 6391;
 
-impl Answers {
+impl Values {
     /// The cache cluster, if the tier has one.
     pub(crate) fn response_cache(&self) -> Option<&Redis> {
         self.redis.iter().find(|it| it.name == NAME)
@@ -59,16 +59,15 @@ mod tests {
 
     #[test]
     fn the_cache_is_a_separate_evicting_cluster_that_is_not_backed_up() {
-        let mut answers: Answers =
-            serde_saphyr::from_str("{redis: {image: 'redis:7.0'}, backup: {claim: nfs}}").unwrap();
-        answers.add_response_cache().unwrap();
-        answers.add_response_cache().unwrap();
-        answers.check().unwrap();
-        let clusters = Vec::from_iter(answers.redis.iter().map(|it| (it.evicts(), it.image.as_str())));
+        let mut values: Values = serde_saphyr::from_str("{redis: {image: 'redis:7.0'}, backup: {claim: nfs}}").unwrap();
+        values.add_response_cache().unwrap();
+        values.add_response_cache().unwrap();
+        values.check().unwrap();
+        let clusters = Vec::from_iter(values.redis.iter().map(|it| (it.evicts(), it.image.as_str())));
         assert_eq!(clusters, [(false, "redis:7.0"), (true, "redis:7.0")]);
-        assert!(answers.backup.unwrap().schedule.exclude.contains(NAME));
+        assert!(values.backup.unwrap().schedule.exclude.contains(NAME));
 
-        let mut listed: Answers = serde_saphyr::from_str("redis: {name: triton-cache}").unwrap();
+        let mut listed: Values = serde_saphyr::from_str("redis: {name: triton-cache}").unwrap();
         assert!(
             listed
                 .add_response_cache()

@@ -22,7 +22,7 @@ pub(crate) use self::backup::Backup;
 pub(crate) use self::engines::{Redis, Seaweedfs};
 use super::files::{ADMIN_TOKEN, PASSWORDS};
 use super::{redis, seaweedfs};
-use crate::config::{check_password_file, read_answers};
+use crate::config::{check_password_file, read_values};
 use quorate_output::Problem;
 
 /// The name of the settings file in the folder.
@@ -35,7 +35,7 @@ const POOL_PERCENT: u32 = 60;
 /// The settings of a Kubernetes deployment. Every field has a default.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Answers {
+pub struct Values {
     /// The namespace of supervisors and databases.
     pub namespace: String,
     /// The image with the `quorate` program.
@@ -85,7 +85,7 @@ pub struct Answers {
     /// the supervisors' Secret.
     pub(crate) renew_certificates: bool,
     /// Where passwords and keys are generated and stored.
-    pub secrets: Custody,
+    pub secrets: SecretStorage,
     /// Issues the certificates of supervisors, agents and Redis servers with cert-manager. Unless set, Quorate's own CA
     /// issues them.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -97,7 +97,7 @@ pub struct Answers {
 /// Where passwords and keys are generated and stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Custody {
+pub enum SecretStorage {
     /// In the folder `secrets`. The root CA's key stays off the cluster.
     Folder,
     /// In the cluster, by a Job that also renews certificates. The folder contains no secrets and can be committed to
@@ -158,7 +158,7 @@ pub(crate) struct Disk {
     pub(crate) storage_class: Option<String>,
 }
 
-impl Default for Answers {
+impl Default for Values {
     fn default() -> Self {
         Self {
             namespace: "quorate".to_owned(),
@@ -171,7 +171,7 @@ impl Default for Answers {
             backup: None,
             platform: None,
             renew_certificates: false,
-            secrets: Custody::Folder,
+            secrets: SecretStorage::Folder,
             cert_manager: None,
             sidecar: Sidecar::Native,
             supervisor_disk: Disk {
@@ -212,7 +212,7 @@ impl Database {
     }
 }
 
-impl Answers {
+impl Values {
     /// Every image that the pods run.
     pub fn images(&self) -> BTreeSet<&str> {
         let databases = self.clusters.values().map(|database| database.image.as_str());
@@ -245,10 +245,10 @@ impl Answers {
     /// Resolves `--cluster` to a router group. `wanted` may be `None` if there is only one group.
     pub fn cluster(&self, wanted: Option<&str>) -> Result<&str, Problem> {
         let names: Vec<&str> = self.router_groups().collect();
-        let meant = names
+        let selected = names
             .iter()
             .find(|name| wanted.map_or(names.len() == 1, |wanted| wanted == **name));
-        meant.copied().ok_or_else(|| {
+        selected.copied().ok_or_else(|| {
             Problem::usage(
                 wanted.map_or_else(
                     || format!("{FILE} has several kinds of sidecar"),
@@ -261,33 +261,33 @@ impl Answers {
 }
 
 /// Reads the folder's `quorate.yaml`, or returns the defaults if it does not exist.
-pub fn answers(dir: &Path) -> anyhow::Result<Answers> {
-    read(dir).map(|(answers, _)| answers)
+pub fn values(dir: &Path) -> anyhow::Result<Values> {
+    read(dir).map(|(values, _)| values)
 }
 
 /// Likely mistakes in the folder's `quorate.yaml` and password files.
 pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
-    let (answers, mut warnings) = read(dir)?;
-    warnings.extend(answers.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
-    warnings.extend(answers.redis.iter().filter_map(Redis::image_warning));
-    warnings.extend(answers.size_warnings());
-    let pools = answers.platform.iter().flat_map(|platform| &platform.pools);
+    let (values, mut warnings) = read(dir)?;
+    warnings.extend(values.seaweedfs.iter().filter_map(Seaweedfs::image_warning));
+    warnings.extend(values.redis.iter().filter_map(Redis::image_warning));
+    warnings.extend(values.size_warnings());
+    let pools = values.platform.iter().flat_map(|platform| &platform.pools);
     for (name, pool) in pools.filter(|(_, pool)| pool.is_outdated()) {
         warnings.push(format!(
             "Triton pool `{name}`: image {} may not start. Use 23.05 or later",
             pool.image
         ));
     }
-    warnings.extend(answers.backup.iter().flat_map(|backup| backup.warnings(&answers)));
-    let files = answers
+    warnings.extend(values.backup.iter().flat_map(|backup| backup.warnings(&values)));
+    let files = values
         .clusters
         .keys()
         .flat_map(|cluster| PASSWORDS.map(|account| format!("secrets/{cluster}/{account}")));
     let of_store = |store: &Seaweedfs| [seaweedfs::PASSWORD, seaweedfs::KEY].map(|file| store.secret_file(file));
     let files = files
-        .chain(answers.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
-        .chain(answers.seaweedfs.iter().flat_map(of_store))
-        .chain(super::platform::secrets::originals(&answers))
+        .chain(values.redis.iter().map(|it| it.secret_file(redis::PASSWORD)))
+        .chain(values.seaweedfs.iter().flat_map(of_store))
+        .chain(super::platform::secrets::originals(&values))
         .chain([format!("secrets/{ADMIN_TOKEN}")])
         .map(|name| dir.join(name))
         .filter(|path| path.exists());
@@ -295,23 +295,23 @@ pub fn warnings(dir: &Path) -> anyhow::Result<Vec<String>> {
     Ok(warnings)
 }
 
-fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
+fn read(dir: &Path) -> anyhow::Result<(Values, Vec<String>)> {
     let path = dir.join(FILE);
     if !path.exists() {
-        return Ok((Answers::default(), Vec::new()));
+        return Ok((Values::default(), Vec::new()));
     }
-    let parsed = read_answers::<Answers>(&path)?;
+    let parsed = read_values::<Values>(&path)?;
     // Kubernetes accepts no name with such characters.
     if let Some(mistake) = parsed.pasted_values().first() {
         return Err(Problem::usage(format!("{FILE}: {mistake}"), "").into());
     }
     let bare_keys = parsed.ignored_keys();
-    let (mut answers, mut warnings) = (parsed.value, Vec::new());
+    let (mut values, mut warnings) = (parsed.value, Vec::new());
     for key in bare_keys {
         match key.as_str() {
-            "redis" => answers.redis.push(Redis::default()),
-            "seaweedfs" => answers.seaweedfs.push(Seaweedfs::default()),
-            "platform" => answers.platform = Some(Platform::default()),
+            "redis" => values.redis.push(Redis::default()),
+            "seaweedfs" => values.seaweedfs.push(Seaweedfs::default()),
+            "platform" => values.platform = Some(Platform::default()),
             "backup" => {
                 let remedy = "set `claim` or `s3` below it, or remove the line";
                 return Err(Problem::usage(format!("{FILE}: backup has no value"), remedy).into());
@@ -327,20 +327,20 @@ fn read(dir: &Path) -> anyhow::Result<(Answers, Vec<String>)> {
             "{FILE}: `{key}:` without a value installs it with the defaults. Write `{key}: {{}}` to confirm, or remove the line"
         ));
     }
-    if let Some(platform) = &mut answers.platform {
+    if let Some(platform) = &mut values.platform {
         super::platform::defaults::fill(platform, dir);
     }
-    super::platform::settings::resolve(&mut answers)?;
-    answers.check()?;
-    answers.derive_sizes(dir);
-    Ok((answers, warnings))
+    super::platform::settings::resolve(&mut values)?;
+    values.check()?;
+    values.derive_sizes(dir);
+    Ok((values, warnings))
 }
 
 /// Reads the folder's `quorate.yaml`, which must exist: a mistyped path must not select the default tier.
-pub fn written(dir: &Path) -> anyhow::Result<Answers> {
+pub fn read_existing(dir: &Path) -> anyhow::Result<Values> {
     if !dir.join(FILE).exists() {
         let why = format!("there is no {FILE} in `{}`", dir.display());
         return Err(Problem::usage(why, "name the folder that `quorate manifests` has written").into());
     }
-    answers(dir)
+    values(dir)
 }

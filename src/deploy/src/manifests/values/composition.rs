@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use quorate_output::Problem;
 
-use super::check::{TAKEN, wrong};
-use super::{Answers, Sidecar};
+use super::check::{RESERVED_NAMES, wrong};
+use super::{Sidecar, Values};
 
 /// With its suffixes, a name must fit into a certificate's common name.
 const NAME_MAX: usize = 32;
@@ -18,7 +18,7 @@ const PREFIXES: [&str; 6] = ["default", "quorate", "router", "sidecar", "supervi
 /// The other ports of a router, and those of a filer, which has a sidecar.
 const RESERVED_PORTS: [u16; 9] = [3306, 3307, 3308, 8334, 8888, 9104, 9105, 18_334, 18_888];
 
-impl Answers {
+impl Values {
     pub(super) fn check_composition(&self) -> Result<(), Problem> {
         if self.redis.is_empty() && self.seaweedfs.is_empty() && self.tier().is_some() {
             return if self.clusters.is_empty() {
@@ -144,7 +144,7 @@ fn check_name(field: &str, name: &str) -> Result<(), Problem> {
         let remedy = format!("use up to {NAME_MAX} of a-z, 0-9 and inner hyphens, starting with a letter");
         return wrong(format!("{field} is `{name}`"), &remedy);
     }
-    if TAKEN.contains(&name) || name.split('-').next().is_some_and(|word| PREFIXES.contains(&word)) {
+    if RESERVED_NAMES.contains(&name) || name.split('-').next().is_some_and(|word| PREFIXES.contains(&word)) {
         return wrong(
             format!("{field} is `{name}`, which is reserved for other objects"),
             "choose another name",
