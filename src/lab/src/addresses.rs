@@ -160,7 +160,7 @@ impl WeedPorts {
     }
 
     /// The address with both ports, in SeaweedFS's `host:port.grpcport` form.
-    pub(crate) fn both(&self) -> String {
+    pub(crate) fn address_with_grpc(&self) -> String {
         format!("{}.{}", self.address(), self.grpc)
     }
 }

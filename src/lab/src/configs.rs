@@ -247,7 +247,7 @@ impl<'a> Configs<'a> {
             // Generous, for a busy machine.
             wait_ms: 60_000,
             cache: Some(quorate_router::S3Cache {
-                buckets: vec![seaweedfs::KEPT.to_owned()],
+                buckets: vec![seaweedfs::CACHED_BUCKET.to_owned()],
                 dir: self.dir.data(id).join(cache),
                 size_mb: 1024,
             }),

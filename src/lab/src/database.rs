@@ -49,11 +49,11 @@ pub(crate) async fn are_writable(inventory: &Inventory, account: &AccountEntry, 
 
 /// Whether the router reaches a writable server within `limit`.
 pub(crate) async fn is_writable(opts: &Opts, limit: Duration) -> bool {
-    let ask = async {
+    let probe = async {
         let mut conn = Conn::new(opts.clone()).await.ok()?;
         let read_only: Option<u8> = conn.query_first("SELECT @@global.read_only").await.ok()?;
         let _ = conn.disconnect().await;
         read_only
     };
-    timeout(limit, ask).await.ok().flatten() == Some(0)
+    timeout(limit, probe).await.ok().flatten() == Some(0)
 }

@@ -59,7 +59,7 @@ pub(crate) async fn stop(dir: &LabDir) -> anyhow::Result<usize> {
         && process::is_runner(runner, dir)
         && process::signal(runner, dir, Signal::TERM)
     {
-        process::gone(&[runner], RUNNER_GRACE).await;
+        process::await_exit(&[runner], RUNNER_GRACE).await;
     }
     // The second pass finds children that a process started while it was being killed.
     for _ in 0..2 {
@@ -67,7 +67,7 @@ pub(crate) async fn stop(dir: &LabDir) -> anyhow::Result<usize> {
         for pid in &left {
             process::signal(*pid, dir, Signal::KILL);
         }
-        process::gone(&left, KILL_GRACE).await;
+        process::await_exit(&left, KILL_GRACE).await;
     }
     let left = process::of_lab(dir);
     if let Some(found) = left.first() {

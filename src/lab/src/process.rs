@@ -23,7 +23,7 @@ const SERVERS: [&str; 6] = [
 
 /// A process of a lab.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct LabProcess {
     /// Its pid.
     pub(crate) pid: u32,
     /// Its program, as the kernel names it.
@@ -31,7 +31,7 @@ pub(crate) struct Found {
 }
 
 /// Every process of the lab, the runner included.
-pub(crate) fn of_lab(dir: &LabDir) -> Vec<Found> {
+pub(crate) fn of_lab(dir: &LabDir) -> Vec<LabProcess> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };
@@ -39,7 +39,7 @@ pub(crate) fn of_lab(dir: &LabDir) -> Vec<Found> {
         .flatten()
         .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
         .filter(|pid| belongs(*pid, dir))
-        .map(|pid| Found {
+        .map(|pid| LabProcess {
             pid,
             program: program(pid).unwrap_or_default(),
         })
@@ -110,7 +110,7 @@ pub(crate) fn is_stopped(pid: u32) -> bool {
 }
 
 /// Waits up to `limit` for `pids` to exit, and returns those that are still alive.
-pub(crate) async fn gone(pids: &[u32], limit: Duration) -> Vec<u32> {
+pub(crate) async fn await_exit(pids: &[u32], limit: Duration) -> Vec<u32> {
     let deadline = tokio::time::Instant::now() + limit;
     loop {
         let left: Vec<u32> = pids.iter().copied().filter(|pid| is_alive(*pid)).collect();
@@ -143,10 +143,10 @@ fn names_runner(words: &[String], dir: &LabDir) -> bool {
 fn names_role(words: &[String], dir: &LabDir) -> bool {
     let conf = within(&dir.conf_dir());
     let is_role = |verb: &str| matches!(verb, "supervise" | "agent" | "route" | "serve" | "sync");
-    let keeps_server = words
+    let is_engine_agent = words
         .windows(2)
         .any(|window| matches!(window, [engine, serve] if matches!(engine.as_str(), "redis" | "storage") && serve == "serve"));
-    if keeps_server && names_data(words, dir) {
+    if is_engine_agent && names_data(words, dir) {
         return true;
     }
     words.windows(3).any(

@@ -34,7 +34,7 @@ pub(super) const VOLUMES_MIN: u16 = 3;
 /// Most volume servers in a lab.
 pub(super) const VOLUMES_MAX: u16 = 9;
 /// The bucket that the routers cache.
-pub(super) const KEPT: &str = "models";
+pub(super) const CACHED_BUCKET: &str = "models";
 /// The default: one copy on another rack.
 const REPLICATION: &str = "010";
 /// Size of a volume, in MiB. Small ones leave room for many buckets.
@@ -42,11 +42,11 @@ const VOLUME_MB: u32 = 64;
 /// Volumes of one server. A bucket takes a dozen copies, and three of four servers must hold them all.
 const VOLUMES_EACH: u32 = 100;
 /// How many polls to wait for a filer's start: one minute.
-const START_LOOKS: u32 = 1200;
+const START_POLLS: u32 = 1200;
 /// How long the creation of the filers' database is retried.
 const CREATE_MAX: Duration = Duration::from_secs(60);
 /// How often a filer or its store is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Checks that there are enough volume servers, and that `weed` is installed.
 pub(super) fn check(volumes: u16) -> Result<(), Problem> {
@@ -116,7 +116,7 @@ pub(super) fn config(dir: &LabDir, spec: &LabSpec, cluster: &str, supervisor: &s
         grace_s: 10,
         tls: spec.seaweedfs_tls.then(|| tls(dir, supervisor)),
         default_policy: !spec.engines.no_default_policy,
-        ..SeaweedfsConfig::with_masters(masters.iter().map(WeedPorts::both).collect())
+        ..SeaweedfsConfig::with_masters(masters.iter().map(WeedPorts::address_with_grpc).collect())
     }
 }
 
@@ -184,7 +184,7 @@ async fn create_store(dir: &LabDir, inventory: &Inventory, schema: &str) -> anyh
         if Instant::now() >= deadline {
             return Err(error).context("creating the filers' database");
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     // Not through `rw`: one filer must see at once what another one has written.
     let (host, port) = router.tunnel.rsplit_once(':').context("the router has no port")?;
@@ -193,11 +193,11 @@ async fn create_store(dir: &LabDir, inventory: &Inventory, schema: &str) -> anyh
 }
 
 async fn listens(filer: &WeedPorts) -> anyhow::Result<()> {
-    for _ in 0..START_LOOKS {
+    for _ in 0..START_POLLS {
         if TcpStream::connect(filer.address()).await.is_ok() {
             return Ok(());
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Problem::new(
         format!("filer {} did not start within a minute", filer.id),
@@ -212,7 +212,7 @@ async fn listens(filer: &WeedPorts) -> anyhow::Result<()> {
 /// Returns once the server can start: a filer needs its store.
 pub(super) async fn ready(dir: &LabDir, role: WeedRole, id: &str) {
     while role == WeedRole::Filer && !store_file(dir, id).exists() {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -224,7 +224,7 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
     let masters = Vec::from_iter(
         spec.weed_servers(&own.cluster, WeedRole::Master)
             .iter()
-            .map(WeedPorts::both),
+            .map(WeedPorts::address_with_grpc),
     )
     .join(",");
     let replication = spec.engines.seaweedfs_replication.as_deref().unwrap_or(REPLICATION);
@@ -294,7 +294,7 @@ fn filers_of(all: &[WeedPorts], gateway: &WeedPorts) -> String {
             .filter(move |server| server.role == role && server.cluster == gateway.cluster)
     };
     let nth = of(WeedRole::Gateway).position(|server| server.id == gateway.id);
-    let mut filers: Vec<String> = of(WeedRole::Filer).map(WeedPorts::both).collect();
+    let mut filers: Vec<String> = of(WeedRole::Filer).map(WeedPorts::address_with_grpc).collect();
     let first = nth.unwrap_or_default() % filers.len().max(1);
     filers.rotate_left(first);
     filers.join(",")

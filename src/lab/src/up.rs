@@ -21,9 +21,9 @@ use super::spec::LabSpec;
 use super::{backup, create, database, down, form, logs, platform, show};
 
 /// How often the startup is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of one probe through the router.
-const LOOK_MAX: Duration = Duration::from_millis(500);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Lines of a log shown when the lab does not come up.
 const TAIL_LINES: usize = 15;
 
@@ -31,14 +31,14 @@ const TAIL_LINES: usize = 15;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Until {
     /// Until this process ends.
-    WeEnd,
+    ProcessExits,
     /// Until `lab down`.
     Stopped,
     /// Until `lab down`, or until this process's standard input is closed.
     StdinCloses,
 }
 
-/// Starts the lab in `dir`. With `Until::WeEnd`, then waits until the lab is stopped.
+/// Starts the lab in `dir`. With `Until::ProcessExits`, then waits until the lab is stopped.
 pub fn up<'a>(
     console: Console,
     dir: &'a LabDir,
@@ -52,7 +52,7 @@ pub fn up<'a>(
         } else {
             show::print(console, dir).await?;
         }
-        if until != Until::WeEnd {
+        if until != Until::ProcessExits {
             return Ok(Exit::Ok);
         }
         if !console.json {
@@ -117,7 +117,7 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
     };
     progress.done();
     if let Err(error) = opened {
-        explain(console, dir, &spec);
+        print_log_tails(console, dir, &spec);
         down::stop(dir).await?;
         return Err(error);
     }
@@ -140,7 +140,7 @@ fn spawn_runner(dir: &LabDir, until: Until) -> anyhow::Result<Child> {
     command
         .current_dir(dir.path())
         .stdin(match until {
-            Until::WeEnd => Stdio::piped(),
+            Until::ProcessExits => Stdio::piped(),
             Until::Stopped => Stdio::null(),
             Until::StdinCloses => Stdio::inherit(),
         })
@@ -183,7 +183,7 @@ async fn open(
                 &accounts.app
             };
             if has_formed
-                && database::are_writable(&inventory, account, LOOK_MAX).await
+                && database::are_writable(&inventory, account, PROBE_TIMEOUT).await
                 && all_vote(&inventory).await
                 && routers_listen(&inventory).await
             {
@@ -193,7 +193,7 @@ async fn open(
                 return seaweedfs::prepare(dir, &inventory).await;
             }
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Problem::new(
         format!(
@@ -251,7 +251,7 @@ async fn stage(inventory: &Inventory) -> String {
 }
 
 /// Prints the last lines of every log.
-fn explain(console: Console, dir: &LabDir, spec: &LabSpec) {
+fn print_log_tails(console: Console, dir: &LabDir, spec: &LabSpec) {
     let processes = spec.processes().into_iter().map(|(id, _)| id);
     let mut files = vec![dir.log("runner")];
     files.extend(processes.map(|id| dir.log(&id)));

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_lab::demo::{self, DemoOptions};
-use quorate_lab::{self as lab, Deed, DownOptions, KillScope, LabDir, UpOptions, runner};
+use quorate_lab::{self as lab, DownOptions, Fault, KillScope, LabDir, UpOptions, runner};
 use quorate_output::{Console, Exit};
 
 use super::global::Global;
@@ -83,7 +83,7 @@ pub(super) async fn run(console: Console, global: &Global, options: LabOptions) 
     match options.verb {
         LabVerb::Up { options, detach, tied } => {
             let until = match (detach, tied) {
-                (false, _) => lab::Until::WeEnd,
+                (false, _) => lab::Until::ProcessExits,
                 (true, false) => lab::Until::Stopped,
                 (true, true) => lab::Until::StdinCloses,
             };
@@ -97,11 +97,11 @@ pub(super) async fn run(console: Console, global: &Global, options: LabOptions) 
                 (false, true) => KillScope::All,
                 (false, false) => KillScope::Server,
             };
-            lab::play(console, &dir()?, Deed::Kill(scope), &id).await
+            lab::inject_fault(console, &dir()?, Fault::Kill(scope), &id).await
         }
-        LabVerb::Freeze { id } => lab::play(console, &dir()?, Deed::Freeze, &id).await,
-        LabVerb::Thaw { id } => lab::play(console, &dir()?, Deed::Thaw, &id).await,
-        LabVerb::Restart { id } => lab::play(console, &dir()?, Deed::Restart, &id).await,
+        LabVerb::Freeze { id } => lab::inject_fault(console, &dir()?, Fault::Freeze, &id).await,
+        LabVerb::Thaw { id } => lab::inject_fault(console, &dir()?, Fault::Thaw, &id).await,
+        LabVerb::Restart { id } => lab::inject_fault(console, &dir()?, Fault::Restart, &id).await,
         LabVerb::Demo(options) => demo::demo(console, named, options).await,
         LabVerb::Run { attached, log } => {
             telemetry::start(&log)?;

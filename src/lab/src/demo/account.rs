@@ -17,7 +17,7 @@ const READ_MAX: Duration = Duration::from_secs(30);
 
 /// The outcome of all writes.
 #[derive(Debug)]
-pub(super) struct Account {
+pub(super) struct FailoverReport {
     /// The node that was killed.
     pub(super) killed: String,
     /// Writes acknowledged.
@@ -50,14 +50,14 @@ pub(super) struct Document<'a> {
     refused: usize,
     reconnects: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    redis: Option<&'a super::redis::Account>,
+    redis: Option<&'a super::redis::FailoverReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    seaweedfs: Option<&'a super::seaweedfs::Account>,
+    seaweedfs: Option<&'a super::seaweedfs::FailoverReport>,
 }
 
-impl Account {
+impl FailoverReport {
     /// Reads all rows back through the router and compares.
-    pub(super) async fn settle(
+    pub(super) async fn verify(
         opts: &Opts,
         killed: String,
         killed_at: Instant,
@@ -82,9 +82,9 @@ impl Account {
             account.acknowledged += outcome.acknowledged.len();
             account.refused += outcome.refused.len();
             account.reconnects += outcome.reconnects;
-            let there = outcome.unknown.iter().filter(|id| present.contains(id)).count();
-            account.unknown_present += there;
-            account.unknown_absent += outcome.unknown.len() - there;
+            let committed = outcome.unknown.iter().filter(|id| present.contains(id)).count();
+            account.unknown_present += committed;
+            account.unknown_absent += outcome.unknown.len() - committed;
             for (id, at) in outcome.acknowledged {
                 times.push(at);
                 if !present.contains(&id) {
@@ -118,8 +118,8 @@ impl Account {
         &'a self,
         primary: Option<String>,
         epoch: Option<u64>,
-        redis: Option<&'a super::redis::Account>,
-        seaweedfs: Option<&'a super::seaweedfs::Account>,
+        redis: Option<&'a super::redis::FailoverReport>,
+        seaweedfs: Option<&'a super::seaweedfs::FailoverReport>,
     ) -> Document<'a> {
         Document {
             killed: &self.killed,

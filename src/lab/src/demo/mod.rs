@@ -34,7 +34,7 @@ use super::inventory::Inventory;
 use super::spec::{EngineOptions, RestartDelay};
 use super::up::{self, Until};
 use super::{accounts, database, down, process, redis as lab_redis, show};
-use account::Account;
+use account::FailoverReport;
 use writers::Writers;
 
 /// Concurrent writers, as in the acceptance tests.
@@ -48,7 +48,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 /// How long the old primary may take to come back as a replica.
 const REJOIN_MAX: Duration = Duration::from_secs(30);
 /// How often the status is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The options of `lab demo`.
 #[derive(Debug, Clone, clap::Args)]
@@ -104,7 +104,7 @@ async fn perform(console: Console, dir: &LabDir, options: &DemoOptions) -> anyho
         seaweedfs: volume_servers,
         ..lab_options()
     };
-    let runner = up::start(console, dir, &up, Until::WeEnd).await?;
+    let runner = up::start(console, dir, &up, Until::ProcessExits).await?;
     let failovers = async {
         let account = show_failover(console, dir).await?;
         let keys = redis::show_failover(console, dir).await?;
@@ -155,7 +155,7 @@ fn lab_options() -> UpOptions {
 }
 
 /// Kills the primary under write load, waits for the recovery, and verifies the writes.
-async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Account> {
+async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<FailoverReport> {
     let inventory = Inventory::require(dir)?;
     let opts = database::writing(&inventory)?;
     let status = ready(&inventory).await?;
@@ -185,7 +185,7 @@ async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Account
     }
     let outcomes = writers.stop().await;
     progress.stage("reading everything back from the new primary");
-    let account = Account::settle(&opts, victim, killed_at, outcomes).await;
+    let account = FailoverReport::verify(&opts, victim, killed_at, outcomes).await;
     progress.done();
     let account = account?;
     if !recovered {
@@ -212,14 +212,14 @@ async fn ready(inventory: &Inventory) -> anyhow::Result<StatusView> {
         let status = show::status(inventory).await;
         let late = Instant::now() >= deadline;
         match status {
-            Ok(view) if late || view.clusters.iter().all(whole) => return Ok(view),
+            Ok(view) if late || view.clusters.iter().all(is_fully_healthy) => return Ok(view),
             Err(error) if late => return Err(error),
-            Ok(_) | Err(_) => sleep(LOOK_EVERY).await,
+            Ok(_) | Err(_) => sleep(POLL_INTERVAL).await,
         }
     }
 }
 
-fn whole(cluster: &quorate_api::rest::ClusterStatus) -> bool {
+fn is_fully_healthy(cluster: &quorate_api::rest::ClusterStatus) -> bool {
     cluster.phase == PhaseView::Open
         && cluster.nodes.iter().all(|node| node.state == NodeStateView::Healthy)
         && cluster.ack_set.len() + 1 == cluster.nodes.len()
@@ -259,9 +259,9 @@ async fn primary(dir: &LabDir, status: &StatusView) -> anyhow::Result<(String, u
 async fn report(
     console: Console,
     dir: &LabDir,
-    account: &Account,
-    keys: Option<&redis::Account>,
-    objects: Option<&seaweedfs::Account>,
+    account: &FailoverReport,
+    keys: Option<&redis::FailoverReport>,
+    objects: Option<&seaweedfs::FailoverReport>,
 ) -> anyhow::Result<()> {
     let inventory = Inventory::require(dir)?;
     let mut progress = Progress::new(console);

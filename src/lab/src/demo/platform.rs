@@ -17,7 +17,7 @@ use tokio::process::Command;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::account::Account;
+use super::account::FailoverReport;
 use super::inference::{CLIENTS, Inferences};
 use super::{DemoOptions, lab_options, ready, show_failover, stay};
 use crate::up::{self, Until};
@@ -49,7 +49,7 @@ pub(super) async fn perform(
         raft_profile: RaftProfile::Tolerant,
         ..lab_options()
     };
-    let runner = up::start(console, dir, &lab, Until::WeEnd).await?;
+    let runner = up::start(console, dir, &lab, Until::ProcessExits).await?;
     let program = std::env::current_exe().context("finding this program's own file")?;
     let demo = Demo {
         console,
@@ -136,7 +136,7 @@ impl Demo<'_> {
     }
 
     /// The failover and the rollouts. Also returns the number of the broken version.
-    async fn change(&self) -> anyhow::Result<(Account, Option<u64>)> {
+    async fn change(&self) -> anyhow::Result<(FailoverReport, Option<u64>)> {
         let account = show_failover(self.console, self.dir).await?;
         for model in self.options.model.iter().skip(1) {
             self.release(model, Exit::Ok).await?;

@@ -20,7 +20,7 @@ pub(super) const SERVERS: u16 = 6;
 /// How long the application writes before the kill.
 const BEFORE_KILL: Duration = Duration::from_secs(1);
 /// The request timeout; longer than the router waits for a new master.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for a replica's acknowledgement, in milliseconds.
 const CONFIRM_MAX_MS: u32 = 1000;
 /// Pause after each write.
@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// The outcome of all writes.
 #[derive(Debug, Serialize)]
-pub(super) struct Account {
+pub(super) struct FailoverReport {
     killed: String,
     write_gap_ms: u128,
     acknowledged: usize,
@@ -46,12 +46,12 @@ struct Written {
 }
 
 /// Kills the first master under load; none if the lab has no Redis.
-pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<Account>> {
+pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
     let inventory = Inventory::require(dir)?;
     let Some(address) = inventory.routers.first().and_then(|router| router.redis.clone()) else {
         return Ok(None);
     };
-    let connected = Client::default().application(&address, ANSWER_MAX).await;
+    let connected = Client::default().application(&address, REQUEST_TIMEOUT).await;
     let mut application = connected.context("connecting to Redis through the router")?;
     let (victim, pid) = master(&inventory).await?;
     let mut progress = Progress::new(console);
@@ -72,11 +72,11 @@ pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Res
     }
     let mut lost = 0;
     for key in &written.confirmed {
-        let there = application.read(&name(*key)).await.context("reading the keys back")?;
-        lost += usize::from(there != Some(*key));
+        let stored = application.read(&name(*key)).await.context("reading the keys back")?;
+        lost += usize::from(stored != Some(*key));
     }
     progress.done();
-    Ok(Some(Account {
+    Ok(Some(FailoverReport {
         killed: victim,
         write_gap_ms: written.gap.as_millis(),
         acknowledged: written.confirmed.len(),
@@ -129,7 +129,7 @@ async fn write(application: &mut Application, until: Instant) -> Written {
     written
 }
 
-impl Account {
+impl FailoverReport {
     /// Prints the result as one line.
     pub(super) fn print(&self, console: Console) {
         console.line(format_args!(

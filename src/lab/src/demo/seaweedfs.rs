@@ -32,7 +32,7 @@ const OBJECT_BYTES: usize = 16 * 1024;
 
 /// The outcome of all uploads.
 #[derive(Debug, Serialize)]
-pub(super) struct Account {
+pub(super) struct FailoverReport {
     killed: String,
     write_gap_ms: u128,
     acknowledged: usize,
@@ -65,7 +65,7 @@ pub(super) fn volume_servers(console: Console, dir: &LabDir) -> anyhow::Result<u
 }
 
 /// Kills a volume server under load; `None` if the lab has no SeaweedFS.
-pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<Account>> {
+pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Result<Option<FailoverReport>> {
     let inventory = Inventory::require(dir)?;
     let Some(address) = inventory.routers.first().and_then(|router| router.s3.clone()) else {
         return Ok(None);
@@ -98,7 +98,7 @@ pub(super) async fn show_failover(console: Console, dir: &LabDir) -> anyhow::Res
     progress.done();
     let acknowledged = ledgers.iter().flat_map(|ledger| &ledger.acknowledged);
     let times: Vec<Instant> = acknowledged.map(|(_, at)| *at).collect();
-    Ok(Some(Account {
+    Ok(Some(FailoverReport {
         killed,
         acknowledged: times.len(),
         write_gap_ms: gap_around(times, killed_at).as_millis(),
@@ -192,7 +192,7 @@ where
     result.map_err(|elapsed| last_error.map_or_else(|| elapsed.into(), anyhow::Error::from))
 }
 
-impl Account {
+impl FailoverReport {
     /// Prints the result as one line.
     pub(super) fn print(&self, console: Console) {
         console.line(format_args!(

@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// Pause before connecting again.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(5);
 /// The timeout of a write or a connection attempt; longer than the router holds a client.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The outcomes of one writer's inserts.
 #[derive(Debug, Default)]
@@ -50,11 +50,11 @@ struct Progress {
 impl Writers {
     /// Starts `count` writers.
     pub(super) fn start(opts: &Opts, count: u32) -> Self {
-        let (tell, latest) = watch::channel(None);
+        let (sender, latest) = watch::channel(None);
         let progress = Arc::new(Progress {
             next: AtomicU64::new(1),
             acknowledged: AtomicU64::new(0),
-            latest: tell,
+            latest: sender,
         });
         let stop = CancellationToken::new();
         let mut tasks = JoinSet::new();
@@ -96,7 +96,7 @@ async fn write(writer: u32, opts: Opts, progress: Arc<Progress>, stop: Cancellat
     let mut outcomes = Outcomes::default();
     let mut connected_before = false;
     while !stop.is_cancelled() {
-        let Ok(Ok(mut conn)) = timeout(ANSWER_MAX, Conn::new(opts.clone())).await else {
+        let Ok(Ok(mut conn)) = timeout(REQUEST_TIMEOUT, Conn::new(opts.clone())).await else {
             sleep(RECONNECT_PAUSE).await;
             continue;
         };
@@ -117,7 +117,7 @@ async fn insert(conn: &mut Conn, writer: u32, progress: &Progress, outcomes: &mu
     let id = progress.next.fetch_add(1, Ordering::Relaxed);
     let sent = Instant::now();
     let statement = format!("INSERT INTO app.demo (id, writer) VALUES ({id}, {writer})");
-    match timeout(ANSWER_MAX, conn.query_drop(statement)).await {
+    match timeout(REQUEST_TIMEOUT, conn.query_drop(statement)).await {
         Ok(Ok(())) => {
             outcomes.acknowledged.push((id, Instant::now()));
             progress.acknowledged.fetch_add(1, Ordering::Relaxed);

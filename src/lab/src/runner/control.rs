@@ -15,7 +15,7 @@ use crate::dir::LabDir;
 /// Longest line; a request is a few dozen bytes.
 const LINE_MAX_BYTES: u64 = 4096;
 /// Long enough for a restart, which waits for a handover.
-const ANSWER_MAX: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request to the runner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) enum Request {
 /// The runner's response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "outcome")]
-enum Answer {
+enum Response {
     Started { pid: u32 },
     Failed { why: String },
 }
@@ -54,25 +54,25 @@ async fn answer(mut stream: UnixStream, slots: &[SlotHandle]) -> anyhow::Result<
     let request: Request = serde_json::from_str(&line(&mut stream).await?)?;
     let Request::Restart { id } = request;
     let answer = match slots.iter().find(|slot| slot.id == id) {
-        None => Answer::Failed {
+        None => Response::Failed {
             why: format!("there is no process `{id}`"),
         },
         Some(slot) => slot.restart().await.map_or_else(
-            || Answer::Failed {
+            || Response::Failed {
                 why: format!("{id} could not be started; see its log"),
             },
-            |pid| Answer::Started { pid },
+            |pid| Response::Started { pid },
         ),
     };
     send(&mut stream, &answer).await
 }
 
 /// Sends a request to the runner of `dir`, and returns the pid of the process that it started.
-pub(crate) async fn ask(dir: &LabDir, request: &Request) -> anyhow::Result<u32> {
+pub(crate) async fn call(dir: &LabDir, request: &Request) -> anyhow::Result<u32> {
     let exchange = async {
         let mut stream = UnixStream::connect(dir.control()).await?;
         send(&mut stream, request).await?;
-        Ok::<Answer, anyhow::Error>(serde_json::from_str(&line(&mut stream).await?)?)
+        Ok::<Response, anyhow::Error>(serde_json::from_str(&line(&mut stream).await?)?)
     };
     let unreachable = || {
         Problem::new(
@@ -80,13 +80,13 @@ pub(crate) async fn ask(dir: &LabDir, request: &Request) -> anyhow::Result<u32> 
             "see DIR/log/runner.log; restart with `quorate lab down` and `quorate lab up`",
         )
     };
-    let answer = timeout(ANSWER_MAX, exchange)
+    let answer = timeout(REQUEST_TIMEOUT, exchange)
         .await
         .map_err(|elapsed| unreachable().because(elapsed))?
         .map_err(|error| unreachable().because(error))?;
     match answer {
-        Answer::Started { pid } => Ok(pid),
-        Answer::Failed { why } => Err(Problem::new(why, "see `quorate lab status` for the names").into()),
+        Response::Started { pid } => Ok(pid),
+        Response::Failed { why } => Err(Problem::new(why, "see `quorate lab status` for the names").into()),
     }
 }
 

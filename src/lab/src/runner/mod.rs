@@ -26,11 +26,11 @@ use super::spec::LabSpec;
 use registry::Registry;
 use slot::Slot;
 
-pub(crate) use control::{Request, ask};
+pub(crate) use control::{Request, call};
 
 /// How often the servers' pids are polled. They are the agents' children, so the runner is not notified of their starts
 /// and exits.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Events in flight from the slots.
 const EVENTS_MAX: usize = 64;
 
@@ -49,39 +49,39 @@ pub fn run(dir: LabDir, attached: bool) -> LocalBoxFuture<'static, anyhow::Resul
         let mut starter = starter(attached)?;
         let mut registry = Registry::new(&dir, &spec)?;
         let control = control::listen(&dir)?;
-        let (tell, mut events) = mpsc::channel(EVENTS_MAX);
+        let (events_tx, mut events) = mpsc::channel(EVENTS_MAX);
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let mut slots = Vec::new();
         for (id, kind) in spec.processes() {
             let slot = Slot::new(id, kind, dir.clone(), spec.restart);
-            slots.push(slot.start(&tasks, tell.clone(), stop.clone())?);
+            slots.push(slot.start(&tasks, events_tx.clone(), stop.clone())?);
         }
-        drop(tell);
+        drop(events_tx);
         tasks.close();
         registry.save()?;
         tracing::info!(dir = %dir.path().display(), "the lab's runner started");
 
         let mut terminate = signal(SignalKind::terminate()).context("listening for SIGTERM")?;
         let mut interrupt = signal(SignalKind::interrupt()).context("listening for SIGINT")?;
-        let mut look = tokio::time::interval(LOOK_EVERY);
-        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        let mut ticker = tokio::time::interval(POLL_INTERVAL);
+        ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         loop {
             tokio::select! {
                 _ = terminate.recv() => break,
                 _ = interrupt.recv() => break,
                 () = starter_gone(&mut starter) => break,
-                Some(event) = events.recv() => registry.note(&event)?,
+                Some(event) = events.recv() => registry.record(&event)?,
                 accepted = control.accept() => {
                     let (stream, _) = accepted.context("accepting a request")?;
                     tasks.spawn(control::serve(stream, slots.clone()));
                 }
-                _ = look.tick() => registry.look()?,
+                _ = ticker.tick() => registry.refresh_server_pids()?,
             }
         }
         tracing::info!("stopping the lab");
         stop.cancel();
         while let Some(event) = events.recv().await {
-            registry.note(&event)?;
+            registry.record(&event)?;
         }
         tasks.wait().await;
         registry.remove();

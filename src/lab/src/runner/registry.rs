@@ -85,7 +85,7 @@ impl Registry {
     }
 
     /// Records a process's start or exit.
-    pub(super) fn note(&mut self, event: &SlotEvent) -> anyhow::Result<()> {
+    pub(super) fn record(&mut self, event: &SlotEvent) -> anyhow::Result<()> {
         let before = self.inventory.clone();
         for supervisor in &mut self.inventory.supervisors {
             if supervisor.id == event.id {
@@ -118,7 +118,7 @@ impl Registry {
     }
 
     /// Looks up the servers' pids.
-    pub(super) fn look(&mut self) -> anyhow::Result<()> {
+    pub(super) fn refresh_server_pids(&mut self) -> anyhow::Result<()> {
         let before = self.inventory.clone();
         let child = |agent: Option<u32>, known: Option<u32>| match (agent?, known) {
             (agent, Some(server)) if process::is_child(server, agent) => Some(server),

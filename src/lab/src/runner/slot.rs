@@ -24,7 +24,7 @@ use crate::seaweedfs;
 use crate::spec::{Kind, RestartDelay};
 
 /// A process that lived shorter than this is restarted with a growing delay.
-const SETTLED: Duration = Duration::from_secs(5);
+const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// The delay never grows beyond this.
 const DELAY_MAX: Duration = Duration::from_secs(30);
 /// How long a process may take to end by itself when the lab goes down.
@@ -52,8 +52,8 @@ pub(super) struct SlotHandle {
 impl SlotHandle {
     /// Restarts the process immediately, and returns its new pid.
     pub(super) async fn restart(&self) -> Option<u32> {
-        let (answer, pid) = oneshot::channel();
-        self.restart.send(answer).await.ok()?;
+        let (reply, pid) = oneshot::channel();
+        self.restart.send(reply).await.ok()?;
         pid.await.ok()
     }
 }
@@ -70,7 +70,7 @@ pub(super) struct Slot {
 /// Why waiting for a process ended.
 enum Ended {
     Exited(io::Result<ExitStatus>),
-    RestartAsked(oneshot::Sender<u32>),
+    RestartRequested(oneshot::Sender<u32>),
     LabStops,
 }
 
@@ -83,7 +83,7 @@ impl Slot {
     pub(super) fn start(
         self,
         tasks: &TaskTracker,
-        tell: mpsc::Sender<SlotEvent>,
+        report: mpsc::Sender<SlotEvent>,
         stop: CancellationToken,
     ) -> anyhow::Result<SlotHandle> {
         let (restart, requests) = mpsc::channel(1);
@@ -96,7 +96,7 @@ impl Slot {
         let reader = pipe::Receiver::from_owned_fd(reader.into()).context("reading logs from a pipe")?;
         // The slot keeps the writing end for the next start, so the collector ends with the lab only.
         tasks.spawn(collect(reader, log, stop.clone()));
-        tasks.spawn(self.keep_running(writer, requests, tell, stop));
+        tasks.spawn(self.keep_running(writer, requests, report, stop));
         Ok(handle)
     }
 
@@ -104,11 +104,11 @@ impl Slot {
         self,
         output: io::PipeWriter,
         mut requests: mpsc::Receiver<oneshot::Sender<u32>>,
-        tell: mpsc::Sender<SlotEvent>,
+        report: mpsc::Sender<SlotEvent>,
         stop: CancellationToken,
     ) {
-        let mut asked: Option<oneshot::Sender<u32>> = None;
-        let mut short_lives = 0_u32;
+        let mut restart_request: Option<oneshot::Sender<u32>> = None;
+        let mut early_exits = 0_u32;
         loop {
             if stop.run_until_cancelled(self.ready()).await.is_none() {
                 return;
@@ -117,13 +117,13 @@ impl Slot {
             match self.spawn(&output) {
                 Ok(mut child) => {
                     let pid = child.id();
-                    self.tell(&tell, pid).await;
-                    if let (Some(answer), Some(pid)) = (asked.take(), pid) {
-                        let _ = answer.send(pid);
+                    self.report(&report, pid).await;
+                    if let (Some(reply), Some(pid)) = (restart_request.take(), pid) {
+                        let _ = reply.send(pid);
                     }
                     let ended = wait(&mut child, &mut requests, &stop).await;
-                    asked = self.finish(child, ended).await;
-                    self.tell(&tell, None).await;
+                    restart_request = self.finish(child, ended).await;
+                    self.report(&report, None).await;
                 }
                 Err(error) => {
                     tracing::error!(
@@ -132,22 +132,22 @@ impl Slot {
                         "cannot start; will be tried again"
                     );
                     // Dropping the sender fails the restart request. The next attempt follows the usual delay.
-                    asked = None;
+                    restart_request = None;
                 }
             }
             if stop.is_cancelled() {
                 return;
             }
-            short_lives = if started.elapsed() < SETTLED {
-                short_lives.saturating_add(1)
+            early_exits = if started.elapsed() < STABLE_AFTER {
+                early_exits.saturating_add(1)
             } else {
                 0
             };
-            if asked.is_none() {
+            if restart_request.is_none() {
                 tokio::select! {
                     () = stop.cancelled() => return,
-                    request = requests.recv() => asked = request,
-                    () = pause(self.delay, short_lives) => {}
+                    request = requests.recv() => restart_request = request,
+                    () = pause(self.delay, early_exits) => {}
                 }
             }
         }
@@ -167,13 +167,13 @@ impl Slot {
         let mut command = match self.kind {
             Kind::Redis => redis::command(&self.dir, &self.id)?,
             Kind::Weed(role) => seaweedfs::command(&self.dir, role, &self.id)?,
-            Kind::Supervisor => self.own(&["supervise"])?,
-            Kind::Agent => self.own(&["agent"])?,
-            Kind::Router => self.own(&["route"])?,
-            Kind::Backup => self.own(&["backup", "serve"])?,
-            Kind::Registry => self.own(&["model", "serve"])?,
+            Kind::Supervisor => self.role_command(&["supervise"])?,
+            Kind::Agent => self.role_command(&["agent"])?,
+            Kind::Router => self.role_command(&["route"])?,
+            Kind::Backup => self.role_command(&["backup", "serve"])?,
+            Kind::Registry => self.role_command(&["model", "serve"])?,
             Kind::Triton => platform::triton_command(&self.dir, &self.id)?,
-            Kind::Syncer => self.own(&["model", "sync"])?,
+            Kind::Syncer => self.role_command(&["model", "sync"])?,
         };
         command
             .stdin(Stdio::null())
@@ -185,7 +185,7 @@ impl Slot {
     }
 
     /// This program, or another build of it, in one of its roles.
-    fn own(&self, verb: &[&str]) -> anyhow::Result<Command> {
+    fn role_command(&self, verb: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(self.dir.program(&self.id)?);
         command
             .args(verb)
@@ -197,7 +197,7 @@ impl Slot {
 
     /// Stops the process if it still runs and cleans up after it. Returns the pending restart request, if any.
     async fn finish(&self, mut child: Child, ended: Ended) -> Option<oneshot::Sender<u32>> {
-        let asked = match ended {
+        let restart_request = match ended {
             Ended::Exited(status) => {
                 match status {
                     Ok(status) => tracing::warn!(id = self.id, %status, "ended"),
@@ -205,9 +205,9 @@ impl Slot {
                 }
                 None
             }
-            Ended::RestartAsked(answer) => {
+            Ended::RestartRequested(reply) => {
                 self.stop(&mut child, RESTART_GRACE).await;
-                Some(answer)
+                Some(reply)
             }
             Ended::LabStops => {
                 // Agents get no grace period: they would hand over to nodes that are also stopping.
@@ -224,7 +224,7 @@ impl Slot {
             // As in a container, the server does not outlive its agent or backup worker.
             process::kill_server(&self.dir, &self.id);
         }
-        asked
+        restart_request
     }
 
     async fn stop(&self, child: &mut Child, grace: Duration) {
@@ -243,12 +243,12 @@ impl Slot {
         }
     }
 
-    async fn tell(&self, tell: &mpsc::Sender<SlotEvent>, pid: Option<u32>) {
+    async fn report(&self, report: &mpsc::Sender<SlotEvent>, pid: Option<u32>) {
         let event = SlotEvent {
             id: self.id.clone(),
             pid,
         };
-        let _ = tell.send(event).await;
+        let _ = report.send(event).await;
     }
 }
 
@@ -260,20 +260,20 @@ async fn wait(
     tokio::select! {
         () = stop.cancelled() => Ended::LabStops,
         status = child.wait() => Ended::Exited(status),
-        Some(answer) = requests.recv() => Ended::RestartAsked(answer),
+        Some(reply) = requests.recv() => Ended::RestartRequested(reply),
     }
 }
 
-async fn pause(delay: RestartDelay, short_lives: u32) {
+async fn pause(delay: RestartDelay, early_exits: u32) {
     match delay {
         RestartDelay::Never => std::future::pending().await,
-        RestartDelay::After(base) => tokio::time::sleep(backoff(base, short_lives)).await,
+        RestartDelay::After(base) => tokio::time::sleep(backoff(base, early_exits)).await,
     }
 }
 
 /// The first restart comes after `base`. The delay doubles while the process keeps exiting soon after its start.
-fn backoff(base: Duration, short_lives: u32) -> Duration {
-    let factor = 1_u32 << short_lives.saturating_sub(1).min(5);
+fn backoff(base: Duration, early_exits: u32) -> Duration {
+    let factor = 1_u32 << early_exits.saturating_sub(1).min(5);
     base.saturating_mul(factor).min(DELAY_MAX.max(base))
 }
 

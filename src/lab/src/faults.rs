@@ -15,7 +15,7 @@ use super::runner::{self, Request};
 /// The fault to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Deed {
+pub enum Fault {
     /// SIGKILL.
     Kill(KillScope),
     /// SIGSTOP: the process stays alive but does not respond.
@@ -39,7 +39,7 @@ pub enum KillScope {
     All,
 }
 
-impl fmt::Display for Deed {
+impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Kill(_) => "killed",
@@ -52,27 +52,27 @@ impl fmt::Display for Deed {
 
 #[derive(Debug, Serialize)]
 struct Outcome<'a> {
-    deed: Deed,
+    deed: Fault,
     id: &'a str,
     pids: Vec<u32>,
 }
 
-/// A server that changes its role is briefly absent, so its pid is polled at this interval, up to `LOOKS` times.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-const LOOKS: u32 = 100;
+/// A server that changes its role is briefly absent, so its pid is polled at this interval, up to `POLLS_MAX` times.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLLS_MAX: u32 = 100;
 
 /// Injects the fault into process `id` and prints the affected pids.
-pub async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -> anyhow::Result<Exit> {
+pub async fn inject_fault(console: Console, dir: &LabDir, deed: Fault, id: &str) -> anyhow::Result<Exit> {
     // Report an unknown id immediately.
     pids(&Inventory::require(dir)?, deed, id)?;
     let pids = match deed {
-        Deed::Restart => {
+        Fault::Restart => {
             let request = Request::Restart { id: id.to_owned() };
-            vec![runner::ask(dir, &request).await?]
+            vec![runner::call(dir, &request).await?]
         }
-        Deed::Kill(_) => send(dir, deed, id, Signal::KILL).await?,
-        Deed::Freeze => frozen(send(dir, deed, id, Signal::STOP).await?).await,
-        Deed::Thaw => send(dir, deed, id, Signal::CONT).await?,
+        Fault::Kill(_) => send(dir, deed, id, Signal::KILL).await?,
+        Fault::Freeze => await_stopped(send(dir, deed, id, Signal::STOP).await?).await,
+        Fault::Thaw => send(dir, deed, id, Signal::CONT).await?,
     };
     if console.json {
         console.document(&Outcome { deed, id, pids })?;
@@ -85,37 +85,37 @@ pub async fn play(console: Console, dir: &LabDir, deed: Deed, id: &str) -> anyho
 
 /// Waits until the processes have stopped. A process keeps serving until the thread that received the signal is
 /// scheduled.
-async fn frozen(pids: Vec<u32>) -> Vec<u32> {
-    for _ in 0..LOOKS {
+async fn await_stopped(pids: Vec<u32>) -> Vec<u32> {
+    for _ in 0..POLLS_MAX {
         if pids
             .iter()
             .all(|pid| process::is_stopped(*pid) || !process::is_alive(*pid))
         {
             break;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     pids
 }
 
 /// The processes concerned, in the order in which they are signalled.
-fn pids(inventory: &Inventory, deed: Deed, id: &str) -> Result<Vec<u32>, Problem> {
+fn pids(inventory: &Inventory, deed: Fault, id: &str) -> Result<Vec<u32>, Problem> {
     if let Some(node) = inventory.mariadb.iter().find(|node| node.id == id) {
         let both = [node.agent_pid, node.pid];
         let wanted: Vec<Option<u32>> = match deed {
-            Deed::Kill(KillScope::Server) => vec![node.pid],
-            Deed::Kill(KillScope::Agent) => vec![node.agent_pid],
-            Deed::Kill(KillScope::All) | Deed::Freeze | Deed::Restart => both.to_vec(),
+            Fault::Kill(KillScope::Server) => vec![node.pid],
+            Fault::Kill(KillScope::Agent) => vec![node.agent_pid],
+            Fault::Kill(KillScope::All) | Fault::Freeze | Fault::Restart => both.to_vec(),
             // The server first: while its agent is still stopped, no client can reach it.
-            Deed::Thaw => both.into_iter().rev().collect(),
+            Fault::Thaw => both.into_iter().rev().collect(),
         };
         return Ok(wanted.into_iter().flatten().collect());
     }
     if let Some(server) = inventory.servers().find(|server| server.id == id) {
         let wanted = match deed {
-            Deed::Kill(KillScope::Agent) => [server.agent_pid, None],
-            Deed::Kill(KillScope::All) => [server.agent_pid, server.pid],
-            Deed::Kill(KillScope::Server) | Deed::Freeze | Deed::Thaw | Deed::Restart => [None, server.pid],
+            Fault::Kill(KillScope::Agent) => [server.agent_pid, None],
+            Fault::Kill(KillScope::All) => [server.agent_pid, server.pid],
+            Fault::Kill(KillScope::Server) | Fault::Freeze | Fault::Thaw | Fault::Restart => [None, server.pid],
         };
         return Ok(wanted.into_iter().flatten().collect());
     }
@@ -147,14 +147,14 @@ fn names(inventory: &Inventory) -> String {
 }
 
 /// Signals process `id`, waiting for it if it is being restarted.
-async fn send(dir: &LabDir, deed: Deed, id: &str, signal: Signal) -> anyhow::Result<Vec<u32>> {
-    for _ in 0..LOOKS {
+async fn send(dir: &LabDir, deed: Fault, id: &str, signal: Signal) -> anyhow::Result<Vec<u32>> {
+    for _ in 0..POLLS_MAX {
         let pids = pids(&Inventory::require(dir)?, deed, id)?.into_iter();
         let sent: Vec<u32> = pids.filter(|pid| process::signal(*pid, dir, signal)).collect();
         if !sent.is_empty() {
             return Ok(sent);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let problem = Problem::new(
         format!("{id} is not running now"),
