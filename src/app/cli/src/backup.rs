@@ -14,8 +14,8 @@ use quorate_backup::inspect;
 use quorate_deploy::restore::with_progress;
 use quorate_model::UnixMillis;
 use quorate_model::backup::Find;
+use quorate_output::default_reason;
 use quorate_output::time::parse_time;
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit, Problem, Progress};
 
 use self::local::RepositoryOptions;
@@ -131,7 +131,7 @@ async fn list(console: Console, global: &Global, source: &RepositoryOptions) -> 
         inspect::list(&repository).await?
     } else {
         let request = BackupListRequest {
-            why: unexplained(),
+            why: default_reason(),
             dry_run: false,
         };
         query(console, global, "/v1/backup/list", &request).await?
@@ -207,7 +207,7 @@ async fn find(console: Console, global: &Global, options: FindOptions) -> anyhow
             since_unix_ms: since.map(|time| time.0),
             until_unix_ms: until.map(|time| time.0),
             min_rows,
-            why: unexplained(),
+            why: default_reason(),
             dry_run: false,
         };
         query(console, global, "/v1/backup/find", &request).await?

@@ -18,13 +18,13 @@ pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::
     } else {
         print(console, &view);
     }
-    let powerless = view
+    let no_quorum = view
         .cluster
         .iter()
         .any(|finding| finding.code == "supervisors.no_quorum");
     let blocked = view.cluster.iter().any(|finding| finding.code == "writes.blocked");
     Ok(match view.worst {
-        Some(_) if powerless => Exit::NoQuorum,
+        Some(_) if no_quorum => Exit::NoQuorum,
         Some(_) if blocked => Exit::Refused,
         None | Some(SeverityView::Notice) => Exit::Ok,
         Some(SeverityView::Warning | SeverityView::Critical) => Exit::Degraded,
@@ -66,7 +66,7 @@ fn print(console: Console, view: &DoctorView) {
 fn print_finding(console: Console, nodes: String, finding: &FindingView) {
     let (severity, tone) = match finding.severity {
         SeverityView::Notice => ("notice", Tone::Strong),
-        SeverityView::Warning => ("warning", Tone::Middling),
+        SeverityView::Warning => ("warning", Tone::Warning),
         SeverityView::Critical => ("critical", Tone::Bad),
     };
     let rows = [

@@ -13,7 +13,7 @@ use quorate_router::Config;
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 /// How often the certificate's age is checked.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Obtains a certificate if the router has none, and sets the router's id in `config`. Retries until it succeeds.
 pub(super) async fn enrolled(mut config: Config) -> Config {
@@ -28,7 +28,7 @@ pub(super) async fn enrolled(mut config: Config) -> Config {
                 config.router = router.as_str().into();
                 return config;
             }
-            Err(error) => say(&error, "no certificate yet; trying again"),
+            Err(error) => log_failure(&error, "no certificate yet; trying again"),
         }
         tokio::time::sleep(pause).await;
         pause = pause.saturating_mul(2).min(RETRY_MAX);
@@ -41,11 +41,11 @@ pub(super) async fn keep_enrolled(config: Config) -> Infallible {
         return std::future::pending().await;
     };
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if is_due(&config.tls.cert)
             && let Err(error) = enrolment.renew(config.cluster.as_str(), &config.tls).await
         {
-            say(
+            log_failure(
                 &error,
                 "the certificate cannot be renewed; the present one stays in use",
             );
@@ -53,6 +53,6 @@ pub(super) async fn keep_enrolled(config: Config) -> Infallible {
     }
 }
 
-fn say(error: &EnrolmentError, consequence: &str) {
+fn log_failure(error: &EnrolmentError, consequence: &str) {
     tracing::warn!(error = chain(error), "{consequence}");
 }

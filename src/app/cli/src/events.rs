@@ -23,7 +23,7 @@ const SAME_WITHIN_MS: u64 = 1000;
 /// How often `--follow` polls for new events.
 const FOLLOW_EVERY: Duration = Duration::from_millis(500);
 /// How many repairs are remembered for deduplication; far more than the supervisors keep.
-const TOLD_MAX: usize = 4096;
+const SEEN_MAX: usize = 4096;
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(super) struct EventsOptions {
@@ -58,17 +58,17 @@ struct Page {
 /// The repairs that were already seen. Timestamps cannot identify new ones: a repair may be committed late, or get its
 /// offset gap afterwards.
 #[derive(Debug, Default)]
-struct Told(VecDeque<Repair>);
+struct SeenRepairs(VecDeque<Repair>);
 
 pub(super) async fn run(console: Console, global: &Global, options: EventsOptions) -> anyhow::Result<Exit> {
     let client = client(global)?;
-    let mut told = Told::default();
+    let mut seen = SeenRepairs::default();
     let decisions = client.events(options.after, Some(options.limit)).await;
     // Query every supervisor: a former leader still holds the repairs that it made.
     let statuses = client.status_of_each().await;
     let mut page = Page {
         decisions: decisions.map_err(problem)?,
-        repairs: told.add(statuses.map_err(problem)?.iter().flat_map(repairs).collect()),
+        repairs: seen.add(statuses.map_err(problem)?.iter().flat_map(repairs).collect()),
     };
     match options.after {
         Some(_) => page.begin_at_first_decision(),
@@ -82,7 +82,7 @@ pub(super) async fn run(console: Console, global: &Global, options: EventsOption
         tokio::time::sleep(FOLLOW_EVERY).await;
         let decisions = client.events(Some(page.decisions.next), Some(options.limit)).await;
         page.decisions = decisions.map_err(problem)?;
-        page.repairs = told.add(repairs(&client.status().await.map_err(problem)?).collect());
+        page.repairs = seen.add(repairs(&client.status().await.map_err(problem)?).collect());
     }
 }
 
@@ -103,11 +103,11 @@ impl Repair {
     /// Whether `other` is the same incident and adds no information.
     fn covers(&self, other: &Self) -> bool {
         let (own, others) = (&self.view, &other.view);
-        let is_alike = own.problem == others.problem
+        let is_duplicate = own.problem == others.problem
             && own.at_unix_ms.abs_diff(others.at_unix_ms) < SAME_WITHIN_MS
             && own.steps.len() >= others.steps.len();
         (self.engine, &self.cluster) == (other.engine, &other.cluster)
-            && (is_alike || is_same_takeover(&own.steps, &others.steps))
+            && (is_duplicate || is_same_takeover(&own.steps, &others.steps))
     }
 
     fn line(&self) -> String {
@@ -119,16 +119,16 @@ impl Repair {
     }
 }
 
-impl Told {
+impl SeenRepairs {
     /// Records `repairs` and returns those not seen before, oldest first.
     fn add(&mut self, mut repairs: Vec<Repair>) -> Vec<Repair> {
         repairs.sort_by_key(|repair| (Reverse(repair.view.steps.len()), repair.view.at_unix_ms));
         repairs.retain(|repair| {
-            let is_new = !self.0.iter().any(|told| told.covers(repair));
+            let is_new = !self.0.iter().any(|seen| seen.covers(repair));
             self.0.extend(is_new.then(|| repair.clone()));
             is_new
         });
-        self.0.drain(..self.0.len().saturating_sub(TOLD_MAX));
+        self.0.drain(..self.0.len().saturating_sub(SEEN_MAX));
         repairs.sort_by_key(|repair| repair.view.at_unix_ms);
         repairs
     }
@@ -224,8 +224,8 @@ mod tests {
 
     #[test]
     fn a_repair_is_told_once_unless_more_is_known_of_it() {
-        let mut told = Told::default();
-        let mut new = |repairs: &[Repair]| told.add(repairs.to_vec()).len();
+        let mut seen = SeenRepairs::default();
+        let mut new = |repairs: &[Repair]| seen.add(repairs.to_vec()).len();
         assert_eq!(
             new(&[takeover(9000, 1), takeover(9100, 1)]),
             1,

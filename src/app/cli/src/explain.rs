@@ -69,11 +69,11 @@ fn print_held(console: Console, held: &HeldBackView) {
     ));
 }
 
-fn print_findings(console: Console, troubles: &[TroubleView], held_back: &[HeldBackView]) {
-    for trouble in troubles {
+fn print_findings(console: Console, findings: &[TroubleView], held_back: &[HeldBackView]) {
+    for finding in findings {
         console.line(format_args!(
             "finds: {} ({}): {}",
-            trouble.problem, trouble.code, trouble.repair
+            finding.problem, finding.code, finding.repair
         ));
     }
     held_back.iter().for_each(|held| print_held(console, held));

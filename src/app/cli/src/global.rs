@@ -40,14 +40,14 @@ pub(crate) struct Global {
     /// When to use colours
     #[arg(long, global = true, value_enum, default_value_t, value_name = "WHEN")]
     pub(crate) color: ColorChoice,
-    /// The selected cluster; see [`Within`].
+    /// The selected cluster; see [`ClusterScoped`].
     #[arg(skip)]
     pub(crate) cluster: Option<String>,
 }
 
 /// The options of a command that applies to one cluster.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Within<T: Args> {
+pub(crate) struct ClusterScoped<T: Args> {
     /// The cluster; required if the command applies to one and there are several
     #[arg(long, env = "QUORATE_CLUSTER", value_name = "NAME", hide_env_values = true)]
     pub(crate) cluster: Option<String>,
@@ -59,7 +59,7 @@ pub(crate) struct Within<T: Args> {
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Plain {}
 
-impl<T: Args> Within<T> {
+impl<T: Args> ClusterScoped<T> {
     pub(crate) fn global(&self, global: &Global) -> Global {
         Global {
             cluster: self.cluster.clone(),

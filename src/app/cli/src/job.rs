@@ -10,7 +10,7 @@ use quorate_output::time;
 use quorate_output::{Console, Exit, Problem, Tone, fields, table};
 
 use super::connect::client;
-use super::global::{Global, Plain, Within};
+use super::global::{ClusterScoped, Global, Plain};
 use super::pause::{ReasonOptions, span};
 
 #[derive(Debug, Clone, clap::Args)]
@@ -22,7 +22,7 @@ pub(super) struct JobOptions {
 #[derive(Debug, Clone, clap::Subcommand)]
 enum JobVerb {
     /// List running and recent jobs
-    List(Within<Plain>),
+    List(ClusterScoped<Plain>),
     /// Show one job
     Show {
         /// The job's id
@@ -73,7 +73,7 @@ pub(super) async fn run(console: Console, global: &Global, options: JobOptions) 
 const fn tone(state: JobStateView) -> Tone {
     match state {
         JobStateView::Running => Tone::Strong,
-        JobStateView::Cancelling | JobStateView::Cancelled => Tone::Middling,
+        JobStateView::Cancelling | JobStateView::Cancelled => Tone::Warning,
         JobStateView::Succeeded => Tone::Good,
         JobStateView::Failed | JobStateView::Refused => Tone::Bad,
     }

@@ -51,7 +51,7 @@ use quorate_api::BuildInfo;
 use quorate_deploy::kubernetes::{platform, replace, upgrade};
 use quorate_output::{Console, EXIT_CODES, Exit, exit_of};
 
-use global::{Global, Plain, Within};
+use global::{ClusterScoped, Global, Plain};
 
 /// Automatic failover and repair for MariaDB, Redis Cluster and SeaweedFS, with a local router for each application.
 ///
@@ -76,23 +76,23 @@ enum Verb {
     /// Run a complete deployment on this machine, with real servers
     Lab(lab::LabOptions),
     /// Show the state of all clusters and supervisors
-    Status(Within<status::StatusOptions>),
+    Status(ClusterScoped<status::StatusOptions>),
     /// Show what the supervisors are doing or waiting for, and why
-    Explain(Within<Plain>),
+    Explain(ClusterScoped<Plain>),
     /// Switch the MariaDB primary to a replica without losing a write
-    Switchover(Within<switchover::SwitchoverOptions>),
+    Switchover(ClusterScoped<switchover::SwitchoverOptions>),
     /// Replace a MariaDB node's data directory with a copy from another node
-    Rebuild(Within<rebuild::RebuildOptions>),
+    Rebuild(ClusterScoped<rebuild::RebuildOptions>),
     /// Pause failover and repair in one cluster of any engine; leases and fences stay in force
-    Pause(Within<pause::PauseOptions>),
+    Pause(ClusterScoped<pause::PauseOptions>),
     /// Resume failover and repair
-    Resume(Within<pause::ReasonOptions>),
+    Resume(ClusterScoped<pause::ReasonOptions>),
     /// Show the event log: failovers, repairs and operators' changes
-    Events(Within<events::EventsOptions>),
+    Events(ClusterScoped<events::EventsOptions>),
     /// Show MariaDB's primary changes and the evidence for each
-    Epochs(Within<epochs::EpochsOptions>),
+    Epochs(ClusterScoped<epochs::EpochsOptions>),
     /// Report problems, their impact and how to fix them
-    Doctor(Within<Plain>),
+    Doctor(ClusterScoped<Plain>),
     /// Write versions, status, configuration, logs and metrics into one archive, without secrets or row data
     SupportBundle(support::SupportOptions),
     /// Take one node of any engine out of service, or return it
@@ -110,7 +110,7 @@ enum Verb {
     /// Restore a table or database to a point in time, a bucket or Redis cluster from a snapshot, or a lost tier
     Restore(Box<restore::RestoreOptions>),
     /// Move an existing MariaDB server into a tier, running or stopped
-    Adopt(Box<Within<adopt::AdoptOptions>>),
+    Adopt(Box<ClusterScoped<adopt::AdoptOptions>>),
     /// Push models to the registry and roll them out to Triton
     Model(model::ModelOptions),
     /// Issue, renew and revoke certificates

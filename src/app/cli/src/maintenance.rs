@@ -9,7 +9,7 @@ use quorate_output::{Console, Exit, Problem};
 use tokio::time::{sleep, timeout};
 
 use super::connect::client;
-use super::global::{Global, Within};
+use super::global::{ClusterScoped, Global};
 use super::operation;
 use super::pause::ReasonOptions;
 
@@ -26,9 +26,9 @@ pub(super) struct MaintenanceOptions {
 #[derive(Debug, Clone, clap::Subcommand)]
 enum MaintenanceVerb {
     /// Take a node out of service. Waits until a MariaDB primary or Redis master has handed over
-    Start(Within<NodeOptions>),
+    Start(ClusterScoped<NodeOptions>),
     /// Return a node to service
-    End(Within<NodeOptions>),
+    End(ClusterScoped<NodeOptions>),
 }
 
 #[derive(Debug, Clone, clap::Args)]

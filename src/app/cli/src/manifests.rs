@@ -58,8 +58,8 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
         return restore_jobs(console, options);
     }
     if options.images {
-        let answers = manifests::values(&options.dir)?;
-        let images = answers.images();
+        let settings = manifests::values(&options.dir)?;
+        let images = settings.images();
         if console.json {
             console.document(&images)?;
         } else {
@@ -70,14 +70,14 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
     for warning in manifests::warnings(&options.dir)? {
         console.remark(format_args!("warning: {warning}"));
     }
-    let answers = manifests::write(&options.dir)?;
+    let settings = manifests::write(&options.dir)?;
     if console.json {
-        console.document(&answers)?;
+        console.document(&settings)?;
         return Ok(Exit::Ok);
     }
     let dir = options.dir.display();
     console.line(format_args!("written to {dir}; the settings are in quorate.yaml"));
-    let install = if answers.platform.is_some() {
+    let install = if settings.platform.is_some() {
         "quorate platform install"
     } else {
         "kubectl apply -k"
@@ -85,9 +85,9 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
     console.remark(format_args!("install or change: {install} {dir}"));
     console.remark(format_args!(
         "status: kubectl exec -n {} supervisor-0 -- quorate status",
-        answers.namespace
+        settings.namespace
     ));
-    console.remark(match answers.secrets {
+    console.remark(match settings.secrets {
         SecretStorage::Folder => {
             format!("{dir}/secrets holds passwords and keys: keep it, and secrets/pki/ca.key on no server")
         }
@@ -97,8 +97,8 @@ pub(super) fn manifests(console: Console, options: &ManifestsOptions) -> anyhow:
 }
 
 fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<Exit> {
-    let answers = manifests::read_existing(&options.dir)?;
-    if options.to_gtid.is_some() && answers.clusters.len() > 1 {
+    let settings = manifests::read_existing(&options.dir)?;
+    if options.to_gtid.is_some() && settings.clusters.len() > 1 {
         return Err(Problem::usage("--to-gtid cannot apply to several MariaDB clusters", "use --to-time").into());
     }
     let point = [
@@ -106,7 +106,7 @@ fn restore_jobs(console: Console, options: &ManifestsOptions) -> anyhow::Result<
         options.to_gtid.map(|gtid| format!("--to-gtid={gtid}")),
         options.lineage.as_ref().map(|id| format!("--lineage={id}")),
     ];
-    let objects = manifests::restore_jobs(&answers, &Vec::from_iter(point.into_iter().flatten()))?;
+    let objects = manifests::restore_jobs(&settings, &Vec::from_iter(point.into_iter().flatten()))?;
     if console.json {
         console.document(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects}))?;
     } else {

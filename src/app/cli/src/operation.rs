@@ -5,8 +5,8 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::{CallerView, EngineView, ErrorCode, OperationReply, ServerView, StatusView};
 use quorate_output::api::problem;
+use quorate_output::default_reason;
 use quorate_output::job;
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit, Problem};
 use serde::Serialize;
 
@@ -43,7 +43,7 @@ pub(super) struct Supervised {
 
 impl ApiOptions {
     pub(super) fn why(&self) -> String {
-        self.why.clone().unwrap_or_else(unexplained)
+        self.why.clone().unwrap_or_else(default_reason)
     }
 
     /// Finds the cluster, by `--cluster` and by the server `addresses` that the user gave. None means: act directly.

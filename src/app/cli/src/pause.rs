@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use quorate_api::rest::{ActionReply, PauseRequest, ReasonRequest};
 use quorate_output::api::problem;
+use quorate_output::default_reason;
 use quorate_output::time;
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit};
 
 use super::connect::client;
@@ -47,7 +47,7 @@ impl From<ReasonOptions> for ReasonRequest {
     fn from(options: ReasonOptions) -> Self {
         Self {
             cluster: None,
-            why: options.why.unwrap_or_else(unexplained),
+            why: options.why.unwrap_or_else(default_reason),
             dry_run: options.dry_run,
         }
     }

@@ -177,7 +177,7 @@ fn issue_all(
         .into_iter()
         .map(|(role, name, hosts)| issue(&authority, role, name, hosts));
     let certificates = certificates.collect::<anyhow::Result<_>>()?;
-    say_issued(console, &wanted.dir, certificates)?;
+    print_issued(console, &wanted.dir, certificates)?;
     if wanted.cluster.is_empty() {
         console.remark(format_args!(
             "warning: omitting --cluster is deprecated: every cluster that trusts this authority accepts certificates that name no \
@@ -201,7 +201,7 @@ fn usable<T>(found: Result<T, PkiError>, dir: &Path) -> anyhow::Result<T> {
     })
 }
 
-fn say_issued(console: Console, dir: &Path, certificates: Vec<Issued>) -> anyhow::Result<()> {
+fn print_issued(console: Console, dir: &Path, certificates: Vec<Issued>) -> anyhow::Result<()> {
     let ca = dir.join(CA_CERT);
     if console.json {
         return console.document(&Outcome { ca, certificates });
@@ -278,7 +278,7 @@ fn renew(console: Console, options: &RenewOptions) -> anyhow::Result<Exit> {
             Renewed::Revoked => console.remark(format_args!("{name}: revoked; `quorate pki issue` makes a new one")),
         }
     }
-    say_issued(console, &options.dir, certificates)?;
+    print_issued(console, &options.dir, certificates)?;
     if let Some(old) = nameless.filter(|_| options.cluster.is_empty()) {
         console.remark(format_args!(
             "{} names no cluster: renew with --cluster ID",

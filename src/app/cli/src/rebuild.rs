@@ -8,8 +8,8 @@ use quorate_api::rest::{
 };
 use quorate_model::{Bytes, legacy};
 use quorate_output::api::problem;
+use quorate_output::default_reason;
 use quorate_output::time;
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit, Problem, Progress};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -18,13 +18,13 @@ use super::connect::client;
 use super::global::Global;
 
 /// How often the status is polled.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the supervisors may be unreachable before the command stops waiting. The rebuild continues.
-const UNANSWERED_MAX: Duration = Duration::from_secs(60);
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
 /// How long to wait for a new primary after `--accept-loss`.
-const LED_WITHIN: Duration = Duration::from_secs(20);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// An election that does not depend on another lost node finishes within this time.
-const OTHERS_AFTER: Duration = Duration::from_secs(3);
+const REPORT_MISSING_AFTER: Duration = Duration::from_secs(3);
 /// How many events are searched for the rebuild's outcome: as many as the supervisors keep.
 const EVENTS_MAX: u16 = 1000;
 
@@ -72,14 +72,14 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
         from: options.from,
         unprotected: options.unprotected,
         accept_loss: options.accept_loss,
-        why: options.why.unwrap_or_else(unexplained),
+        why: options.why.unwrap_or_else(default_reason),
         dry_run: options.dry_run,
         cancel: options.cancel,
     };
     let reply = client.rebuild(&request).await.map_err(problem)?;
     let waits = reply.committed && !options.cancel && !options.detach;
     if waits && options.accept_loss {
-        let led = led(console, &client).await?;
+        let led = election_outcome(console, &client).await?;
         if console.json {
             console.document(&Outcome { reply, node: None })?;
         } else {
@@ -102,7 +102,10 @@ pub(super) async fn run(console: Console, global: &Global, options: RebuildOptio
     let name = &options.node;
     match (&reply.rebuild, &node) {
         (Some(plan), _) => {
-            console.line(would(plan, plan.lost.is_some() && was_unprotected(&client).await?));
+            console.line(describe_plan(
+                plan,
+                plan.lost.is_some() && was_unprotected(&client).await?,
+            ));
             if options.unprotected && plan.lost.is_none() {
                 console.line(
                     "until then the primary confirms writes alone if it has no replica: they have no second copy",
@@ -134,7 +137,7 @@ async fn was_unprotected(client: &Client) -> anyhow::Result<bool> {
 }
 
 /// Describes the plan of a dry run.
-fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
+fn describe_plan(plan: &RebuildPlan, was_unprotected: bool) -> String {
     let RebuildPlan { node, from, .. } = plan;
     if let Some(lost) = plan.lost {
         let missing = match lost {
@@ -164,7 +167,7 @@ fn would(plan: &RebuildPlan, was_unprotected: bool) -> String {
 
 /// Waits for a primary after a node was declared lost. Returns a message that names the primary, or another missing
 /// node that the election waits for.
-async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
+async fn election_outcome(console: Console, client: &Client) -> anyhow::Result<String> {
     let mut progress = Progress::new(console);
     let begun = Instant::now();
     loop {
@@ -184,21 +187,21 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
             .nodes
             .iter()
             .find(is_missing)
-            .filter(|_| begun.elapsed() > OTHERS_AFTER)
+            .filter(|_| begun.elapsed() > REPORT_MISSING_AFTER)
         {
             progress.done();
             return Ok(format!(
                 "no primary yet: the election also waits for {id}. Bring it back, or `quorate rebuild {id} --accept-loss`"
             ));
         }
-        if begun.elapsed() > LED_WITHIN {
+        if begun.elapsed() > ELECTION_TIMEOUT {
             let why = cluster.alarms.into_iter().next();
             let why = why.unwrap_or_else(|| format!("epoch {} has no primary yet", cluster.epoch));
             let hint = "your consent applies until there is one; `quorate explain` shows what it waits for";
             return Err(Problem::new(why, hint).exiting(Exit::Refused).into());
         }
         progress.stage("the others elect a primary");
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -206,11 +209,11 @@ async fn led(console: Console, client: &Client) -> anyhow::Result<String> {
 /// take arbitrarily long.
 async fn watch(console: Console, client: &Client, name: &str, reply: &ActionReply) -> anyhow::Result<NodeStatus> {
     let mut progress = Progress::new(console);
-    let mut answered = Instant::now();
+    let mut last_reply = Instant::now();
     loop {
-        match look(client, name, reply).await {
-            Ok((node, made)) => {
-                answered = Instant::now();
+        match poll_rebuild(client, name, reply).await {
+            Ok((node, registered)) => {
+                last_reply = Instant::now();
                 let node = node.ok_or_else(|| {
                     Problem::new(
                         format!("{name} is not declared any more"),
@@ -218,22 +221,22 @@ async fn watch(console: Console, client: &Client, name: &str, reply: &ActionRepl
                     )
                     .exiting(Exit::Refused)
                 })?;
-                if made? && node.rebuild.is_none() && node.state == NodeStateView::Healthy {
+                if registered? && node.rebuild.is_none() && node.state == NodeStateView::Healthy {
                     progress.done();
                     return Ok(node);
                 }
-                progress.stage(words(console, &node));
+                progress.stage(progress_message(console, &node));
             }
-            Err(error) if answered.elapsed() >= UNANSWERED_MAX => return Err(problem(error)),
+            Err(error) if last_reply.elapsed() >= OUTAGE_MAX => return Err(problem(error)),
             Err(_) => progress.stage("no supervisor answers; the rebuild continues"),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns the node's status and whether its new data directory is registered. The inner error means that the rebuild
 /// was cancelled.
-async fn look(
+async fn poll_rebuild(
     client: &Client,
     name: &str,
     reply: &ActionReply,
@@ -244,7 +247,7 @@ async fn look(
         None => legacy::event_node(&event.kind, &event.what).is_some_and(|node| node.as_str() == name),
     };
     let find = |kind: &str| events.iter().find(|event| event.kind == kind && is_about_node(event));
-    let made = match find("rebuild_cancelled") {
+    let registered = match find("rebuild_cancelled") {
         None => Ok(find("node_registered").is_some()),
         Some(event) => Err(Problem::new(
             event.what.clone(),
@@ -254,12 +257,12 @@ async fn look(
     };
     let clusters = client.status().await?.clusters;
     let mut nodes = clusters.into_iter().flat_map(|cluster| cluster.nodes);
-    Ok((nodes.find(|node| node.id == name), made))
+    Ok((nodes.find(|node| node.id == name), registered))
 }
 
 /// The progress message. It has figures only on a terminal, where it is redrawn in place; in a log they would add a
 /// line per poll.
-fn words(console: Console, node: &NodeStatus) -> String {
+fn progress_message(console: Console, node: &NodeStatus) -> String {
     match &node.rebuild {
         Some(_) if node.state == NodeStateView::Silent => format!(
             "{}: is rebuilt once its machine is back. The request is committed, and Ctrl-C ends only this wait; `quorate status` \
@@ -270,12 +273,12 @@ fn words(console: Console, node: &NodeStatus) -> String {
             format!("{}: waits for its turn; `quorate explain` shows why", node.id)
         }
         Some(rebuild) if !console.live => {
-            let trouble = rebuild
+            let blocker = rebuild
                 .trouble
                 .as_ref()
                 .filter(|_| rebuild.step == RebuildStepView::Waiting);
-            let trouble = trouble.map_or_else(String::new, |why| format!(": {why}"));
-            format!("{}: {}{trouble}", node.id, step(rebuild.step))
+            let blocker = blocker.map_or_else(String::new, |why| format!(": {why}"));
+            format!("{}: {}{blocker}", node.id, step(rebuild.step))
         }
         None if !console.live => format!("{}: has its new data directory and catches up", node.id),
         _ => format!("{}: {}", node.id, node.note),
@@ -305,11 +308,11 @@ mod tests {
             copying_ms: None,
             lost: Some(0),
         };
-        let said = would(&plan, true);
+        let said = describe_plan(&plan, true);
         assert!(
             said.contains("not known how much") && said.contains("holds the only copy"),
             "{said}"
         );
-        assert!(would(&plan, false).contains("its last ones may be. Until"));
+        assert!(describe_plan(&plan, false).contains("its last ones may be. Until"));
     }
 }

@@ -81,7 +81,7 @@ pub(super) async fn run(
                 masters.unwrap_or(target.nodes.len() / 2),
             )
             .await?;
-            Ok(show::done(&check(console, &target).await?))
+            Ok(show::exit_after_operation(&check(console, &target).await?))
         }
         RedisVerb::Operation(verb) => {
             let (operation, common) = verb.request()?;

@@ -21,7 +21,7 @@ use crate::telemetry::{self, LogOptions};
 const WORKERS: usize = 2;
 /// Threads of a supervisor's or router's main runtime, which only makes decisions: cross-thread wakeups would cost more
 /// than that work. Raft, the routers' links and a router's clients have their own threads.
-const DECIDER: usize = 1;
+const CONTROL_THREADS: usize = 1;
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct RoleOptions {
@@ -39,7 +39,7 @@ pub(super) struct RoleOptions {
 }
 
 pub(super) fn supervise(console: Console, options: &RoleOptions, build: BuildInfo) -> anyhow::Result<Exit> {
-    serve(console, options, "supervisor", DECIDER, |config, shutdown| {
+    serve(console, options, "supervisor", CONTROL_THREADS, |config, shutdown| {
         quorate_supervisor::run_with_build(config, build, shutdown)
     })
 }
@@ -78,7 +78,7 @@ pub(super) fn route_with<F>(
 where
     F: Future<Output = Result<(), quorate_router::Error>>,
 {
-    serve(console, options, "router", DECIDER, run)
+    serve(console, options, "router", CONTROL_THREADS, run)
 }
 
 impl RoleOptions {
@@ -119,7 +119,7 @@ where
     if options.exit_with_parent {
         set_parent_process_death_signal(Some(Signal::KILL)).context("setting the parent-death signal")?;
     }
-    let mut builder = if threads == DECIDER {
+    let mut builder = if threads == CONTROL_THREADS {
         Builder::new_current_thread()
     } else {
         Builder::new_multi_thread()

@@ -20,7 +20,7 @@ use super::enrol::{enrolled, keep_enrolled};
 use super::role::{RoleOptions, route_with};
 
 /// How often the configuration file is checked for changes.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct RouteOptions {
@@ -35,7 +35,7 @@ pub(super) struct RouteOptions {
 type Stamp = (u64, u64, i64, i64);
 
 /// Watches the configuration file.
-struct Watched {
+struct ConfigWatcher {
     path: PathBuf,
     /// The id that the supervisors assigned at enrolment, which is not in the file.
     router: RouterId,
@@ -71,7 +71,7 @@ async fn run(
         config = enrolled(config) => config,
         () = shutdown.cancelled() => return Ok(()),
     };
-    let watched = Watched::new(path, config.router.clone());
+    let watcher = ConfigWatcher::new(path, config.router.clone());
     let enrolment = keep_enrolled(config.clone());
     let (changed, changes) = watch::channel(config.clone());
     let router = if take_over {
@@ -80,8 +80,8 @@ async fn run(
         Router::bind(config).await?
     };
     let serving = router.with_build(build).run_changing(changes, shutdown);
-    let mut watched = match watched {
-        Ok(watched) => watched,
+    let mut watcher = match watcher {
+        Ok(watcher) => watcher,
         Err(error) => {
             tracing::error!(%error, "changes of the configuration will not be noticed");
             tokio::select! {
@@ -92,12 +92,12 @@ async fn run(
     };
     tokio::select! {
         () = serving => Ok(()),
-        never = watched.tell(&changed) => match never {},
+        never = watcher.publish_changes(&changed) => match never {},
         never = enrolment => match never {},
     }
 }
 
-impl Watched {
+impl ConfigWatcher {
     fn new(path: PathBuf, router: RouterId) -> anyhow::Result<Self> {
         Ok(Self {
             // Forces one reload soon after the start: the file may have been replaced while it was first read.
@@ -110,11 +110,11 @@ impl Watched {
 
     /// Reloads the file on SIGHUP or when it changes, and sends each valid configuration to `changed`. An invalid one
     /// is logged.
-    async fn tell(&mut self, changed: &watch::Sender<Config>) -> Infallible {
+    async fn publish_changes(&mut self, changed: &watch::Sender<Config>) -> Infallible {
         loop {
             let asked = tokio::select! {
                 hangup = self.hangup.recv() => hangup.is_some(),
-                () = tokio::time::sleep(LOOK_EVERY) => false,
+                () = tokio::time::sleep(POLL_INTERVAL) => false,
             };
             let now = stamp(&self.path);
             if !asked && (now == self.stamp || now.is_none()) {

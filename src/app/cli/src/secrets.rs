@@ -40,22 +40,22 @@ enum Verb {
 
 pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Result<Exit> {
     let (Verb::Make { dir, .. } | Verb::Share { dir, .. }) = &options.verb;
-    let mut answers = read_existing(dir)?;
+    let mut settings = read_existing(dir)?;
     if let (
         Verb::Make {
             shared_s3_account: true,
             ..
         },
         Some(platform),
-    ) = (&options.verb, &mut answers.platform)
+    ) = (&options.verb, &mut settings.platform)
     {
         platform.own_s3_accounts = Some(false);
     }
-    let tier = kubernetes(&answers.namespace).await?;
+    let tier = kubernetes(&settings.namespace).await?;
     let changes = match &options.verb {
-        Verb::Make { .. } => secret_storage::plan_changes(&tier, dir, &answers).await?,
+        Verb::Make { .. } => secret_storage::plan_changes(&tier, dir, &settings).await?,
         Verb::Share { namespace, cluster, .. } => {
-            if !answers
+            if !settings
                 .applications
                 .iter()
                 .any(|it| it.starts_with(&format!("{namespace}/")))
@@ -65,7 +65,7 @@ pub(super) async fn run(console: Console, options: SecretsOptions) -> anyhow::Re
                 );
                 return Err(Problem::usage(format!("no pod in {namespace} may have a router"), remedy).into());
             }
-            let cluster = answers.cluster(cluster.as_deref())?;
+            let cluster = settings.cluster(cluster.as_deref())?;
             Vec::from_iter(secret_storage::share(&tier, &kubernetes(namespace).await?, cluster).await?)
         }
     };

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::redis_modules::Modules;
 
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// As long as the container's startup probe waits.
 const START_MAX: Duration = Duration::from_secs(300);
 /// An application that has had no socket for this long is considered stopped.
@@ -68,7 +68,7 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
                     seen = Instant::now();
                 }
                 before = foreign;
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
         Hook::Service => sleep(ENDPOINTS_LAG).await,
@@ -86,7 +86,7 @@ pub(super) async fn run(hook: Hook) -> anyhow::Result<Exit> {
 async fn router_listens() -> anyhow::Result<()> {
     let listens = async {
         while TcpStream::connect((Ipv4Addr::LOCALHOST, ADMIN)).await.is_err() {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     timeout(START_MAX, listens)

@@ -5,8 +5,8 @@ use std::time::Duration;
 use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::{ActionReply, EpochView, PhaseView, SwitchoverRequest};
 use quorate_output::api::problem;
+use quorate_output::default_reason;
 use quorate_output::time;
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit, Problem};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -17,7 +17,7 @@ use super::global::Global;
 /// How long the command waits for the new epoch to open. The switchover itself aborts earlier.
 const WATCH_MAX: Duration = Duration::from_secs(15);
 /// How often the status is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct SwitchoverOptions {
@@ -46,7 +46,7 @@ pub(super) async fn run(console: Console, global: &Global, options: SwitchoverOp
     let request = SwitchoverRequest {
         cluster: None,
         to: options.to,
-        why: options.why.unwrap_or_else(unexplained),
+        why: options.why.unwrap_or_else(default_reason),
         epoch: options.epoch,
         dry_run: options.dry_run,
     };
@@ -103,11 +103,11 @@ fn print_plan(console: Console, reply: &ActionReply) -> anyhow::Result<()> {
 async fn watch(client: &Client, epoch: u64) -> anyhow::Result<EpochView> {
     let deadline = Instant::now() + WATCH_MAX;
     loop {
-        let looked = opened(client, epoch).await;
-        let what = match looked {
+        let polled = opened(client, epoch).await;
+        let what = match polled {
             Ok(Some(opened)) => return Ok(opened),
             _ if Instant::now() < deadline => {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
             Ok(None) => format!("epoch {epoch} is not open after {} s", WATCH_MAX.as_secs()),

@@ -15,7 +15,7 @@ pub mod time;
 pub use console::{ColorChoice, Console};
 pub use escape::{escape, escape_json};
 pub use exit::{EXIT_CODES, Exit};
-pub use operator::{interrupted, unexplained};
+pub use operator::{default_reason, interrupted};
 pub use problem::{Problem, exit_of};
 pub use progress::Progress;
 pub use table::{Tone, fields, table};

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 /// The audit reason when `--why` is omitted. It names the user and host, which in an outage is more useful than a
 /// mandatory reason.
-pub fn unexplained() -> String {
+pub fn default_reason() -> String {
     let user = ["SUDO_USER", "USER", "LOGNAME"]
         .into_iter()
         .find_map(|name| std::env::var(name).ok());

@@ -14,15 +14,15 @@ mod engines;
 mod inference;
 
 /// An observation older than this is highlighted as stale.
-const OLD_MS: u64 = 2_000;
+const STALE_MS: u64 = 2_000;
 /// The same for routers, which report only every three seconds when there are very many.
-const ROUTER_OLD_MS: u64 = 5_000;
+const ROUTER_STALE_MS: u64 = 5_000;
 
 /// The colour of a health state.
 pub const fn tone(state: Health) -> Tone {
     match state {
         Health::Healthy => Tone::Good,
-        Health::Degraded => Tone::Middling,
+        Health::Degraded => Tone::Warning,
         Health::Critical | Health::Unavailable => Tone::Bad,
     }
 }
@@ -49,7 +49,7 @@ pub fn print(console: Console, view: &StatusView) {
     if !view.routers.is_empty() {
         let rows = view.routers.iter().map(|it| {
             let id = (it.id.clone(), Tone::Strong);
-            vec![id, heard(it.silent_ms, ROUTER_OLD_MS), version(it.build.as_ref())]
+            vec![id, age_cell(it.silent_ms, ROUTER_STALE_MS), version(it.build.as_ref())]
         });
         console.line(table(console, &["router", "heard", "version"], rows.collect()));
     }
@@ -127,7 +127,7 @@ fn print_supervisors(console: Console, supervisors: &[SupervisorStatus]) {
         vec![
             (it.id.clone(), Tone::Strong),
             (role.to_owned(), tone),
-            heard(it.silent_ms, OLD_MS),
+            age_cell(it.silent_ms, STALE_MS),
             (it.term.to_string(), Tone::Plain),
             version(it.build.as_ref()),
             (it.api.clone(), Tone::Plain),
@@ -149,10 +149,10 @@ fn print_routers(console: Console, cluster: &ClusterStatus) {
             let behind = it.confirmed.is_none_or(|confirmed| confirmed < cluster.epoch);
             vec![
                 (it.id.clone(), Tone::Strong),
-                (number(it.confirmed), if behind { Tone::Middling } else { Tone::Good }),
+                (number(it.confirmed), if behind { Tone::Warning } else { Tone::Good }),
                 (number(it.connections), Tone::Plain),
                 (number(it.held), Tone::Plain),
-                heard(it.silent_ms, ROUTER_OLD_MS),
+                age_cell(it.silent_ms, ROUTER_STALE_MS),
                 version(it.build.as_ref()),
             ]
         })
@@ -195,7 +195,7 @@ fn print_alarms(console: Console, cluster: &ClusterStatus) {
 }
 
 /// The table cell for the age of a report, highlighted from `old_ms` on.
-fn heard(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
+fn age_cell(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
     match ms {
         None => ("never".to_owned(), Tone::Bad),
         Some(ms) if ms < old_ms => (time::span(ms), Tone::Plain),
@@ -207,7 +207,7 @@ fn heard(ms: Option<u64>, old_ms: u64) -> (String, Tone) {
 fn version(build: Option<&BuildInfo>) -> (String, Tone) {
     match build {
         Some(build) => (build.to_string(), Tone::Plain),
-        None => ("unknown".to_owned(), Tone::Middling),
+        None => ("unknown".to_owned(), Tone::Warning),
     }
 }
 
@@ -215,8 +215,8 @@ fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
     let role = match node.role {
         NodeRoleView::Primary => ("primary".to_owned(), Tone::Strong),
         NodeRoleView::Replica if ack_set.contains(&node.id) => ("replica, acknowledges".to_owned(), Tone::Plain),
-        NodeRoleView::Replica => ("replica".to_owned(), Tone::Middling),
-        NodeRoleView::None => ("-".to_owned(), Tone::Middling),
+        NodeRoleView::Replica => ("replica".to_owned(), Tone::Warning),
+        NodeRoleView::None => ("-".to_owned(), Tone::Warning),
     };
     vec![
         (node.id.clone(), Tone::Strong),
@@ -225,7 +225,7 @@ fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
         (node.gtid.clone(), Tone::Plain),
         (node.lag_ms.map_or_else(|| "-".to_owned(), time::span), Tone::Plain),
         node.age_ms
-            .map_or_else(|| ("-".to_owned(), Tone::Plain), |ms| heard(Some(ms), OLD_MS)),
+            .map_or_else(|| ("-".to_owned(), Tone::Plain), |ms| age_cell(Some(ms), STALE_MS)),
         version(node.build.as_ref()),
         (node.note.clone(), Tone::Plain),
     ]
@@ -234,14 +234,14 @@ fn node_row(node: &NodeStatus, ack_set: &[String]) -> Vec<(String, Tone)> {
 fn state(state: NodeStateView) -> (String, Tone) {
     let (text, tone) = match state {
         NodeStateView::Healthy => ("healthy", Tone::Good),
-        NodeStateView::Joining => ("joining", Tone::Middling),
-        NodeStateView::Lagging => ("lagging", Tone::Middling),
+        NodeStateView::Joining => ("joining", Tone::Warning),
+        NodeStateView::Lagging => ("lagging", Tone::Warning),
         NodeStateView::Stuck => ("stuck", Tone::Bad),
         NodeStateView::Down => ("down", Tone::Bad),
         NodeStateView::Silent => ("silent", Tone::Bad),
         NodeStateView::Diverged => ("diverged", Tone::Bad),
-        NodeStateView::Rebuilding => ("rebuilding", Tone::Middling),
-        NodeStateView::Unknown => ("unknown", Tone::Middling),
+        NodeStateView::Rebuilding => ("rebuilding", Tone::Warning),
+        NodeStateView::Unknown => ("unknown", Tone::Warning),
     };
     (text.to_owned(), tone)
 }
@@ -261,7 +261,7 @@ const fn member(role: MemberRole) -> (&'static str, Tone) {
     match role {
         MemberRole::Leader => ("leader", Tone::Strong),
         MemberRole::Follower => ("follower", Tone::Plain),
-        MemberRole::Learner => ("learner", Tone::Middling),
+        MemberRole::Learner => ("learner", Tone::Warning),
         MemberRole::Absent => ("absent", Tone::Bad),
         MemberRole::Unreachable => ("unreachable", Tone::Bad),
     }
@@ -270,12 +270,12 @@ const fn member(role: MemberRole) -> (&'static str, Tone) {
 /// Describes the failover after the loss of the primary's machine. (After a mere crash, the server may restart and
 /// continue as primary.) `None` while there is no primary.
 pub fn forecast(forecast: &ForecastView) -> Option<String> {
-    let nobody = if forecast.uncertain {
+    let no_successor = if forecast.uncertain {
         "possibly no replica"
     } else {
         "no replica"
     };
-    let (next, note) = (forecast.successor.as_deref().unwrap_or(nobody), &forecast.note);
+    let (next, note) = (forecast.successor.as_deref().unwrap_or(no_successor), &forecast.note);
     // During a failover, "no replica takes over" would be misread as its outcome.
     forecast
         .has_primary()

@@ -29,7 +29,7 @@ pub enum Tone {
     /// Green: healthy.
     Good,
     /// Yellow: needs attention.
-    Middling,
+    Warning,
     /// Red: failed.
     Bad,
 }
@@ -90,7 +90,7 @@ fn cell(text: &str, tone: Tone) -> Cell {
         Tone::Plain => cell,
         Tone::Strong => cell.add_attribute(Attribute::Bold),
         Tone::Good => cell.fg(Color::Green),
-        Tone::Middling => cell.fg(Color::Yellow),
+        Tone::Warning => cell.fg(Color::Yellow),
         Tone::Bad => cell.fg(Color::Red),
     }
 }

@@ -64,7 +64,7 @@ pub(super) struct LiveOptions {
     #[arg(long, requires = "cutover")]
     old_failover_off: bool,
     #[command(flatten)]
-    back: WayBack,
+    back: RevertOptions,
     /// Lift the fence if the other server is not ready to open after this time
     #[arg(long, value_name = "TIME", value_parser = pause::span, default_value = "5s")]
     max_pause: Duration,
@@ -75,7 +75,7 @@ pub(super) struct LiveOptions {
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 #[group(multiple = false, conflicts_with_all = ["cutover", "restart", "backup", "datadir"])]
-struct WayBack {
+struct RevertOptions {
     /// After the cutover, apply the tier's writes to the fenced source until a revert
     #[arg(long)]
     follow_back: bool,
@@ -85,7 +85,7 @@ struct WayBack {
 }
 
 impl LiveOptions {
-    const fn goes_back(&self) -> bool {
+    const fn is_reverse(&self) -> bool {
         self.back.follow_back || self.back.revert
     }
 
@@ -103,7 +103,10 @@ impl LiveOptions {
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut arguments = vec![
             format!("--max-pause={}ms", self.max_pause.as_millis()),
-            format!("--why={}", self.why.clone().unwrap_or_else(quorate_output::unexplained)),
+            format!(
+                "--why={}",
+                self.why.clone().unwrap_or_else(quorate_output::default_reason)
+            ),
         ];
         arguments.extend(self.from.iter().map(|address| format!("--from={address}")));
         arguments.extend(self.source_user.iter().map(|user| format!("--source-user={user}")));
@@ -129,7 +132,7 @@ impl LiveOptions {
             || self.backup.is_some()
             || self.cutover
             || self.restart
-            || self.goes_back()
+            || self.is_reverse()
     }
 
     fn tier(&self, global: &Global) -> anyhow::Result<Endpoint> {
@@ -235,7 +238,7 @@ pub(super) async fn run(
         disks: disks(&client).await.unwrap_or_default(),
         backup: options.backup.clone(),
         restart: options.restart,
-        back: options.goes_back(),
+        back: options.is_reverse(),
         cutover: (options.cutover || options.back.revert).then_some(options.max_pause),
         updates,
         activity: watch::Sender::default(),
@@ -243,7 +246,7 @@ pub(super) async fn run(
     };
     let audit = Audit {
         client,
-        why: options.why.clone().unwrap_or_else(quorate_output::unexplained),
+        why: options.why.clone().unwrap_or_else(quorate_output::default_reason),
     };
     let mut preflight = migration.check().await.map_err(problem)?;
     preflight.warnings.extend(warnings);
@@ -263,7 +266,7 @@ pub(super) async fn run(
     if console.json {
         console.document(&outcome)?;
     } else {
-        print_outcome(console, &outcome, options.goes_back());
+        print_outcome(console, &outcome, options.is_reverse());
     }
     Ok(Exit::Ok)
 }

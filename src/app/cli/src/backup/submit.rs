@@ -1,8 +1,8 @@
 //! Submits a job for the backup worker and follows it.
 
 use anyhow::Context as _;
+use quorate_output::default_reason;
 use quorate_output::job::{self, submit};
-use quorate_output::unexplained;
 use quorate_output::{Console, Exit, Problem};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,7 +25,7 @@ pub(crate) struct SubmitOptions {
 
 impl SubmitOptions {
     pub(crate) fn why(&self) -> String {
-        self.why.clone().unwrap_or_else(unexplained)
+        self.why.clone().unwrap_or_else(default_reason)
     }
 
     /// Submits a job and prints its result.

@@ -43,9 +43,9 @@ pub(super) async fn run(console: Console, client: &Client, filter: &Filter) -> a
 fn deployment_row(it: &DeploymentView) -> Vec<(String, Tone)> {
     let (state, tone) = match it.state {
         DeploymentState::Serving => ("serving", Tone::Good),
-        DeploymentState::RollingOut => ("rolling out", Tone::Middling),
+        DeploymentState::RollingOut => ("rolling out", Tone::Warning),
         DeploymentState::RolledBack => ("rolled back", Tone::Bad),
-        DeploymentState::Syncing => ("syncing", Tone::Middling),
+        DeploymentState::Syncing => ("syncing", Tone::Warning),
         DeploymentState::Unavailable => ("unavailable", Tone::Bad),
         DeploymentState::Undeployed => ("undeployed", Tone::Plain),
     };
@@ -67,7 +67,7 @@ fn pod_row(it: &PodView) -> Vec<(String, Tone)> {
     } else if it.report.ready {
         ("ready".to_owned(), Tone::Good)
     } else {
-        ("not ready".to_owned(), Tone::Middling)
+        ("not ready".to_owned(), Tone::Warning)
     };
     let serving: Vec<_> = it
         .report

@@ -14,8 +14,8 @@ pub(super) async fn create(
     dry_run: bool,
 ) -> anyhow::Result<Exit> {
     let client = target.client()?;
-    let sights = client.poll_with_retries(&target.nodes).await;
-    let steps = plan_creation(&target.nodes, &sights, masters.unwrap_or(target.nodes.len() / 2))?;
+    let observations = client.poll_with_retries(&target.nodes).await;
+    let steps = plan_creation(&target.nodes, &observations, masters.unwrap_or(target.nodes.len() / 2))?;
     if dry_run {
         if console.json {
             console.document(&steps)?;
@@ -25,7 +25,7 @@ pub(super) async fn create(
         }
         return Ok(Exit::Ok);
     }
-    let found = join(&client, &target.nodes, &steps, &sights, &Terminal::new(console)).await?;
+    let found = join(&client, &target.nodes, &steps, &observations, &Terminal::new(console)).await?;
     show(console, &found)?;
     Ok(exit(&found))
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::operations::Common;
-use super::show::{done, exit, show};
+use super::show::{exit, exit_after_operation, show};
 use super::target::Target;
 use crate::global::Global;
 use crate::operation::{Supervised, print, succeeded};
@@ -121,7 +121,7 @@ fn show_result(console: Console, operation: &Operation, found: &HealthReport) ->
     Ok(if matches!(operation, Operation::Fix(_) | Operation::Rollback(_)) {
         exit(found)
     } else {
-        done(found)
+        exit_after_operation(found)
     })
 }
 

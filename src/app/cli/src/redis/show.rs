@@ -5,7 +5,7 @@ use quorate_model::redis::{HealthReport, RedisFinding, Repair, SLOTS, Step};
 use quorate_output::{Console, Exit, Tone, table};
 
 pub(super) fn exit(found: &HealthReport) -> Exit {
-    let worst = found.findings.iter().map(|trouble| trouble.severity).max();
+    let worst = found.findings.iter().map(|finding| finding.severity).max();
     match worst {
         None | Some(Severity::Notice) if found.served < SLOTS.into() => Exit::Degraded,
         None | Some(Severity::Notice) => Exit::Ok,
@@ -15,8 +15,8 @@ pub(super) fn exit(found: &HealthReport) -> Exit {
 
 /// The exit code after a completed operation. Only critical findings count, because warnings may predate the operation
 /// or result from it.
-pub(super) fn done(found: &HealthReport) -> Exit {
-    let critical = |trouble: &RedisFinding| trouble.severity == Severity::Critical;
+pub(super) fn exit_after_operation(found: &HealthReport) -> Exit {
+    let critical = |finding: &RedisFinding| finding.severity == Severity::Critical;
     if found.findings.iter().any(critical) {
         Exit::Degraded
     } else {
@@ -42,7 +42,7 @@ pub(super) fn show(console: Console, found: &HealthReport) -> anyhow::Result<()>
             (
                 replicas.join(", "),
                 if replicas.is_empty() {
-                    Tone::Middling
+                    Tone::Warning
                 } else {
                     Tone::Plain
                 },
@@ -68,8 +68,8 @@ pub(super) fn show(console: Console, found: &HealthReport) -> anyhow::Result<()>
         ));
         return Ok(());
     }
-    let troubles = found.findings.iter().map(row).collect();
-    console.line(table(console, &["severity", "problem", "repair"], troubles));
+    let findings = found.findings.iter().map(row).collect();
+    console.line(table(console, &["severity", "problem", "repair"], findings));
     if found.steps().next().is_some() {
         let policy = if found.steps().any(Step::loses_data) {
             " --policy cache"
@@ -83,20 +83,20 @@ pub(super) fn show(console: Console, found: &HealthReport) -> anyhow::Result<()>
     Ok(())
 }
 
-fn row(trouble: &RedisFinding) -> Vec<(String, Tone)> {
-    let severity = match trouble.severity {
+fn row(finding: &RedisFinding) -> Vec<(String, Tone)> {
+    let severity = match finding.severity {
         Severity::Notice => ("notice", Tone::Plain),
-        Severity::Warning => ("warning", Tone::Middling),
+        Severity::Warning => ("warning", Tone::Warning),
         Severity::Critical => ("critical", Tone::Bad),
     };
-    let repair = match &trouble.repair {
+    let repair = match &finding.repair {
         Repair::Steps(steps) => shortened(steps),
         Repair::Wait { why } => format!("wait for {why}"),
         Repair::Operator { remedy } => remedy.clone(),
     };
     vec![
         (severity.0.to_owned(), severity.1),
-        (format!("{} ({})", trouble.problem, trouble.code), Tone::Plain),
+        (format!("{} ({})", finding.problem, finding.code), Tone::Plain),
         (repair, Tone::Plain),
     ]
 }

@@ -235,7 +235,7 @@ fn show(console: Console, policies: &[PolicyView], with_default: bool) -> anyhow
 fn row(policy: &PolicyView) -> Vec<(String, Tone)> {
     let with_at_least = |copies| policy.volumes_by_copies.iter().skip(copies).sum::<usize>();
     let (complete, all) = (with_at_least(policy.copies), with_at_least(0));
-    let tone = |good: bool| if good { Tone::Good } else { Tone::Middling };
+    let tone = |good: bool| if good { Tone::Good } else { Tone::Warning };
     let or_default = |number: Option<u32>, unit: &str| {
         number.map_or_else(|| "default".to_owned(), |number| format!("{number} {unit}"))
     };

@@ -74,13 +74,13 @@ fn has_ended(reply: &OperationReply) -> bool {
 async fn conclude(console: Console, supervised: &Supervised, reply: &OperationReply) -> anyhow::Result<Exit> {
     let mut exit = operation::print(console, reply)?;
     if has_ended(reply) {
-        for trouble in status(supervised)
+        for finding in status(supervised)
             .await?
             .troubles
             .iter()
             .filter(|it| it.severity != SeverityView::Notice)
         {
-            console.remark(format_args!("{} ({})", trouble.problem, trouble.code));
+            console.remark(format_args!("{} ({})", finding.problem, finding.code));
             exit = Exit::Degraded;
         }
     }

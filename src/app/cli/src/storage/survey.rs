@@ -69,23 +69,23 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
     let is_degraded = found
         .findings
         .iter()
-        .any(|trouble| trouble.severity >= Severity::Warning);
+        .any(|finding| finding.severity >= Severity::Warning);
     let exit = if is_degraded { Exit::Degraded } else { Exit::Ok };
     if console.json {
-        let trouble = |trouble: &StorageFinding| {
+        let finding = |finding: &StorageFinding| {
             json!({
-                "code": trouble.code,
-                "severity": trouble.severity,
-                "problem": trouble.problem,
-                "remedy": trouble.remedy,
-                "steps": trouble.steps.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                "code": finding.code,
+                "severity": finding.severity,
+                "problem": finding.problem,
+                "remedy": finding.remedy,
+                "steps": finding.steps.iter().map(ToString::to_string).collect::<Vec<_>>(),
             })
         };
         console.document(&json!({
             "servers": servers,
             "volumes": found.volumes,
             "complete": found.complete,
-            "troubles": found.findings.iter().map(trouble).collect::<Vec<_>>(),
+            "troubles": found.findings.iter().map(finding).collect::<Vec<_>>(),
             "repair_s": seen.estimate.seconds,
         }))?;
         return Ok(exit);
@@ -94,16 +94,16 @@ pub(super) fn report(console: Console, seen: &Inspection) -> anyhow::Result<Exit
         "{servers} volume servers; {} of {} volumes have all their copies",
         found.complete, found.volumes
     ));
-    for trouble in &found.findings {
-        console.line(format_args!("{} ({})", trouble.problem, trouble.code));
-        for step in trouble.steps.iter().take(SHOWN_MAX) {
+    for finding in &found.findings {
+        console.line(format_args!("{} ({})", finding.problem, finding.code));
+        for step in finding.steps.iter().take(SHOWN_MAX) {
             console.line(format_args!("  {step}"));
         }
-        if let Some(more @ 1..) = trouble.steps.len().checked_sub(SHOWN_MAX) {
+        if let Some(more @ 1..) = finding.steps.len().checked_sub(SHOWN_MAX) {
             console.line(format_args!("  and {more} more such steps"));
         }
-        if !trouble.remedy.is_empty() {
-            console.line(format_args!("  {}", trouble.remedy));
+        if !finding.remedy.is_empty() {
+            console.line(format_args!("  {}", finding.remedy));
         }
     }
     if seen.estimate.bytes > 0 {

@@ -40,7 +40,7 @@ pub(super) fn print_redis(console: Console, cluster: &RedisStatus) {
         shards.collect(),
     ));
     print_members(console, &cluster.members);
-    print_troubles(console, &cluster.troubles, &cluster.repairs);
+    print_findings(console, &cluster.troubles, &cluster.repairs);
 }
 
 pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
@@ -59,19 +59,19 @@ pub(super) fn print_seaweedfs(console: Console, cluster: &SeaweedfsStatus) {
     };
     console.line(format_args!("SeaweedFS {}: {volumes}{manual}", cluster.name));
     print_members(console, &cluster.members);
-    print_troubles(console, &cluster.troubles, &cluster.repairs);
+    print_findings(console, &cluster.troubles, &cluster.repairs);
 }
 
-fn print_troubles(console: Console, troubles: &[TroubleView], repairs: &[RepairView]) {
-    for trouble in troubles {
+fn print_findings(console: Console, findings: &[TroubleView], repairs: &[RepairView]) {
+    for finding in findings {
         console.line(format_args!(
             "{} ({}): {}",
-            trouble.problem, trouble.code, trouble.repair
+            finding.problem, finding.code, finding.repair
         ));
     }
     // A failed repair is shown only while there are findings.
     let mut repairs = repairs.iter().rev();
-    if let Some(last) = repairs.find(|repair| repair.failed.is_none() || !troubles.is_empty()) {
+    if let Some(last) = repairs.find(|repair| repair.failed.is_none() || !findings.is_empty()) {
         let outcome = last
             .failed
             .as_deref()

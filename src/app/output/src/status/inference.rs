@@ -14,7 +14,7 @@ pub(super) fn print(console: Console, status: &InferenceStatus) {
             .filter_map(|(model, version)| Some(format!("{model} {}", (*version)?)));
         let tone = match pod.state {
             InferencePodState::Serving => Tone::Good,
-            InferencePodState::Draining => Tone::Middling,
+            InferencePodState::Draining => Tone::Warning,
             InferencePodState::Down => Tone::Bad,
         };
         vec![

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_backup::repository::Key;
-use quorate_output::unexplained;
+use quorate_output::default_reason;
 use quorate_output::{Console, Exit, Problem, Progress};
 
 use super::installation::Installation;
@@ -91,7 +91,7 @@ impl Options {
 async fn back_up_data(console: Console, kubectl: &Kubectl, timeout: Timeout) -> anyhow::Result<()> {
     let mut progress = Progress::new(console);
     progress.stage("backing up the data");
-    let why = format!("--why={}", unexplained());
+    let why = format!("--why={}", default_reason());
     let output = kubectl
         .in_supervisor(&["backup", "create", &why], timeout.duration())
         .await?;

@@ -110,7 +110,7 @@ impl Options {
                 let (label, tone) = if finding.blocks() {
                     ("BLOCKER", Tone::Bad)
                 } else {
-                    ("warning", Tone::Middling)
+                    ("warning", Tone::Warning)
                 };
                 rows.push((check.name(), format!("{label}: {}", finding.problem), tone));
                 if own.peek().is_none_or(|next| next.remedy != finding.remedy) {
