@@ -9,7 +9,7 @@
 //! The build is reproducible: owners, modes, order and times are fixed.
 
 mod package;
-mod parts;
+mod sbom;
 
 use std::fs;
 use std::io::Write as _;
@@ -71,7 +71,7 @@ pub(crate) fn bundle(context: &Context, options: &BundleOptions) -> anyhow::Resu
         .arg("--directory")
         .arg(work.path())
         .arg(&name);
-    succeed(&mut tar)?;
+    run_checked(&mut tar)?;
     writeln!(
         std::io::stdout(),
         "{}: {} MiB, sha256:{}",
@@ -98,9 +98,9 @@ fn fill(context: &Context, dir: &Path, program: &[u8], with_images: Option<&str>
         add_overlay(root, dir, name)?;
     }
     if let Some(overlay) = with_images {
-        succeed(Command::new(dir.join("fetch-images")).arg(dir.join("overlays").join(overlay)))?;
+        run_checked(Command::new(dir.join("fetch-images")).arg(dir.join("overlays").join(overlay)))?;
     }
-    let parts = serde_json::to_vec_pretty(&parts::list(context)?)?;
+    let parts = serde_json::to_vec_pretty(&sbom::list(context)?)?;
     put(&dir.join("sbom.cdx.json"), &parts, 0o644)?;
     let mut sums = String::new();
     for file in files(dir)? {
@@ -185,7 +185,7 @@ fn files(dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-fn succeed(command: &mut Command) -> anyhow::Result<()> {
+fn run_checked(command: &mut Command) -> anyhow::Result<()> {
     let status = command.status();
     let status = status.with_context(|| format!("starting {}", describe(command)))?;
     if !status.success() {

@@ -38,11 +38,11 @@ use crate::level::Level;
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Cli {
     #[command(subcommand)]
-    verb: Verb,
+    verb: Task,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Task {
     /// Format, lints and the tests that need no server.
     Check(Selection),
     /// The same, the simulation, and each engine on real servers.
@@ -96,14 +96,14 @@ fn main() -> ExitCode {
 }
 
 /// Runs a subcommand, and returns whether all selected checks passed.
-fn run(verb: &Verb) -> anyhow::Result<bool> {
-    match verb {
-        Verb::Check(selection) => gate(Level::Check, selection),
-        Verb::Test(selection) => gate(Level::Test, selection),
-        Verb::Verify(selection) => gate(Level::Verify, selection),
-        Verb::Image(options) => image::image(&Context::discover(false)?, options).map(|()| true),
-        Verb::Bundle(options) => bundle::bundle(&Context::discover(false)?, options).map(|()| true),
-        Verb::Steps => verify::list(&Context::discover(false)?).map(|()| true),
+fn run(task: &Task) -> anyhow::Result<bool> {
+    match task {
+        Task::Check(selection) => gate(Level::Check, selection),
+        Task::Test(selection) => gate(Level::Test, selection),
+        Task::Verify(selection) => gate(Level::Verify, selection),
+        Task::Image(options) => image::image(&Context::discover(false)?, options).map(|()| true),
+        Task::Bundle(options) => bundle::bundle(&Context::discover(false)?, options).map(|()| true),
+        Task::Steps => verify::list(&Context::discover(false)?).map(|()| true),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::AddAssign;
 
-use crate::suites::{Ending, TestResult};
+use crate::suites::{TestResult, TestStatus};
 
 /// Counts of single checks: tests of a test run, or the step itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -129,9 +129,9 @@ impl Outcome {
         let (mut tally, mut findings) = (Tally::default(), Vec::new());
         for test in &tests {
             match &test.ending {
-                Ending::Passed | Ending::Flaky => tally.passed += 1,
-                Ending::Skipped => tally.skipped += 1,
-                Ending::Failed(output) => {
+                TestStatus::Passed | TestStatus::Flaky => tally.passed += 1,
+                TestStatus::Skipped => tally.skipped += 1,
+                TestStatus::Failed(output) => {
                     tally.failed += 1;
                     findings.push(format!("{} {}: {output}", test.binary, test.name));
                 }

@@ -10,14 +10,14 @@ use crate::context::Context;
 use crate::level::Level;
 use crate::outcome::{Outcome, Tally, Verdict};
 use crate::scenarios;
-use crate::suites::{Ending, TestResult};
+use crate::suites::{TestResult, TestStatus};
 
 /// How many of the slowest tests are printed.
 const SLOWEST: usize = 10;
 
 /// A stage that has ended.
 #[derive(Debug)]
-pub(crate) struct Done {
+pub(crate) struct StageResult {
     name: String,
     outcome: Outcome,
     took: Duration,
@@ -27,12 +27,12 @@ pub(crate) struct Done {
 #[derive(Debug)]
 pub(crate) struct Report<'a> {
     context: &'a Context,
-    done: Vec<Done>,
+    done: Vec<StageResult>,
     /// The number of tests that run only at higher levels.
     left_out: u64,
 }
 
-impl Done {
+impl StageResult {
     pub(crate) fn new(name: &str, outcome: Outcome, took: Duration) -> Self {
         let name = name.to_owned();
         Self { name, outcome, took }
@@ -79,7 +79,7 @@ impl<'a> Report<'a> {
     }
 
     /// The JSON file is written after each stage, so that an interrupted run leaves one too.
-    pub(crate) fn add(&mut self, done: Done) -> io::Result<()> {
+    pub(crate) fn add(&mut self, done: StageResult) -> io::Result<()> {
         if !matches!(done.outcome.verdict, Verdict::Skipped(_)) {
             done.print(&mut io::stderr())?;
         }
@@ -121,7 +121,7 @@ impl<'a> Report<'a> {
 
     fn print(&self, mut tests: Vec<&TestResult>) -> io::Result<()> {
         let mut out = io::stdout().lock();
-        tests.retain(|test| test.ending != Ending::Skipped);
+        tests.retain(|test| test.ending != TestStatus::Skipped);
         tests.sort_by_key(|test| std::cmp::Reverse(test.took));
         if !tests.is_empty() {
             writeln!(out, "\nSlowest tests")?;
@@ -138,7 +138,7 @@ impl<'a> Report<'a> {
         let took: Duration = self.done.iter().map(|done| done.took).sum();
         writeln!(out, "\nSummary: {} min {} s", took.as_secs() / 60, took.as_secs() % 60)?;
         self.done.iter().try_for_each(|done| done.print(&mut out))?;
-        for test in tests.iter().filter(|test| test.ending == Ending::Flaky) {
+        for test in tests.iter().filter(|test| test.ending == TestStatus::Flaky) {
             writeln!(out, "FLAKY: the set-up of {} {} timed out once", test.binary, test.name)?;
         }
         if self.context.level() == Level::Verify {
@@ -163,7 +163,7 @@ impl<'a> Report<'a> {
     }
 
     fn document(&self) -> Value {
-        let (sum, steps) = (self.sum(), self.done.iter().map(Done::document));
+        let (sum, steps) = (self.sum(), self.done.iter().map(StageResult::document));
         json!({
             "version": 1, "level": self.context.level().name(), "seed": self.context.seed(), "steps": steps.collect::<Vec<_>>(),
             "passed": sum.passed, "failed": sum.failed, "skipped": sum.skipped,
@@ -183,7 +183,7 @@ mod tests {
     fn the_document_names_every_step_and_sums_the_tally() {
         let context = Context::discover(false).unwrap();
         let mut report = Report::new(&context);
-        let done = |name, outcome| Done::new(name, outcome, Duration::from_millis(1500));
+        let done = |name, outcome| StageResult::new(name, outcome, Duration::from_millis(1500));
         report.done = vec![
             done("fmt", Outcome::passed("")),
             done("purity", Outcome::from_findings(vec!["a.rs:1: x".to_owned()], "1 file")),

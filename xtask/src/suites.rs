@@ -16,7 +16,7 @@ use anyhow::Context as _;
 use crate::build::{self, Linkage, Profile};
 
 pub(crate) use catalog::Catalog;
-pub(crate) use events::{Ending, TestResult};
+pub(crate) use events::{TestResult, TestStatus};
 pub(crate) use table::{Suite, Table};
 
 use crate::context::Context;

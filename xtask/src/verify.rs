@@ -9,7 +9,7 @@ use crate::Selection;
 use crate::context::Context;
 use crate::level::Level;
 use crate::outcome::{Outcome, Verdict};
-use crate::report::{Done, Report};
+use crate::report::{Report, StageResult};
 use crate::resume::Progress;
 use crate::steps::{self, Step};
 use crate::stopwatch::Stopwatch;
@@ -52,7 +52,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    fn answers_to(self, word: &str) -> bool {
+    fn is_selected_by(self, word: &str) -> bool {
         self.name() == word || self.topics().contains(&word)
     }
 }
@@ -81,7 +81,7 @@ pub(crate) fn run(context: &Context, selection: &Selection) -> anyhow::Result<bo
             }
             outcome
         };
-        report.add(Done::new(name, outcome, watch.elapsed()))?;
+        report.add(StageResult::new(name, outcome, watch.elapsed()))?;
     }
     if let (Some(catalog), true) = (&catalog, selection.only.is_empty() && selection.test.is_none()) {
         let later = table.suites.iter().filter(|suite| suite.level > context.level());
@@ -139,14 +139,14 @@ fn choose<'a>(suites: &'a [Suite], level: Level, selection: &Selection) -> anyho
     stages.retain(|stage| stage.level() <= level);
     for word in &selection.only {
         ensure!(
-            stages.iter().any(|stage| stage.answers_to(word)),
+            stages.iter().any(|stage| stage.is_selected_by(word)),
             "`make {}` has no stage or topic `{word}`; `cargo xtask steps` lists them",
             level.name()
         );
     }
     stages.retain(|stage| {
-        (selection.only.is_empty() || selection.only.iter().any(|word| stage.answers_to(word)))
-            && (!selection.skip_tests || stage.answers_to(steps::STATIC))
+        (selection.only.is_empty() || selection.only.iter().any(|word| stage.is_selected_by(word)))
+            && (!selection.skip_tests || stage.is_selected_by(steps::STATIC))
             && (selection.test.is_none() || matches!(stage, Stage::Suite(_)))
     });
     ensure!(!stages.is_empty(), "these options select no stage");

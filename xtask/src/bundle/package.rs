@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::{VERSION, copy, put, succeed};
+use super::{VERSION, copy, put, run_checked};
 use crate::image::architecture;
 
 /// Shells and where Debian looks for their completions.
@@ -19,7 +19,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "usr/share/fish/vendor_completions.d/quorate.fish"),
 ];
 /// Attempts to run a program that was just written, and the pause between them.
-const BUSY_LOOKS: u32 = 100;
+const BUSY_ATTEMPTS: u32 = 100;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 /// The `postinst` script. It creates the user that runs supervisors and routers. It starts and restarts no service,
 /// because an upgrade must restart them in a specific order.
@@ -48,19 +48,23 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
     let tree = work.path().join("tree");
     put(&tree.join("usr/bin/quorate"), program, 0o755)?;
     for (shell, path) in COMPLETIONS {
-        let mut asking = Command::new(tree.join("usr/bin/quorate"));
-        asking.args(["completions", shell]);
-        let mut said = asking.output();
+        let mut command = Command::new(tree.join("usr/bin/quorate"));
+        command.args(["completions", shell]);
+        let mut output = command.output();
         // When another thread forks, as in tests, the child briefly holds the file open for writing, and running it
         // fails with ETXTBSY.
-        for _ in 0..BUSY_LOOKS {
-            if !matches!(&said, Err(error) if error.kind() == ErrorKind::ExecutableFileBusy) {
+        for _ in 0..BUSY_ATTEMPTS {
+            if !matches!(&output, Err(error) if error.kind() == ErrorKind::ExecutableFileBusy) {
                 break;
             }
             sleep(BUSY_PAUSE);
-            said = asking.output();
+            output = command.output();
         }
-        put(&tree.join(path), &said.context("asking for completions")?.stdout, 0o644)?;
+        put(
+            &tree.join(path),
+            &output.context("asking for completions")?.stdout,
+            0o644,
+        )?;
     }
     copy(&root.join("manifests/systemd"), &tree.join("usr/lib/systemd/system"))?;
     copy(&root.join("docs"), &tree.join("usr/share/doc/quorate"))?;
@@ -84,7 +88,7 @@ pub(super) fn write(root: &Path, program: &[u8], dir: &Path) -> anyhow::Result<(
         .args(["-Zgzip", "--root-owner-group", "--build"])
         .arg(&tree)
         .arg(dir.join(format!("quorate_{VERSION}_{architecture}.deb")));
-    succeed(&mut build)
+    run_checked(&mut build)
 }
 
 #[cfg(test)]

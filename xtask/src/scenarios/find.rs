@@ -23,7 +23,7 @@ const ROUTERS: [&str; 3] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Scenario {
     /// The description for operators.
-    pub(super) what: String,
+    pub(super) description: String,
     /// Name of the test, as a test run prints it.
     pub(super) test: String,
     /// File of the test.
@@ -33,19 +33,19 @@ pub(super) struct Scenario {
 /// Every scenario, in the order of the files.
 pub(super) fn all(files: &[Source]) -> anyhow::Result<Vec<Scenario>> {
     let mut found = Vec::new();
-    for file in files.iter().filter(|file| may_hold(file)) {
+    for file in files.iter().filter(|file| may_have_scenarios(file)) {
         let tests = Tests::of(file)?;
         let file_name = file.path.display().to_string();
         let documented = tests.functions.iter().filter_map(|test| {
             Some(Scenario {
-                what: test.scenario.clone()?,
+                description: test.scenario.clone()?,
                 test: format!("{}{}", module(&file.path), test.name),
                 file: file_name.clone(),
             })
         });
         found.extend(documented);
         let cases = tests.cases.iter().map(|(name, function)| Scenario {
-            what: tests.explained.get(function).cloned().unwrap_or_else(|| in_words(name)),
+            description: tests.explained.get(function).cloned().unwrap_or_else(|| in_words(name)),
             test: name.clone(),
             file: file_name.clone(),
         });
@@ -60,7 +60,7 @@ pub(super) fn of_suite(file: &Source) -> impl Iterator<Item = Scenario> {
     let list = file.text.lines().skip_while(|line| *line != "SCENARIOS = [").skip(1);
     let names = list.map_while(|line| line.trim().strip_suffix(',')?.rsplit('.').next());
     names.map(move |name| Scenario {
-        what: name.replace('_', " "),
+        description: name.replace('_', " "),
         test: format!("{suite}::{name}"),
         file: file.path.display().to_string(),
     })
@@ -71,11 +71,11 @@ pub(crate) fn unexplained(files: &[Source]) -> anyhow::Result<Vec<String>> {
     let mut findings = Vec::new();
     for file in files.iter().filter(|file| file.path.starts_with(LAB)) {
         for test in Tests::of(file)?.functions.iter().filter(|test| test.scenario.is_none()) {
-            let what = format!(
+            let description = format!(
                 "`{}` needs a paragraph `/// {MARK} …` that says what happens to the tier",
                 test.name
             );
-            findings.push(file.finding(test.line, &what));
+            findings.push(file.finding(test.line, &description));
         }
     }
     Ok(findings)
@@ -86,7 +86,7 @@ fn is_of_router(file: &Source) -> bool {
 }
 
 /// A cheap filter, because parsing every file takes seconds.
-fn may_hold(file: &Source) -> bool {
+fn may_have_scenarios(file: &Source) -> bool {
     is_of_router(file) || file.text.contains(&format!("/// {MARK}"))
 }
 
@@ -228,7 +228,7 @@ mod unit {
         let found = all(std::slice::from_ref(&file)).unwrap();
         assert_eq!(found.len(), 1);
         assert_eq!(
-            (found[0].what.as_str(), found[0].test.as_str()),
+            (found[0].description.as_str(), found[0].test.as_str()),
             ("a server crashes.", "faults::one")
         );
         let findings = unexplained(&[file]).unwrap();
@@ -242,9 +242,12 @@ mod unit {
     fn cases_of_the_router_with_a_number_or_a_paragraph_are_scenarios() {
         let text = "const CASES: &[Case] = &[(\"s65_kill_reaches_it\", kill), (\"other\", other), (\"s7_x\", x), (\"plain\", x)];\n/// Scenario: told.\nfn x() {}";
         let found = all(&[source("chaos-tests/tests/router/scenarios/stops.rs", text)]).unwrap();
-        let told: Vec<(&str, &str)> = found.iter().map(|it| (it.what.as_str(), it.test.as_str())).collect();
+        let descriptions: Vec<(&str, &str)> = found
+            .iter()
+            .map(|it| (it.description.as_str(), it.test.as_str()))
+            .collect();
         assert_eq!(
-            told,
+            descriptions,
             [
                 ("65: kill reaches it", "s65_kill_reaches_it"),
                 ("told.", "s7_x"),

@@ -41,10 +41,15 @@ pub(super) fn render(scenarios: &[Scenario], results: &[&TestResult]) -> String 
                 "\n## {title}\n\n| What happens | Test | Result |\n|---|---|---|\n"
             );
         }
-        for Scenario { what, test, file } in here {
+        for Scenario {
+            description,
+            test,
+            file,
+        } in here
+        {
             let result = results.iter().find(|result| is_of(result, test, file));
             let word = result.map_or("not run", |result| result.ending.word());
-            let _ = writeln!(page, "| {} | `{test}` | {word} |", what.replace('|', "\\|"));
+            let _ = writeln!(page, "| {} | `{test}` | {word} |", description.replace('|', "\\|"));
         }
     }
     page
@@ -62,19 +67,19 @@ mod unit {
     use std::time::Duration;
 
     use super::*;
-    use crate::suites::Ending;
+    use crate::suites::TestStatus;
 
     #[test]
     fn only_a_test_that_ran_has_a_result() {
         let scenario = |target: &str| Scenario {
-            what: format!("A server | of {target}"),
+            description: format!("A server | of {target}"),
             test: "s01".to_owned(),
             file: format!("chaos-tests/tests/{target}/failover.rs"),
         };
         let ran = TestResult {
             binary: "quorate-chaos::redis".to_owned(),
             name: "faults::s01".to_owned(),
-            ending: Ending::Passed,
+            ending: TestStatus::Passed,
             took: Duration::ZERO,
         };
         let page = render(&[scenario("redis"), scenario("s3")], &[&ran]);

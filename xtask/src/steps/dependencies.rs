@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ARROWS: [(&str, &[&str]); 27] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
@@ -174,7 +174,7 @@ const ARROWS: [(&str, &[&str]); 27] = [
 const TEST_KIT: &str = "quorate-testkit";
 
 /// The crates that compose the program, and the tools. They may depend on any workspace crate.
-const UNBOUND: [&str; 6] = [
+const UNRESTRICTED: [&str; 6] = [
     "quorate",
     "quorate-cli",
     "quorate-chaos",
@@ -228,7 +228,7 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         .exec()?;
     let mut findings = Vec::new();
     for package in metadata.workspace_packages() {
-        findings.extend(check_package(&Links::of(package)));
+        findings.extend(check_package(&Dependencies::of(package)));
     }
     findings.extend(check_graph(&resolved(context)?));
     let note = format!("{} crates of ours", metadata.workspace_members.len());
@@ -237,14 +237,14 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
 
 /// The direct dependencies of one workspace crate, split into workspace and external crates.
 #[derive(Debug, Clone, Default)]
-struct Links {
+struct Dependencies {
     name: String,
     ours: BTreeSet<String>,
     foreign: BTreeSet<String>,
     foreign_in_tests: BTreeSet<String>,
 }
 
-impl Links {
+impl Dependencies {
     fn of(package: &Package) -> Self {
         let mut links = Self {
             name: package.name.to_string(),
@@ -268,12 +268,12 @@ impl Links {
     }
 }
 
-fn check_package(links: &Links) -> Vec<String> {
+fn check_package(links: &Dependencies) -> Vec<String> {
     let name = links.name.as_str();
-    if UNBOUND.contains(&name) {
+    if UNRESTRICTED.contains(&name) {
         return owned(links);
     }
-    let Some((_, allowed)) = ARROWS.iter().find(|(from, _)| *from == name) else {
+    let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(from, _)| *from == name) else {
         return vec![format!(
             "{name} has no place in the table of allowed arrows; give it one here and in the design"
         )];
@@ -300,7 +300,7 @@ fn check_package(links: &Links) -> Vec<String> {
     findings
 }
 
-fn owned(links: &Links) -> Vec<String> {
+fn owned(links: &Dependencies) -> Vec<String> {
     OWNED
         .iter()
         .filter(|(foreign, owners)| {
@@ -346,13 +346,13 @@ fn check_graph(packages: &BTreeSet<String>) -> Vec<String> {
 mod unit {
     use super::*;
 
-    fn links(name: &str, ours: &[&str], foreign: &[&str]) -> Links {
+    fn links(name: &str, ours: &[&str], foreign: &[&str]) -> Dependencies {
         let set = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        Links {
+        Dependencies {
             name: name.to_owned(),
             ours: set(ours),
             foreign: set(foreign),
-            ..Links::default()
+            ..Dependencies::default()
         }
     }
 

@@ -46,7 +46,7 @@ struct Functions<'a> {
 }
 
 impl Functions<'_> {
-    fn look(&mut self, name: &syn::Ident, attributes: &[syn::Attribute], block: &syn::Block) {
+    fn check_function(&mut self, name: &syn::Ident, attributes: &[syn::Attribute], block: &syn::Block) {
         self.count += 1;
         let size = self.code_lines(block);
         if size > LIMIT && !attributes.iter().any(reasoned_exception) {
@@ -77,18 +77,18 @@ impl Functions<'_> {
 
 impl<'ast> Visit<'ast> for Functions<'_> {
     fn visit_item_fn(&mut self, function: &'ast syn::ItemFn) {
-        self.look(&function.sig.ident, &function.attrs, &function.block);
+        self.check_function(&function.sig.ident, &function.attrs, &function.block);
         visit::visit_item_fn(self, function);
     }
 
     fn visit_impl_item_fn(&mut self, function: &'ast syn::ImplItemFn) {
-        self.look(&function.sig.ident, &function.attrs, &function.block);
+        self.check_function(&function.sig.ident, &function.attrs, &function.block);
         visit::visit_impl_item_fn(self, function);
     }
 
     fn visit_trait_item_fn(&mut self, function: &'ast syn::TraitItemFn) {
         if let Some(block) = &function.default {
-            self.look(&function.sig.ident, &function.attrs, block);
+            self.check_function(&function.sig.ident, &function.attrs, block);
         }
         visit::visit_trait_item_fn(self, function);
     }

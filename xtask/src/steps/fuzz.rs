@@ -32,13 +32,16 @@ pub(super) fn run(context: &Context) -> anyhow::Result<Outcome> {
         command.env("PROPTEST_CASES", CASES.to_string());
         command.env("PROPTEST_RNG_SEED", seed.to_string());
         let output = command.output()?;
-        let said = String::from_utf8_lossy(&output.stdout);
+        let stdout = String::from_utf8_lossy(&output.stdout);
         let mut tally = Tally::default();
-        said.lines().filter_map(Tally::parse).for_each(|counts| tally += counts);
+        stdout
+            .lines()
+            .filter_map(Tally::parse)
+            .for_each(|counts| tally += counts);
         if !output.status.success() || tally.passed == 0 {
             let again = format!("repeat with `make fuzz SEED={seed} MINUTES=0`");
             let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-            return Ok(Outcome::from_findings(vec![said.into_owned(), errors], again));
+            return Ok(Outcome::from_findings(vec![stdout.into_owned(), errors], again));
         }
         cases += tally.passed * CASES;
         if watch.elapsed() >= time {

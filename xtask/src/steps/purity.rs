@@ -80,7 +80,7 @@ struct StdModules<'a> {
 }
 
 impl StdModules<'_> {
-    fn look(&mut self, root: &syn::Ident, module: &syn::Ident) {
+    fn check_module(&mut self, root: &syn::Ident, module: &syn::Ident) {
         let std = root == "std" || root == "core";
         if std && MODULES.iter().any(|name| module == name) {
             let line = module.span().start().line;
@@ -89,14 +89,14 @@ impl StdModules<'_> {
         }
     }
 
-    fn look_below(&mut self, root: &syn::Ident, tree: &syn::UseTree) {
+    fn check_use_tree(&mut self, root: &syn::Ident, tree: &syn::UseTree) {
         match tree {
-            syn::UseTree::Path(path) => self.look(root, &path.ident),
-            syn::UseTree::Name(name) => self.look(root, &name.ident),
-            syn::UseTree::Rename(rename) => self.look(root, &rename.ident),
+            syn::UseTree::Path(path) => self.check_module(root, &path.ident),
+            syn::UseTree::Name(name) => self.check_module(root, &name.ident),
+            syn::UseTree::Rename(rename) => self.check_module(root, &rename.ident),
             syn::UseTree::Group(group) => {
                 for item in &group.items {
-                    self.look_below(root, item);
+                    self.check_use_tree(root, item);
                 }
             }
             syn::UseTree::Glob(_) => {}
@@ -106,13 +106,13 @@ impl StdModules<'_> {
 
 impl<'ast> Visit<'ast> for StdModules<'_> {
     fn visit_use_path(&mut self, path: &'ast syn::UsePath) {
-        self.look_below(&path.ident, &path.tree);
+        self.check_use_tree(&path.ident, &path.tree);
         visit::visit_use_path(self, path);
     }
 
     fn visit_path(&mut self, path: &'ast syn::Path) {
         if let [root, module, ..] = path.segments.iter().collect::<Vec<_>>().as_slice() {
-            self.look(&root.ident, &module.ident);
+            self.check_module(&root.ident, &module.ident);
         }
         visit::visit_path(self, path);
     }

@@ -12,7 +12,7 @@ const LINES_MAX: usize = 25;
 
 /// How a test ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum TestStatus {
     Passed,
     /// Passed after its set-up was repeated.
     Flaky,
@@ -26,15 +26,15 @@ pub(crate) enum Ending {
 pub(crate) struct TestResult {
     pub(crate) binary: String,
     pub(crate) name: String,
-    pub(crate) ending: Ending,
+    pub(crate) ending: TestStatus,
     pub(crate) took: Duration,
 }
 
 /// The results so far, keyed by `package::target$name`.
 #[derive(Debug, Default)]
-pub(super) struct Events(BTreeMap<String, (Ending, Duration)>);
+pub(super) struct Events(BTreeMap<String, (TestStatus, Duration)>);
 
-impl Ending {
+impl TestStatus {
     pub(crate) const fn word(&self) -> &'static str {
         match self {
             Self::Passed => "passed",
@@ -61,10 +61,10 @@ impl Ending {
 
 impl TestResult {
     pub(super) fn skipped(test: &Test) -> Self {
-        Self::new(test, Ending::Skipped, Duration::ZERO)
+        Self::new(test, TestStatus::Skipped, Duration::ZERO)
     }
 
-    fn new(test: &Test, ending: Ending, took: Duration) -> Self {
+    fn new(test: &Test, ending: TestStatus, took: Duration) -> Self {
         Self {
             binary: test.binary.clone(),
             name: test.name.clone(),
@@ -78,22 +78,24 @@ impl Events {
     /// Takes one line of nextest's output.
     pub(super) fn read(&mut self, line: &str) {
         let event: Value = serde_json::from_str(line).unwrap_or_default();
-        if let Some((key, ending)) = Ending::of(&event) {
+        if let Some((key, ending)) = TestStatus::of(&event) {
             let took = Duration::try_from_secs_f64(event["exec_time"].as_f64().unwrap_or(0.0));
             self.0.insert(key.to_owned(), (ending, took.unwrap_or_default()));
         }
     }
 
-    pub(super) fn insert(&mut self, binary: &Binary, name: &str, ending: Ending, took: Duration) {
+    pub(super) fn insert(&mut self, binary: &Binary, name: &str, ending: TestStatus, took: Duration) {
         self.0.insert(key(binary, name), (ending, took));
     }
 
     /// `flaky` has the names of the tests whose set-up was repeated, one per line.
     pub(super) fn result(&self, binary: &Binary, test: &Test, flaky: &str) -> TestResult {
         let (ending, took) = match self.0.get(&key(binary, &test.name)) {
-            Some((Ending::Passed, took)) if flaky.lines().any(|name| name == test.name) => (Ending::Flaky, *took),
+            Some((TestStatus::Passed, took)) if flaky.lines().any(|name| name == test.name) => {
+                (TestStatus::Flaky, *took)
+            }
             Some(ended) => ended.clone(),
-            None => (Ending::Failed("did not run".to_owned()), Duration::ZERO),
+            None => (TestStatus::Failed("did not run".to_owned()), Duration::ZERO),
         };
         TestResult::new(test, ending, took)
     }
@@ -138,12 +140,12 @@ mod tests {
             };
             events.result(&binary, &test, "b\nc\n")
         };
-        assert_eq!(result("a").ending, Ending::Passed);
+        assert_eq!(result("a").ending, TestStatus::Passed);
         assert_eq!(result("a").took, Duration::from_millis(1500));
-        assert_eq!(result("b").ending, Ending::Flaky);
-        assert_eq!(result("c").ending, Ending::Failed("lost".to_owned()));
+        assert_eq!(result("b").ending, TestStatus::Flaky);
+        assert_eq!(result("c").ending, TestStatus::Failed("lost".to_owned()));
         for absent in ["d", "e", "f"] {
-            assert_eq!(result(absent).ending, Ending::Failed("did not run".to_owned()));
+            assert_eq!(result(absent).ending, TestStatus::Failed("did not run".to_owned()));
         }
     }
 }

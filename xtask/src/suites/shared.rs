@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use serde_json::Value;
 
 use super::catalog::{Catalog, Test};
-use super::events::{Ending, Events};
+use super::events::{Events, TestStatus};
 use super::table::Suite;
 use crate::context::Environment;
 use crate::stopwatch::Stopwatch;
@@ -42,7 +42,7 @@ pub(super) fn run(
 fn watch(
     mut command: Command,
     timeout: Duration,
-    mut ended: impl FnMut(&str, Ending, Duration),
+    mut ended: impl FnMut(&str, TestStatus, Duration),
 ) -> anyhow::Result<bool> {
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
     let mut child = child.context("starting the tests")?;
@@ -67,7 +67,7 @@ fn watch(
         };
         if event["event"] == "started" {
             (running, watch) = (event["name"].as_str().map(str::to_owned), Stopwatch::start());
-        } else if let Some((name, ending)) = Ending::of(&event) {
+        } else if let Some((name, ending)) = TestStatus::of(&event) {
             ended(name, ending, watch.elapsed());
             (running, watch) = (None, Stopwatch::start());
         }
@@ -75,7 +75,11 @@ fn watch(
     child.kill()?;
     child.wait()?;
     if let Some(name) = running {
-        ended(&name, Ending::Failed(format!("timed out after {timeout:?}")), timeout);
+        ended(
+            &name,
+            TestStatus::Failed(format!("timed out after {timeout:?}")),
+            timeout,
+        );
     }
     Ok(false)
 }

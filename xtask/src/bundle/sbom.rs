@@ -46,19 +46,19 @@ pub(super) fn list(context: &Context) -> anyhow::Result<Value> {
     Ok(json!({
         "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
         "metadata": {"component": {"type": "application", "name": "quorate", "version": VERSION}},
-        "components": packages.into_iter().map(part).collect::<Vec<_>>(),
+        "components": packages.into_iter().map(component).collect::<Vec<_>>(),
     }))
 }
 
-fn part(package: &Package) -> Value {
-    let mut part = json!({
+fn component(package: &Package) -> Value {
+    let mut component = json!({
         "type": "library", "name": package.name, "version": package.version,
         "purl": format!("pkg:cargo/{}@{}", package.name, package.version),
     });
     if let Some(license) = &package.license {
-        part["licenses"] = json!([{"expression": license.replace('/', " OR ")}]);
+        component["licenses"] = json!([{"expression": license.replace('/', " OR ")}]);
     }
-    part
+    component
 }
 
 #[cfg(test)]
@@ -69,7 +69,7 @@ mod tests {
     fn what_is_linked_is_listed_and_what_only_tests_need_is_not() {
         let list = list(&Context::discover(false).unwrap()).unwrap();
         let parts = list["components"].as_array().unwrap();
-        let has = |name: &str| parts.iter().any(|part| part["name"] == name);
+        let has = |name: &str| parts.iter().any(|component| component["name"] == name);
         assert!(has("openraft") && has("quorate-planner") && has("rustls"));
         assert!(!has("proptest") && !has("quorate-chaos"));
     }
