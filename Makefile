@@ -84,7 +84,7 @@ test-upgrade: ## Upgrade all three engines from the last release under load, and
 	@$(CARGO) build --locked $(AS_TESTED)
 	@QUORATE_NEXT="$(CARGO_TARGET_DIR)/quorate-next" $(IGNORED_LAB_TESTS) versions::
 
-test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=s55)
+test-valkey: ## The Redis tests on Valkey 9.1 (ONLY=frozen)
 	@scripts/setup.sh --dev
 	@scripts/setup.sh --valkey
 	@$(CARGO) build --locked $(AS_TESTED)

@@ -203,7 +203,7 @@ mod tests {
 
     /// With any other key a filer of 3.55 keeps its old rules, and starts without any.
     #[test]
-    fn s28_only_keys_that_every_version_knows_are_written() {
+    fn only_keys_that_every_version_knows_are_written() {
         let mut rules = Rules::parse(b"").unwrap();
         rules.set("/buckets/b/", Some("010".to_owned()));
         let written: Value = serde_json::from_slice(&rules.text()).unwrap();

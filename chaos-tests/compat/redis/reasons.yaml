@@ -19,7 +19,7 @@
   lines: ['^Flushall while watching several keys by one client: Keys in request don.t hash']
 - because: >-
     The router answers `PING` itself, so it never says `BUSY`; other commands wait for a master that runs a script. `SCRIPT KILL` and
-    `FUNCTION KILL` work (`s45_rare_commands_work_as_at_one_server`).
+    `FUNCTION KILL` work (`rare_commands_work_as_at_one_server`).
   files: [unit/scripting@1, unit/functions@1]
   lines: ['^(Timedout .*|FUNCTION - test (function|script) kill.*): skipped$']
 - because: Clients share connections, so `MONITOR` and `CLIENT REPLY`, `TRACKING` and `UNBLOCK` are refused.
@@ -46,7 +46,7 @@
   lines: ['^BRPOPLPUSH does not affect WATCH while still blocked: Expected .somevalue.']
 - because: >-
     The tests send a blocking read and change its key on another connection, without waiting until the reader is blocked. The router
-    first opens a connection for the reader, so the change may come first (`s45_rare_commands_work_as_at_one_server` waits).
+    first opens a connection for the reader, so the change may come first (`rare_commands_work_as_at_one_server` waits).
   files: [unit/type/stream-cgroups@1]
   by_chance: true
   lines: ['^Blocking XREAD(GROUP)?: (key deleted|key type changed with \w+|flushed DB): .*(NOGROUP|wrong kind of value)']

@@ -14,7 +14,7 @@ use crate::{TAG, promoted, up, with_parents};
 
 /// Scenario: All six Redis servers come back on other ports while no supervisor runs. Their parents rewrite `nodes.conf`.
 #[test]
-fn s14_servers_find_each_other_without_supervisors() -> Result<()> {
+fn servers_find_each_other_without_supervisors() -> Result<()> {
     let mut cluster = with_parents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     cluster.move_all()?;
@@ -25,7 +25,7 @@ fn s14_servers_find_each_other_without_supervisors() -> Result<()> {
 ///
 /// Scenario: A replaced Redis master comes back without its data, before all others, which have new addresses. It follows its successor.
 #[test]
-fn s14_a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> {
+fn a_master_that_waits_finds_its_successor_at_a_new_address() -> Result<()> {
     let mut cluster = with_parents()?;
     cluster.servers[0].kill()?;
     promoted(&cluster.servers[3])?;

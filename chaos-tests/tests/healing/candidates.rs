@@ -13,7 +13,7 @@ use crate::{WATCHED, break_replication, promoted, stays, up, write_many};
 
 /// Scenario: A former and a new leader each promote another replica of a dead Redis master, at the same moment and again later. One leads.
 #[test]
-fn s25_of_two_promotions_one_is_carried_out() -> Result<()> {
+fn of_two_promotions_one_is_carried_out() -> Result<()> {
     let mut cluster = up(&Layout::of(9))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
@@ -38,7 +38,7 @@ fn s25_of_two_promotions_one_is_carried_out() -> Result<()> {
 
 /// Scenario: The only replica of a Redis master is in its first copy when that dies. It does not take over, and the master's keys come back with it.
 #[test]
-fn s26_a_replica_in_its_first_copy_does_not_take_over() -> Result<()> {
+fn a_replica_in_its_first_copy_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     cluster.servers[3].kill()?;
     std::fs::remove_dir_all(cluster.servers[3].folder.join("appendonlydir"))?;
@@ -66,7 +66,7 @@ fn s26_a_replica_in_its_first_copy_does_not_take_over() -> Result<()> {
 
 /// Scenario: One of two replicas lacks a thousand writes when their Redis master dies. The other one takes over, whatever their names.
 #[test]
-fn s27_the_replica_that_has_more_takes_over() -> Result<()> {
+fn the_replica_that_has_more_takes_over() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     // Of two that have the same, the lower name would win.
     let (behind, ahead) = if cluster.servers[3].id < cluster.servers[6].id {
@@ -85,7 +85,7 @@ fn s27_the_replica_that_has_more_takes_over() -> Result<()> {
 
 /// Scenario: A Redis replica has just changed masters, and still has the other shard's keys and its higher offset. It does not take over.
 #[test]
-fn s28_a_replica_with_another_history_does_not_take_over() -> Result<()> {
+fn a_replica_with_another_history_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
@@ -105,7 +105,7 @@ fn s28_a_replica_with_another_history_does_not_take_over() -> Result<()> {
 
 /// Scenario: Of two Redis replicas one is known to lack writes, and the other is frozen when their master dies. The frozen one is waited for.
 #[test]
-fn s27_a_replica_that_lacks_writes_waits_for_a_silent_one() -> Result<()> {
+fn a_replica_that_lacks_writes_waits_for_a_silent_one() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     break_replication(&cluster.servers[3])?;
     let count = write_many(&cluster)?;

@@ -78,7 +78,7 @@ fn counts_in_order(cluster: &Cluster, meanwhile: impl FnOnce() -> Result<()>) ->
 
 /// Scenario: A Redis slot moves from master to master under a client that pipelines. Its commands are carried out in their order.
 #[test]
-fn s49_a_pipeline_keeps_its_order_while_its_slot_moves() -> Result<()> {
+fn a_pipeline_keeps_its_order_while_its_slot_moves() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     counts_in_order(&cluster, || {
         for to in cluster.servers[..3].iter().cycle().skip(1).take(20) {
@@ -96,7 +96,7 @@ fn s49_a_pipeline_keeps_its_order_while_its_slot_moves() -> Result<()> {
 ///
 /// Scenario: A Redis master freezes with a client's write, and is replaced. The client's next write to that key stays the last one.
 #[test]
-fn s57_a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
+fn a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
     cluster.servers[0].signal(Signal::STOP)?;
@@ -120,7 +120,7 @@ fn s57_a_write_that_is_repeated_does_not_undo_a_later_one() -> Result<()> {
 /// Scenario: The target of an open Redis slot is replaced without noticing. No write that it confirms is acknowledged
 /// to a client.
 #[test]
-fn s57_a_replaced_receiver_confirms_no_write() -> Result<()> {
+fn a_replaced_receiver_confirms_no_write() -> Result<()> {
     let (cluster, _) = half_moved_in(&Layout {
         relays: true,
         ..Layout::of(6)
@@ -150,7 +150,7 @@ fn s57_a_replaced_receiver_confirms_no_write() -> Result<()> {
 /// Scenario: A Redis master dies with a transaction that reads and deletes, and a compare-and-set. Neither is sent
 /// again.
 #[test]
-fn s56_what_would_answer_differently_is_not_repeated() -> Result<()> {
+fn what_would_answer_differently_is_not_repeated() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
     client.must("SET {b} 5", "OK")?;
@@ -176,7 +176,7 @@ fn s56_what_would_answer_differently_is_not_repeated() -> Result<()> {
 
 /// Scenario: A client waits for new entries of a stream, and the first one is added as its Redis master is replaced. The client gets it.
 #[test]
-fn s52_a_reader_of_a_stream_misses_nothing_at_the_next_master() -> Result<()> {
+fn a_reader_of_a_stream_misses_nothing_at_the_next_master() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let mut client = Connection::open(&cluster.control.router)?;
     client.must("XADD {b}log 1-1 is old", "1-1")?;
@@ -197,7 +197,7 @@ fn s52_a_reader_of_a_stream_misses_nothing_at_the_next_master() -> Result<()> {
 ///
 /// Scenario: A client with a password first needs a Redis master that is frozen. It is served by the successor.
 #[test]
-fn s57_a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
+fn a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     for server in &cluster.servers {
         server.ask("ACL SETUSER shop on >secret ~* +@all")?;
@@ -219,7 +219,7 @@ fn s57_a_login_does_not_wait_for_a_replaced_master() -> Result<()> {
 /// Scenario: A replaced Redis master resumes while all other nodes are frozen. Its confirmations are held back, and the
 /// writes go to its successor.
 #[test]
-fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
+fn a_master_is_not_believed_on_its_own_word() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
         ..Layout::of(6)
@@ -253,7 +253,7 @@ fn s57_a_master_is_not_believed_on_its_own_word() -> Result<()> {
 /// Scenario: A Redis slot stays open. A transaction follows its key; one with keys on both masters is rejected with the
 /// reason.
 #[test]
-fn s49_a_transaction_follows_its_key() -> Result<()> {
+fn a_transaction_follows_its_key() -> Result<()> {
     let (cluster, _) = half_moved_in(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let mut client = Connection::open(&cluster.control.router)?;

@@ -19,7 +19,7 @@ fn needs_replicas(server: &Server, count: u8) -> Result<()> {
 
 /// Scenario: A Redis master is cut off on the bus only, and clients still reach it. It is replaced, and no confirmed write is lost.
 #[test]
-fn s31_a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
+fn a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
         parents: true,
@@ -39,7 +39,7 @@ fn s31_a_master_that_is_cut_off_on_the_bus_loses_no_write() -> Result<()> {
 /// Scenario: A Redis master is replaced without noticing. It accepts no writes, even from clients that connect to it
 /// directly.
 #[test]
-fn s31_a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
+fn a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
         parents: true,
@@ -64,7 +64,7 @@ fn s31_a_master_that_was_replaced_behind_its_back_is_fenced() -> Result<()> {
 
 /// Scenario: A Redis replica dies, hangs and takes over. `min-replicas-to-write` is 1 only while a master has a replica, and no client gets an error.
 #[test]
-fn s41_min_replicas_follows_the_replica() -> Result<()> {
+fn min_replicas_follows_the_replica() -> Result<()> {
     let mut cluster = up(&Layout {
         parents: true,
         ..Layout::of(6)

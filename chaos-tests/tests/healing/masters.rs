@@ -14,7 +14,7 @@ use crate::{TAG, WATCHED, explains, promoted, stays, takeovers, up, with_parents
 
 /// Scenario: A Redis master without a parent is killed. The supervisors replace it before Redis notices, and report the offset gap.
 #[test]
-fn s01_a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
+fn a_killed_master_is_replaced_before_redis_notices() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let forecast = format!(
         "if {} died now: {} takes over",
@@ -59,7 +59,7 @@ fn a_server_that_requires_full_coverage_is_reported() -> Result<()> {
 
 /// Scenario: A Redis master takes no new connections, so that the supervisors lose it while the cluster does not. Nothing is done.
 #[test]
-fn s32_a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
+fn a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let writer = Writer::start(&cluster.control.router)?;
     let master = &cluster.servers[0];
@@ -78,7 +78,7 @@ fn s32_a_master_that_only_supervisors_miss_is_left_alone() -> Result<()> {
 
 /// Scenario: The leading supervisor dies with a Redis master: before it has decided, or right after the takeover. The next one leaves one master.
 #[test]
-fn s33_the_leading_supervisor_dies_amid_a_takeover() -> Result<()> {
+fn the_leading_supervisor_dies_amid_a_takeover() -> Result<()> {
     for is_after in [false, true] {
         let mut cluster = up(&Layout::of(9))?;
         let (leader, _) = cluster.control.leader()?;
@@ -101,7 +101,7 @@ fn s33_the_leading_supervisor_dies_amid_a_takeover() -> Result<()> {
 
 /// Scenario: Two of three supervisors hang, and the one that led sees a Redis master die. It does nothing until a second one is back.
 #[test]
-fn s34_one_supervisor_alone_does_nothing() -> Result<()> {
+fn one_supervisor_alone_does_nothing() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let (leader, _) = cluster.control.leader()?;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -117,7 +117,7 @@ fn s34_one_supervisor_alone_does_nothing() -> Result<()> {
 
 /// Scenario: A Redis server that was a master is killed and started twenty times. There is one takeover, and it ends as a replica.
 #[test]
-fn s38_a_flapping_node_causes_one_takeover() -> Result<()> {
+fn a_flapping_node_causes_one_takeover() -> Result<()> {
     let mut cluster = up(&Layout {
         parents: true,
         ..Layout::of(6)
@@ -138,7 +138,7 @@ fn s38_a_flapping_node_causes_one_takeover() -> Result<()> {
 /// Scenario: A Redis master raises its epoch, all nodes but its replica learn of it, and it dies. The replica takes
 /// over.
 #[test]
-fn s43_a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
+fn a_master_dies_with_an_epoch_that_its_replica_never_saw() -> Result<()> {
     let mut cluster = up(&Layout {
         relays: true,
         ..Layout::of(6)
@@ -187,7 +187,7 @@ fn a_large_cluster_is_sampled_and_mended() -> Result<()> {
 /// Scenario: A Redis server without an agent is killed between two polls. The supervisors' connection reports it
 /// immediately, and only once.
 #[test]
-fn s01_a_killed_server_is_noticed_without_a_look() -> Result<()> {
+fn a_killed_server_is_noticed_without_a_look() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     tokio::runtime::Runtime::new()?.block_on(async {
         let client = quorate_redis::Client::default().persistent();
@@ -237,7 +237,7 @@ fn a_handover_before_a_stop_is_tried_again() -> Result<()> {
 /// Scenario: A Redis master runs a script of five seconds, sleeps, forks and deletes a million members. It is not
 /// replaced.
 #[test]
-fn s30_no_kind_of_work_causes_a_failover() -> Result<()> {
+fn no_kind_of_work_causes_a_failover() -> Result<()> {
     let cluster = with_parents()?;
     let master = &cluster.servers[0];
     // Blanks would end the word.
@@ -268,7 +268,7 @@ fn s30_no_kind_of_work_causes_a_failover() -> Result<()> {
 ///
 /// Scenario: A Redis master is killed while 200 clients write. None sees an error, or loses more than its last write.
 #[test]
-fn s55_a_master_dies_under_two_hundred_clients() -> Result<()> {
+fn a_master_dies_under_two_hundred_clients() -> Result<()> {
     let cluster = with_parents()?;
     let open = |_| Connection::open(&cluster.control.router);
     let mut clients: Vec<Connection> = (0..200).map(open).collect::<Result<_>>()?;

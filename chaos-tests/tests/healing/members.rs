@@ -10,7 +10,7 @@ use crate::{WATCHED, promoted, stays, up, write_many};
 
 /// Scenario: A Redis master restarts on other ports before it is replaced. Its replica is given the new address.
 #[test]
-fn s13_one_node_comes_back_on_a_new_port() -> Result<()> {
+fn one_node_comes_back_on_a_new_port() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let pause = |cluster: &Cluster, signal| (0..3).try_for_each(|nth| cluster.control.signal(nth, signal));
     pause(&cluster, rustix::process::Signal::STOP)?;
@@ -25,13 +25,13 @@ fn s13_one_node_comes_back_on_a_new_port() -> Result<()> {
 
 /// Scenario: All six Redis servers come back on other ports, three times. They find each other, and every replica its master.
 #[test]
-fn s14_all_nodes_come_back_on_new_ports() -> Result<()> {
+fn all_nodes_come_back_on_new_ports() -> Result<()> {
     come_back_on_new_ports(3)
 }
 
 /// Scenario: All six Redis servers come back on other ports, twenty times.
 #[test]
-fn s14_all_nodes_come_back_twenty_times() -> Result<()> {
+fn all_nodes_come_back_twenty_times() -> Result<()> {
     come_back_on_new_ports(20)
 }
 
@@ -57,7 +57,7 @@ fn forget(cluster: &Cluster, nth: usize, on: &[usize]) -> Result<()> {
 
 /// Scenario: All other Redis nodes but one forget a replica. They know it again.
 #[test]
-fn s15_a_replica_that_most_forgot_is_known_again() -> Result<()> {
+fn a_replica_that_most_forgot_is_known_again() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     forget(&cluster, 3, &[0, 1, 2, 4])?;
     cluster.heals()?;
@@ -70,7 +70,7 @@ fn s15_a_replica_that_most_forgot_is_known_again() -> Result<()> {
 
 /// Scenario: All other Redis nodes forget a replica. They know it again, and it takes over when its master dies.
 #[test]
-fn s16_a_replica_that_all_forgot_can_take_over() -> Result<()> {
+fn a_replica_that_all_forgot_can_take_over() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     forget(&cluster, 3, &[0, 1, 2, 4, 5])?;
     cluster.heals()?;
@@ -83,7 +83,7 @@ fn s16_a_replica_that_all_forgot_can_take_over() -> Result<()> {
 ///
 /// Scenario: A Redis replica restarts on an empty disk with a new node id. It joins, and its old id stays forgotten.
 #[test]
-fn s17_the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
+fn the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let server = &mut cluster.servers[3];
     server.kill()?;
@@ -108,7 +108,7 @@ fn s17_the_name_of_a_replaced_node_stays_forgotten() -> Result<()> {
 
 /// Scenario: A node of another Redis Cluster is to be added. That is refused, and both clusters keep their keys.
 #[test]
-fn s29_a_node_of_another_cluster_is_not_met() -> Result<()> {
+fn a_node_of_another_cluster_is_not_met() -> Result<()> {
     let (one, other) = (up(&Layout::of(6))?, up(&Layout::of(6))?);
     let (own, foreign) = (one.servers[0].address(), other.servers[3].address());
     for words in [
@@ -126,7 +126,7 @@ fn s29_a_node_of_another_cluster_is_not_met() -> Result<()> {
 
 /// Scenario: A Redis master and its replica are on one machine. Two replicas swap their masters, and no client notices.
 #[test]
-fn s36_a_replica_leaves_its_masters_machine() -> Result<()> {
+fn a_replica_leaves_its_masters_machine() -> Result<()> {
     let cluster = up(&Layout {
         machines: vec![0, 1, 2, 0, 2, 1],
         parents: true,
@@ -149,7 +149,7 @@ fn s36_a_replica_leaves_its_masters_machine() -> Result<()> {
 
 /// Scenario: Of nine Redis servers both replicas of one master die. It gets a replica of another master.
 #[test]
-fn s42_an_orphaned_master_gets_a_spare_replica() -> Result<()> {
+fn an_orphaned_master_gets_a_spare_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(9))?;
     cluster.servers[3].kill()?;
     cluster.servers[6].kill()?;

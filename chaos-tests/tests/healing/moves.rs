@@ -18,7 +18,7 @@ use crate::{SLOT, TAG, WATCHED, break_replication, promoted, up, write_many};
 ///
 /// Scenario: Slots are to go to a Redis master whose replica has just lost its stream. Nothing moves until that one is in sync again.
 #[test]
-fn s19_no_keys_move_to_a_master_whose_replica_does_not_keep_up() -> Result<()> {
+fn no_keys_move_to_a_master_whose_replica_does_not_keep_up() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let count = write_many(&cluster)?;
     break_replication(&cluster.servers[4])?;
@@ -36,7 +36,7 @@ fn s19_no_keys_move_to_a_master_whose_replica_does_not_keep_up() -> Result<()> {
 
 /// Scenario: The receiver's replica loses its stream after a move was planned. The move stops after a hundred keys.
 #[test]
-fn s19_a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
+fn a_move_stops_when_the_receivers_replica_falls_behind() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     write_many(&cluster)?;
@@ -60,7 +60,7 @@ fn move_without_replica(cluster: &Cluster) -> Result<()> {
 /// Scenario: The target of a Redis slot migration freezes and dies while its replica lacks migrated keys. The replica
 /// is not promoted, and all keys come back.
 #[test]
-fn s19_a_replica_that_lacks_moved_keys_does_not_take_over() -> Result<()> {
+fn a_replica_that_lacks_moved_keys_does_not_take_over() -> Result<()> {
     let mut cluster = up(&Layout {
         node_timeout_ms: 2000,
         ..Layout::of(6)
@@ -85,7 +85,7 @@ fn s19_a_replica_that_lacks_moved_keys_does_not_take_over() -> Result<()> {
 
 /// Scenario: A client of the router waits for a stream while its slot moves. It gets the next entry from the new master.
 #[test]
-fn s52_a_reader_of_a_stream_follows_its_slot() -> Result<()> {
+fn a_reader_of_a_stream_follows_its_slot() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     cluster.ask(&format!("XGROUP CREATE {TAG}s g $ MKSTREAM"))?;
     let mut reader = Connection::open(&cluster.control.router)?;
@@ -142,7 +142,7 @@ fn loses_nothing_to_a_frozen_receiver(layout: &Layout) -> Result<()> {
 
 /// Scenario: A Redis master freezes while keys move to it, and wakes up replaced. Their sender has given up before, and no key is lost.
 #[test]
-fn s20_a_frozen_receiver_confirms_no_keys_after_its_replacement() -> Result<()> {
+fn a_frozen_receiver_confirms_no_keys_after_its_replacement() -> Result<()> {
     loses_nothing_to_a_frozen_receiver(&Layout {
         node_timeout_ms: 5000,
         ..Layout::of(6)
@@ -151,7 +151,7 @@ fn s20_a_frozen_receiver_confirms_no_keys_after_its_replacement() -> Result<()> 
 
 /// Scenario: The same under a parent, which replaces it much sooner, and therefore kills it first.
 #[test]
-fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
+fn a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
     loses_nothing_to_a_frozen_receiver(&Layout {
         parents: true,
         ..Layout::of(6)
@@ -163,7 +163,7 @@ fn s20_a_frozen_receiver_is_killed_before_it_is_replaced() -> Result<()> {
 /// Scenario: The target of a Redis slot migration is replaced by a replica that lacks the first keys. `reshard` fails,
 /// names them, and leaves a file that restores them.
 #[test]
-fn s19_keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
+fn keys_that_are_lost_with_their_receiver_can_be_restored() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let count = write_many(&cluster)?;

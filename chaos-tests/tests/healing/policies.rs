@@ -38,7 +38,7 @@ fn lose_shard(policy: &'static str) -> Result<Cluster> {
 
 /// Scenario: A Redis master and its replica die under the policy `store`. Their slots wait for them, and all keys come back.
 #[test]
-fn s06_a_store_waits_for_a_lost_shard() -> Result<()> {
+fn a_store_waits_for_a_lost_shard() -> Result<()> {
     let mut cluster = lose_shard("store")?;
     cluster.finds("shard.lost")?;
     stays("nothing is done", PATIENCE, || Ok(cluster.control.steps()?.is_empty()))?;
@@ -49,7 +49,7 @@ fn s06_a_store_waits_for_a_lost_shard() -> Result<()> {
 
 /// Scenario: The same under the policy `cache`. The neighbour serves their slots in one piece; when the two return, their data is kept aside.
 #[test]
-fn s07_a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
+fn a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
     // The last slot is claimed after the others, which are served by then.
     until("the neighbour with all of the slots", || {
@@ -85,7 +85,7 @@ fn s07_a_cache_gives_a_lost_shard_to_its_neighbour() -> Result<()> {
 /// Scenario: The same, and all other nodes have new addresses when the lost master returns. Its keys are still
 /// quarantined.
 #[test]
-fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
+fn keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
     let mut cluster = lose_shard("cache")?;
     until("the neighbour with all of the slots", || {
         Ok(cluster.servers[1].ask("CLUSTER NODES")?.contains(" 0-10921\n"))
@@ -105,7 +105,7 @@ fn s07_keys_are_put_aside_although_all_others_have_moved() -> Result<()> {
 /// Scenario: The same, and only the neighbour itself knows that it has the slots when the lost master returns. Its keys
 /// are still quarantined.
 #[test]
-fn s07_keys_are_put_aside_although_few_know_the_new_owner() -> Result<()> {
+fn keys_are_put_aside_although_few_know_the_new_owner() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
         parents: true,
@@ -140,7 +140,7 @@ fn lose_stale_shard(layout: &Layout) -> Result<(Cluster, String)> {
 /// Scenario: A Redis replica has had a wrong password for a while when its master dies. A store waits and reports why,
 /// until an operator gives up the data.
 #[test]
-fn s18_a_store_does_not_promote_a_stale_replica() -> Result<()> {
+fn a_store_does_not_promote_a_stale_replica() -> Result<()> {
     let (cluster, _) = lose_stale_shard(&Layout::of(6))?;
     until("the reason", || {
         let said = cluster.finds("shard.lost")?;
@@ -160,7 +160,7 @@ fn s18_a_store_does_not_promote_a_stale_replica() -> Result<()> {
 
 /// Scenario: The same in a cache. The replica takes over, and the bytes that are lost are reported.
 #[test]
-fn s18_a_cache_promotes_a_stale_replica_and_reports_the_gap() -> Result<()> {
+fn a_cache_promotes_a_stale_replica_and_reports_the_gap() -> Result<()> {
     let (cluster, count) = lose_stale_shard(&Layout {
         policy: "cache",
         ..Layout::of(6)
@@ -188,7 +188,7 @@ fn s18_a_cache_promotes_a_stale_replica_and_reports_the_gap() -> Result<()> {
 ///
 /// Scenario: A Redis master dies, and its replica is stale. Redis's own election is prevented, and the master returns with every key.
 #[test]
-fn s18_redis_does_not_elect_a_stale_replica_either() -> Result<()> {
+fn redis_does_not_elect_a_stale_replica_either() -> Result<()> {
     let (mut cluster, count) = lose_stale_shard(&Layout {
         node_timeout_ms: 8000,
         ..Layout::of(6)
@@ -211,7 +211,7 @@ fn s18_redis_does_not_elect_a_stale_replica_either() -> Result<()> {
 
 /// Scenario: A stale replica has taken over from a Redis master. When that one returns, its newer data is kept aside.
 #[test]
-fn s18_the_newer_data_of_a_replaced_master_is_kept_aside() -> Result<()> {
+fn the_newer_data_of_a_replaced_master_is_kept_aside() -> Result<()> {
     let mut cluster = up(&Layout {
         policy: "cache",
         parents: true,

@@ -28,7 +28,7 @@ fn reads_replica(cluster: &Cluster, client: &mut Connection) -> Result<bool> {
 
 /// Scenario: One Redis listener never reads from replicas, the other one unless a client objects. A change counts for open connections; a frozen replica is left.
 #[test]
-fn s58_each_listener_has_its_policy_for_replicas() -> Result<()> {
+fn each_listener_has_its_policy_for_replicas() -> Result<()> {
     let (cluster, mut router) = with_router(|side| {
         (side.replica_reads, side.cache_replica_reads) = (ReplicaReads::Never, ReplicaReads::OptOut);
         side.cache_wait_ms = 30_000;
@@ -51,7 +51,7 @@ fn s58_each_listener_has_its_policy_for_replicas() -> Result<()> {
 
 /// Scenario: A Redis client that reads from replicas watches a key. The master answers until the transaction ends, so that no update is lost.
 #[test]
-fn s58_reads_after_watch_go_to_the_master() -> Result<()> {
+fn reads_after_watch_go_to_the_master() -> Result<()> {
     let (cluster, router) = with_router(|_| {})?;
     let mut client = router.open()?;
     client.must("READONLY", "OK")?;
@@ -68,7 +68,7 @@ fn s58_reads_after_watch_go_to_the_master() -> Result<()> {
 /// Scenario: A Redis command names keys of several shards, one of which is down. The store reports this, and the other
 /// shards continue.
 #[test]
-fn s48_keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
+fn keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
     let (mut cluster, router) = with_router(|_| {})?;
     let mut client = router.open()?;
     client.must("MSET a 1 c 3", "OK")?;
@@ -81,7 +81,7 @@ fn s48_keys_of_many_slots_while_a_shard_is_away() -> Result<()> {
 
 /// Scenario: Keys have left a Redis master for another one, which its replica knows nothing of. A client that reads from replicas finds them.
 #[test]
-fn s58_a_reader_of_replicas_finds_keys_that_have_moved() -> Result<()> {
+fn a_reader_of_replicas_finds_keys_that_have_moved() -> Result<()> {
     let (cluster, router) = with_router(|_| {})?;
     let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
     cluster.ask(&format!("SET {TAG}text moved"))?;
@@ -116,7 +116,7 @@ fn s58_a_reader_of_replicas_finds_keys_that_have_moved() -> Result<()> {
 
 /// Scenario: A client that reads from Redis replicas pipelines a read of a new key and its first write. The read finds nothing.
 #[test]
-fn s58_a_read_that_the_master_confirms_sees_no_later_write() -> Result<()> {
+fn a_read_that_the_master_confirms_sees_no_later_write() -> Result<()> {
     let (cluster, router) = with_router(|_| {})?;
     let mut client = router.open()?;
     client.must("READONLY", "OK")?;

@@ -53,7 +53,7 @@ fn move_half(from: &Server, to: &Server) -> Result<()> {
 
 /// Scenario: Two Redis masters each take a slot for the other's, and send clients back and forth. It gets an owner again, with every key.
 #[test]
-fn s23_a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<()> {
+fn a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<()> {
     let (cluster, count) = half_moved()?;
     let (from, to) = (&cluster.servers[0], &cluster.servers[1]);
     let rest = from.ask(&format!("CLUSTER GETKEYSINSLOT {SLOT} 10000"))?;
@@ -67,7 +67,7 @@ fn s23_a_slot_that_two_masters_take_for_each_others_is_served_again() -> Result<
 /// Scenario: A repair of a Redis slot runs after another client has finished its migration. It is refused, and the slot
 /// keeps its owner.
 #[test]
-fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()> {
+fn a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     let (client, runtime) = (Client::default(), tokio::runtime::Runtime::new()?);
     let [old, new] = [0, 1].map(|nth| NodeId::new(cluster.servers[nth].id.as_str()));
@@ -93,7 +93,7 @@ fn s23_a_repair_that_comes_too_late_takes_no_slot_from_its_new_owner() -> Result
 /// Scenario: The process that was migrating a Redis slot has died halfway. The migration is finished, and every key
 /// exists once.
 #[test]
-fn s19_a_half_moved_slot_is_finished() -> Result<()> {
+fn a_half_moved_slot_is_finished() -> Result<()> {
     let (cluster, count) = half_moved()?;
     explains(&cluster, &format!("holds back: slot {SLOT} moves on"))?;
     fix(&cluster)?;
@@ -103,7 +103,7 @@ fn s19_a_half_moved_slot_is_finished() -> Result<()> {
 
 /// Scenario: A Redis slot migration was abandoned. After the grace period the supervisors finish it without an operator.
 #[test]
-fn s19_a_half_moved_slot_is_finished_after_the_grace_period() -> Result<()> {
+fn a_half_moved_slot_is_finished_after_the_grace_period() -> Result<()> {
     let mut layout = Layout::of(6);
     layout.grace.open_slot_s = 3;
     let (cluster, count) = half_moved_in(&layout)?;
@@ -114,7 +114,7 @@ fn s19_a_half_moved_slot_is_finished_after_the_grace_period() -> Result<()> {
 
 /// Scenario: The same, and then the slot's owner dies. No key is missing, and of a key that both sides have the owner's counts.
 #[test]
-fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {
+fn the_owner_of_a_half_moved_slot_dies() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     // A copy whose transfer was not confirmed, and a later write to the original.
     Cluster::asking(&cluster.servers[1], &format!("SET {TAG}many999 stale"))?;
@@ -138,7 +138,7 @@ fn s20_the_owner_of_a_half_moved_slot_dies() -> Result<()> {
 ///
 /// Scenario: The same while a key is on its way, so that both have it. A client deletes it, and it stays deleted.
 #[test]
-fn s20_a_key_that_was_on_its_way_does_not_return_after_its_deletion() -> Result<()> {
+fn a_key_that_was_on_its_way_does_not_return_after_its_deletion() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
     cluster.servers[0].ask(&format!("MIGRATE {} {} {key} 0 30000 COPY", to.host, to.port))?;
@@ -160,7 +160,7 @@ fn s20_a_key_that_was_on_its_way_does_not_return_after_its_deletion() -> Result<
 ///
 /// Scenario: The receiver of a half moved Redis slot dies and stays away. The slot moves on to its successor, with every key.
 #[test]
-fn s20_the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
+fn the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     Cluster::replicated(&cluster.servers[1])?;
     cluster.servers[1].kill()?;
@@ -178,7 +178,7 @@ fn s20_the_receiver_of_a_half_moved_slot_dies() -> Result<()> {
 
 /// Scenario: The same while a key is on its way, so that both shards have it. After the takeover only one has it, before the move goes on.
 #[test]
-fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result<()> {
+fn a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result<()> {
     let (mut cluster, _) = half_moved()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
@@ -200,7 +200,7 @@ fn s20_a_key_that_was_on_its_way_to_a_dead_receiver_is_at_one_master() -> Result
 /// Scenario: The same, but another client promotes the replica. The keys that had already moved are found and reunited
 /// with the others.
 #[test]
-fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
+fn keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     Cluster::replicated(&cluster.servers[1])?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
@@ -218,7 +218,7 @@ fn s20_keys_are_found_at_a_successor_that_knows_of_no_move() -> Result<()> {
 ///
 /// Scenario: Both masters of a half moved Redis slot die, and are replaced. Every key is found again.
 #[test]
-fn s20_both_masters_of_a_half_moved_slot_die() -> Result<()> {
+fn both_masters_of_a_half_moved_slot_die() -> Result<()> {
     let (mut cluster, count) = half_moved()?;
     (0..2).try_for_each(|nth| Cluster::replicated(&cluster.servers[nth]))?;
     (0..2).try_for_each(|nth| cluster.servers[nth].kill())?;
@@ -235,7 +235,7 @@ fn s20_both_masters_of_a_half_moved_slot_die() -> Result<()> {
 ///
 /// Scenario: A new Redis master dies while its first slot arrives. It is waited for, and no key is lost.
 #[test]
-fn s20_a_receiver_without_slots_is_waited_for() -> Result<()> {
+fn a_receiver_without_slots_is_waited_for() -> Result<()> {
     let mut cluster = up(&Layout::of(7))?;
     let count = write_many(&cluster)?;
     let (from, to) = (&cluster.servers[0], &cluster.servers[6]);
@@ -275,7 +275,7 @@ fn s20_a_receiver_without_slots_is_waited_for() -> Result<()> {
 
 /// Scenario: A Redis slot is marked as leaving only, then as arriving only. Both are closed, and no key moves.
 #[test]
-fn s21_a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
+fn a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
     let cluster = up(&Layout::of(6))?;
     write_many(&cluster)?;
     let (owner, other) = (&cluster.servers[0], &cluster.servers[1]);
@@ -293,7 +293,7 @@ fn s21_a_slot_that_is_open_on_one_side_is_closed() -> Result<()> {
 /// Scenario: A Redis master starts with keys of another master's slot in its AOF. They move to the owner, whose own
 /// values take precedence.
 #[test]
-fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
+fn foreign_keys_go_to_the_slots_owner() -> Result<()> {
     let mut cluster = up(&Layout::of(3))?;
     cluster.ask(&format!("SET {TAG}0 own"))?;
     let (owner, stray) = (&cluster.servers[0], &cluster.servers[1]);
@@ -328,7 +328,7 @@ fn s22_foreign_keys_go_to_the_slots_owner() -> Result<()> {
 /// Scenario: A Redis master claims another master's slot with a higher epoch. It is made to give the slot up, and the
 /// keys stay.
 #[test]
-fn s24_a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
+fn a_wrong_claim_on_a_slot_is_withdrawn() -> Result<()> {
     let cluster = up(&Layout {
         relays: true,
         ..Layout::of(6)

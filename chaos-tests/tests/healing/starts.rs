@@ -54,14 +54,14 @@ fn lets_its_replica_lead(mut cluster: Cluster, count: &str, why: &str) -> Result
 
 /// Scenario: A Redis master has lost its log, and still has a snapshot, which it would not load. It does not wipe its replica.
 #[test]
-fn s09_a_snapshot_beside_a_lost_log_is_no_data() -> Result<()> {
+fn a_snapshot_beside_a_lost_log_is_no_data() -> Result<()> {
     let damage = |folder: &Path| Ok(fs::remove_dir_all(folder.join("appendonlydir"))?);
     waits_for_its_replica(damage, "waits: it has no data")
 }
 
 /// Scenario: The log of a Redis master has lost its second half. It does not overwrite the replica that has all of it.
 #[test]
-fn s09_a_log_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
+fn a_log_that_was_cut_short_does_not_overwrite_a_whole_one() -> Result<()> {
     let damage = |folder: &Path| {
         let log = fs::OpenOptions::new().write(true).open(folder.join(LOG))?;
         Ok(log.set_len(log.metadata()?.len() / 2)?)
@@ -114,7 +114,7 @@ fn misses_writes(settings: &[&str], is_ready: fn(&Path) -> Result<bool>) -> Resu
 /// Scenario: A Redis master dies while it writes its first AOF. It does not start from the previous one and overwrite
 /// its replica.
 #[test]
-fn s09_a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_replica() -> Result<()> {
+fn a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_replica() -> Result<()> {
     let slowly = ["rdb-key-save-delay 3000000", "appendonly no", "appendonly yes"];
     misses_writes(&slowly, |_| Ok(true))
 }
@@ -123,7 +123,7 @@ fn s09_a_master_that_has_not_finished_its_first_log_does_not_overwrite_its_repli
 ///
 /// Scenario: A Redis master is stopped while its replica writes its first log. It hands over only when that is written.
 #[test]
-fn s37_a_master_hands_over_once_its_replica_has_a_log() -> Result<()> {
+fn a_master_hands_over_once_its_replica_has_a_log() -> Result<()> {
     let cluster = with_parents()?;
     write_many(&cluster)?;
     let (master, replica) = (&cluster.servers[0], &cluster.servers[3]);
@@ -147,7 +147,7 @@ fn s37_a_master_hands_over_once_its_replica_has_a_log() -> Result<()> {
 
 /// Scenario: The log of a Redis master was switched off for a while. It does not start from that one, and overwrite its replica.
 #[test]
-fn s09_a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {
+fn a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> Result<()> {
     misses_writes(&["appendonly no"], |folder| {
         Ok(fs::read_to_string(folder.join("quorate-log-end"))? == "2 0\n")
     })
@@ -158,7 +158,7 @@ fn s09_a_master_whose_log_was_switched_off_does_not_overwrite_its_replica() -> R
 /// Scenario: A Redis master has lost `nodes.conf` and its copy, and its replica is gone. By following the guide, it
 /// gets its node id back, with every key.
 #[test]
-fn s10_a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
+fn a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     cluster.servers[3].kill()?;
     cluster.servers[0].kill()?;
@@ -187,7 +187,7 @@ fn s10_a_master_that_has_lost_its_name_gets_it_back() -> Result<()> {
 ///
 /// Scenario: A Redis server cannot start because its port is taken. Its sound log is not called damaged.
 #[test]
-fn s40_a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
+fn a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
     let mut cluster = with_parents()?;
     let server = &mut cluster.servers[3];
     server.kill()?;
@@ -201,7 +201,7 @@ fn s40_a_sound_log_is_not_blamed_for_another_error() -> Result<()> {
 
 /// Scenario: A Redis master without a parent comes back empty under a new name at its old address. Its replica leads before it has copied that.
 #[test]
-fn s11_an_impostor_does_not_wipe_the_replica() -> Result<()> {
+fn an_impostor_does_not_wipe_the_replica() -> Result<()> {
     let mut cluster = up(&Layout::of(6))?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
@@ -225,7 +225,7 @@ fn s11_an_impostor_does_not_wipe_the_replica() -> Result<()> {
 
 /// Scenario: A Redis master comes back with garbage in the middle of its log. Its replica leads, and it follows with the log kept aside.
 #[test]
-fn s40_a_master_with_a_corrupt_log_is_rebuilt_as_a_replica() -> Result<()> {
+fn a_master_with_a_corrupt_log_is_rebuilt_as_a_replica() -> Result<()> {
     let mut cluster = with_parents()?;
     let master = &mut cluster.servers[0];
     persisted(&master.address())?;

@@ -26,7 +26,7 @@ fn stall(master: &Server, replica: &Server) -> Result<()> {
 ///
 /// Scenario: A Redis replica stalls, its master takes writes and is stopped, and the replica wakes. The master starts with all its keys.
 #[test]
-fn s37_a_stop_without_a_handover_loses_no_write() -> Result<()> {
+fn a_stop_without_a_handover_loses_no_write() -> Result<()> {
     let mut cluster = with_parents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     stall(&cluster.servers[0], &cluster.servers[3])?;
@@ -48,7 +48,7 @@ fn s37_a_stop_without_a_handover_loses_no_write() -> Result<()> {
 ///
 /// Scenario: A Redis replica is restarted, and its master is stopped before the copy has begun. It waits, and hands over.
 #[test]
-fn s37_a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
+fn a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
     let mut cluster = with_parents()?;
     let count = write_many(&cluster)?;
     Cluster::replicated(&cluster.servers[0])?;
@@ -70,7 +70,7 @@ fn s37_a_master_hands_over_once_its_replica_has_a_copy() -> Result<()> {
 
 /// Scenario: A Redis master without a log is stopped while its replica stalls. Its old snapshot does not overwrite the replica.
 #[test]
-fn s37_a_master_that_has_saved_nothing_lets_its_replica_lead() -> Result<()> {
+fn a_master_that_has_saved_nothing_lets_its_replica_lead() -> Result<()> {
     let mut cluster = with_parents()?;
     (0..3).try_for_each(|nth| cluster.control.signal(nth, Signal::KILL))?;
     let master = &mut cluster.servers[0];

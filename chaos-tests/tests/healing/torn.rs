@@ -49,7 +49,7 @@ fn increments_the_moved_key(cluster: &Cluster) -> Result<()> {
 
 /// Scenario: Redis itself replaces the sender of a half moved slot. The router takes no write for a moved key that the repair would drop.
 #[test]
-fn s20_no_write_goes_to_a_successor_that_knows_of_no_move() -> Result<()> {
+fn no_write_goes_to_a_successor_that_knows_of_no_move() -> Result<()> {
     let cluster = half_moved_unattended()?;
     cluster.servers[3].ask("CLUSTER FAILOVER TAKEOVER")?;
     promoted(&cluster.servers[3])?;
@@ -59,7 +59,7 @@ fn s20_no_write_goes_to_a_successor_that_knows_of_no_move() -> Result<()> {
 
 /// Scenario: Both masters of a half moved Redis slot die, and the sender is replaced first. Its successor calls no moved key absent.
 #[test]
-fn s20_a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
+fn a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
     let mut cluster = half_moved_unattended()?;
     cluster.servers[0].kill()?;
     cluster.servers[1].kill()?;
@@ -71,7 +71,7 @@ fn s20_a_successor_learns_of_a_move_whose_receiver_is_dead_too() -> Result<()> {
 ///
 /// Scenario: Sender or receiver of a half moved Redis slot dies while they have different values of a key. Both values outlast the takeover.
 #[test]
-fn s20_a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
+fn a_takeover_keeps_the_value_that_it_replaces() -> Result<()> {
     for (dead, receiver) in [(0, 1), (1, 4)] {
         let mut cluster = half_moved_unattended()?;
         let (key, to) = (format!("{TAG}many999"), &cluster.servers[1]);
@@ -117,7 +117,7 @@ fn wait_counts_the_replica_of_a_receiver() -> Result<()> {
 /// Scenario: The owner of an open Redis slot forgets the migration, and a client writes a migrated key again. Both
 /// values survive the repair, which reports the conflict.
 #[test]
-fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
+fn a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
     let cluster = half_moved_unattended()?;
     let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
     // As a successor that Redis 7 has elected.
@@ -146,7 +146,7 @@ fn s20_a_repair_keeps_the_value_that_does_not_count() -> Result<()> {
 /// Scenario: The migration of a Redis slot is finished although its source has forgotten it. The source never reports a
 /// migrated key as missing.
 #[test]
-fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
+fn a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
     let cluster = half_moved_unattended()?;
     let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
     owner.ask(&format!("CLUSTER SETSLOT {SLOT} STABLE"))?;
@@ -169,7 +169,7 @@ fn s20_a_move_is_not_finished_behind_the_back_of_its_sender() -> Result<()> {
 /// Scenario: Both masters of an open Redis slot forget the migration, a client writes a migrated key again, and the
 /// slot is migrated again. Both values survive.
 #[test]
-fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
+fn a_move_keeps_the_value_that_it_replaces() -> Result<()> {
     let cluster = half_moved_unattended()?;
     let (owner, receiver) = (&cluster.servers[0], &cluster.servers[1]);
     for master in [owner, receiver] {
@@ -193,7 +193,7 @@ fn s20_a_move_keeps_the_value_that_it_replaces() -> Result<()> {
 
 /// Scenario: No Redis node knows of a move any more, and Redis itself replaces its receiver. The supervisors find the moved keys, and bring them back; Valkey has deleted them.
 #[test]
-fn s20_keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
+fn keys_are_found_at_a_successor_that_redis_has_elected() -> Result<()> {
     let (cluster, count) = half_moved_in(&Layout::of(6))?;
     Cluster::replicated(&cluster.servers[1])?;
     for master in &cluster.servers[..2] {

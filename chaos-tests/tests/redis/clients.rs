@@ -7,16 +7,16 @@ use crate::Case;
 use crate::world::{Wire, World, text, words};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s46_greetings", greetings),
-    ("s47_a_cache_of_tensors", tensors),
-    ("s48_keys_of_many_slots", many_slots),
-    ("s50_transactions_and_watched_keys", transactions),
-    ("s51_channels_and_patterns", channels),
-    ("s59_a_slow_reader_of_large_values", slow_reader),
-    ("s46_logins", logins),
-    ("s51_what_happens_to_keys", notifications),
-    ("s52_a_waiting_client_leaves", leaves),
-    ("s46_a_browser_comes_to_the_wrong_port", browser),
+    ("greetings", greetings),
+    ("a_cache_of_tensors", tensors),
+    ("keys_of_many_slots", many_slots),
+    ("transactions_and_watched_keys", transactions),
+    ("channels_and_patterns", channels),
+    ("a_slow_reader_of_large_values", slow_reader),
+    ("logins", logins),
+    ("what_happens_to_keys", notifications),
+    ("a_waiting_client_leaves", leaves),
+    ("a_browser_comes_to_the_wrong_port", browser),
 ];
 
 /// Scenario: A Redis client introduces itself in every usual way.

@@ -11,10 +11,7 @@ use redis::Value;
 use crate::Case;
 use crate::world::{Wire, World, words};
 
-pub(crate) const CASES: &[Case] = &[
-    ("s45_random_commands_resp2", resp2),
-    ("s45_random_commands_resp3", resp3),
-];
+pub(crate) const CASES: &[Case] = &[("random_commands_resp2", resp2), ("random_commands_resp3", resp3)];
 
 /// Commands of one run.
 const COMMANDS: usize = 4000;

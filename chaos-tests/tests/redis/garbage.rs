@@ -10,7 +10,7 @@ use quorate_chaos::standalone::{Masters, Router};
 use crate::Case;
 use crate::world::{ANSWER_MAX, World};
 
-pub(crate) const CASES: &[Case] = &[("s61_malformed_requests_disturb_nobody_else", malformed)];
+pub(crate) const CASES: &[Case] = &[("malformed_requests_disturb_nobody_else", malformed)];
 
 const VALID: &[u8] = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nab\r\n";
 

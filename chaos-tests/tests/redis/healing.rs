@@ -16,17 +16,17 @@ use crate::load::{Load, Writes};
 use crate::world::{Hanging, Wire, World, text};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s03_two_masters_die_together", two),
-    ("s04_all_masters_die_together", three),
-    ("s05_supervisors_return_after_redis_has_given_up", late),
-    ("s08_of_a_dead_shard_only_the_master_returns", lonely),
-    ("s10_a_deleted_nodes_conf_is_restored", deleted),
-    ("s12_a_truncated_nodes_conf_is_restored", truncated),
-    ("s35_redis_fails_over_by_itself_without_quorate", unaided),
-    ("s37_all_six_are_restarted_under_load", rolling),
-    ("s39_everything_loses_power", blackout),
-    ("s40_a_damaged_log_is_put_aside_unless_it_is_the_only_copy", damaged),
-    ("s44_a_new_master_has_the_highest_epoch_in_every_view", epochs),
+    ("two_masters_die_together", two),
+    ("all_masters_die_together", three),
+    ("supervisors_return_after_redis_has_given_up", late),
+    ("of_a_dead_shard_only_the_master_returns", lonely),
+    ("a_deleted_nodes_conf_is_restored", deleted),
+    ("a_truncated_nodes_conf_is_restored", truncated),
+    ("redis_fails_over_by_itself_without_quorate", unaided),
+    ("all_six_are_restarted_under_load", rolling),
+    ("everything_loses_power", blackout),
+    ("a_damaged_log_is_put_aside_unless_it_is_the_only_copy", damaged),
+    ("a_new_master_has_the_highest_epoch_in_every_view", epochs),
 ];
 
 /// Enough for some on every master.

@@ -19,12 +19,12 @@ use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
     ("a_node_that_returns_is_not_asked_for_the_same_commands_again", returns),
-    ("s60_ten_thousand_idle_clients", idle),
-    ("s62_slots_change_their_master_under_load", slots),
-    ("s63_limits_and_nodes_are_reloaded", limits),
-    ("s63_the_login_is_reloaded", login),
-    ("s63_tls_is_switched_on", tls),
-    ("s64_a_redirection_without_an_address", no_address),
+    ("ten_thousand_idle_clients", idle),
+    ("slots_change_their_master_under_load", slots),
+    ("limits_and_nodes_are_reloaded", limits),
+    ("the_login_is_reloaded", login),
+    ("tls_is_switched_on", tls),
+    ("a_redirection_without_an_address", no_address),
 ];
 
 /// Runs `change` while one client writes and reads `key` on one connection; every reply must be right.

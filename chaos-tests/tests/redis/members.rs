@@ -18,11 +18,11 @@ pub(crate) const CASES: &[Case] = &[
     ("a_new_replica_follows_and_leaves_again", replica),
     ("a_new_server_gets_the_users_and_one_that_lacks_them_is_found", users),
     ("two_operators_move_the_same_slots", rivals),
-    ("s49_slots_change_hands_under_load", slots),
-    ("s49_a_master_dies_while_its_slots_leave", torn),
-    ("s49_a_master_is_restarted_while_its_slots_leave", restarted),
-    ("s49_a_master_is_restarted_while_slots_arrive", receiver),
-    ("s23_a_master_dies_after_it_had_given_slots_up", given_up),
+    ("slots_change_hands_under_load", slots),
+    ("a_master_dies_while_its_slots_leave", torn),
+    ("a_master_is_restarted_while_its_slots_leave", restarted),
+    ("a_master_is_restarted_while_slots_arrive", receiver),
+    ("a_master_dies_after_it_had_given_slots_up", given_up),
 ];
 
 /// Keys that are on their way beside those of the load.

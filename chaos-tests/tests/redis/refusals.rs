@@ -8,9 +8,9 @@ use crate::Case;
 use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
-    ("s55_writes_wait_for_a_replica", wait),
-    ("s65_no_replica_comes_in_time", give_up),
-    ("s52_a_worker_outlasts_an_outage", worker),
+    ("writes_wait_for_a_replica", wait),
+    ("no_replica_comes_in_time", give_up),
+    ("a_worker_outlasts_an_outage", worker),
 ];
 
 const REFUSE: &str = "CONFIG SET min-replicas-to-write 1";

@@ -10,10 +10,10 @@ use crate::Case;
 use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
-    ("s45_rare_commands_work_as_at_one_server", rare),
-    ("s45_what_is_all_or_nothing_is_not_split", whole),
-    ("s45_channels_of_several_masters_are_counted_together", counts),
-    ("s48_the_first_command_reaches_all_masters", first),
+    ("rare_commands_work_as_at_one_server", rare),
+    ("what_is_all_or_nothing_is_not_split", whole),
+    ("channels_of_several_masters_are_counted_together", counts),
+    ("the_first_command_reaches_all_masters", first),
 ];
 
 /// Scenario: A client requests the number of keys from a router that has just started, while one master is slow to

@@ -8,11 +8,11 @@ use crate::Case;
 use crate::world::World;
 
 pub(crate) const CASES: &[Case] = &[
-    ("s46_users_are_limited_to_their_prefixes", prefixes),
-    ("s63_a_user_is_changed_and_deleted", changed),
-    ("s63_a_new_password_holds_for_new_clients", password_set),
+    ("users_are_limited_to_their_prefixes", prefixes),
+    ("a_user_is_changed_and_deleted", changed),
+    ("a_new_password_holds_for_new_clients", password_set),
     ("the_cache_port_accepts_its_password_during_an_outage", cache_login),
-    ("s50_odd_transactions_and_scripts_get_true_errors", true_errors),
+    ("odd_transactions_and_scripts_get_true_errors", true_errors),
 ];
 
 /// Enough for every master to have some.

@@ -11,19 +11,16 @@ use crate::load::Load;
 use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s38_an_upload_in_parts_outlives_a_volume_server", parts),
-    ("s39_a_model_is_loaded_while_a_volume_server_hangs", model),
-    ("s34_no_upload_fails_during_a_rolling_restart", rolling),
-    ("s29_a_filer_that_was_away_follows_a_new_policy", policy),
-    ("s38_uploads_in_parts_are_completed_as_a_filer_dies", completions),
+    ("an_upload_in_parts_outlives_a_volume_server", parts),
+    ("a_model_is_loaded_while_a_volume_server_hangs", model),
+    ("no_upload_fails_during_a_rolling_restart", rolling),
+    ("a_filer_that_was_away_follows_a_new_policy", policy),
+    ("uploads_in_parts_are_completed_as_a_filer_dies", completions),
 ];
 
 pub(crate) const ALONE: &[Alone] = &[
-    (
-        "s39_no_read_of_a_thousand_fails_while_a_volume_server_hangs",
-        many_reads,
-    ),
-    ("s39_a_large_model_is_loaded_while_a_volume_server_hangs", large_model),
+    ("no_read_of_a_thousand_fails_while_a_volume_server_hangs", many_reads),
+    ("a_large_model_is_loaded_while_a_volume_server_hangs", large_model),
 ];
 
 /// The least that S3 allows for a part, in bytes.

@@ -17,39 +17,36 @@ use crate::masters;
 use crate::world::{World, hang, hang_parent, signal, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s01_a_volume_server_is_killed", |world| {
+    ("a_volume_server_is_killed", |world| {
         under_load(world, |all| kill(&all.volumes[0]))
     }),
-    ("s02_a_volume_server_freezes", |world| {
+    ("a_volume_server_freezes", |world| {
         under_load(world, |all| signal(&all.volumes[1], Signal::STOP))
     }),
     ("a_planned_restart_of_a_volume_server_loses_nothing", planned_restart),
     ("a_new_raft_leader_handles_a_killed_volume_server", leader_change),
     (
-        "s01_a_killed_server_is_silent_on_a_connection_from_before",
+        "a_killed_server_is_silent_on_a_connection_from_before",
         killed_is_silent,
     ),
-    ("s38_a_gateway_is_killed_while_an_object_is_read", gateway_lost),
-    ("s38_a_filer_is_killed", |world| {
+    ("a_gateway_is_killed_while_an_object_is_read", gateway_lost),
+    ("a_filer_is_killed", |world| {
         under_load(world, |all| kill(&all.filers[0]))
     }),
-    ("s02_a_machine_with_a_volume_server_hangs", machine_hangs),
+    ("a_machine_with_a_volume_server_hangs", machine_hangs),
     ("gateways_or_filers_hang_and_it_is_told", doors_hang),
-    ("s03_a_bucket_goes_on_with_fewer_copies", fewer_copies),
+    ("a_bucket_goes_on_with_fewer_copies", fewer_copies),
     (
-        "s18_the_leading_master_hangs_and_no_copies_are_given_up",
+        "the_leading_master_hangs_and_no_copies_are_given_up",
         masters::keeps_copies,
     ),
-    (
-        "s18_the_leading_master_hangs_and_no_upload_fails",
-        masters::uploads_go_on,
-    ),
-    ("s08_a_volume_server_is_lost_and_comes_back", lost_and_back),
+    ("the_leading_master_hangs_and_no_upload_fails", masters::uploads_go_on),
+    ("a_volume_server_is_lost_and_comes_back", lost_and_back),
     ("an_upload_that_was_given_up_comes_late", late),
-    ("s08_a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
+    ("a_server_is_back_with_old_copies_when_another_is_lost", old_copies),
 ];
 
-pub(crate) const ALONE: &[Alone] = &[("s08_an_object_is_read_after_all_its_copies_have_moved", moved)];
+pub(crate) const ALONE: &[Alone] = &[("an_object_is_read_after_all_its_copies_have_moved", moved)];
 
 /// A client's timeout.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -10,7 +10,7 @@ use crate::Case;
 use crate::world::{VERSIONED, World, hang, until, whole};
 
 pub(crate) const CASES: &[Case] = &[
-    ("s39_models_are_read_while_the_store_is_away", away),
+    ("models_are_read_while_the_store_is_away", away),
     ("the_cache_follows_changes_made_elsewhere", changed_elsewhere),
 ];
 

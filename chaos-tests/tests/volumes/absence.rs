@@ -7,7 +7,7 @@ use super::*;
 
 /// Scenario: A SeaweedFS volume server hangs: the masters give out no places there, and do again when it goes on.
 #[test]
-fn s02_a_silent_server_is_fenced() -> Result<()> {
+fn a_silent_server_is_fenced() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     store.supervise(&json!({}))?;
     store.servers[a].signal(Signal::STOP)?;
@@ -26,7 +26,7 @@ fn s02_a_silent_server_is_fenced() -> Result<()> {
 ///
 /// Scenario: The supervisor that has fenced a SeaweedFS volume server dies, and the server goes on: its successor lifts the fence.
 #[test]
-fn s02_a_fence_does_not_outlive_its_reason() -> Result<()> {
+fn a_fence_does_not_outlive_its_reason() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     store.supervise(&json!({}))?;
     let (leader, _) = store.group()?.status()?;
@@ -39,7 +39,7 @@ fn s02_a_fence_does_not_outlive_its_reason() -> Result<()> {
 
 /// Scenario: A SeaweedFS volume server is back within its grace period: nothing is copied, and `explain` has shown why.
 #[test]
-fn s07_a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
+fn a_server_that_is_back_in_time_costs_no_copy() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
     store.kill(a)?;
@@ -93,12 +93,12 @@ fn restarts(choose: impl Fn([usize; 3]) -> Vec<usize>) -> Result<()> {
 
 /// Scenario: A SeaweedFS volume server repeatedly dies and comes back: its grace period restarts each time.
 #[test]
-fn s32_a_flapping_server_costs_no_copy() -> Result<()> {
+fn a_flapping_server_costs_no_copy() -> Result<()> {
     restarts(|[a, ..]| vec![a])
 }
 
 /// Scenario: All SeaweedFS volume servers are restarted one after the other: nothing is copied.
 #[test]
-fn s34_a_rolling_restart_costs_no_copy() -> Result<()> {
+fn a_rolling_restart_costs_no_copy() -> Result<()> {
     restarts(Vec::from)
 }

@@ -35,7 +35,7 @@ pub(super) fn receiver(store: &Store, volume: u32) -> Result<usize> {
 
 /// Scenario: A server has got a SeaweedFS volume since a copy to it was planned: it is not overwritten.
 #[test]
-fn s13_no_copy_goes_where_one_is() -> Result<()> {
+fn no_copy_goes_where_one_is() -> Result<()> {
     let (store, volume, [a, b]) = with_a_volume()?;
     store.put(volume, &[4], SMALL, &[b])?;
     let [from, to] = [a, b].map(|nth| store.servers[nth].address.clone());
@@ -60,7 +60,7 @@ fn s13_no_copy_goes_where_one_is() -> Result<()> {
 
 /// Scenario: The source of a copy of a SeaweedFS volume dies half way: another copy is taken.
 #[test]
-fn s14_the_source_dies_during_a_copy() -> Result<()> {
+fn the_source_dies_during_a_copy() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3, 4, 5]))?;
     let (volume, [a, b, c, d, e]) = store.volume("020")?;
     let objects = large(&store, volume, 4, &[a, b, c])?;
@@ -80,7 +80,7 @@ fn s14_the_source_dies_during_a_copy() -> Result<()> {
 
 /// Scenario: The server that gets a copy of a SeaweedFS volume dies half way: another one gets it, and the half is never used.
 #[test]
-fn s15_the_destination_dies_during_a_copy() -> Result<()> {
+fn the_destination_dies_during_a_copy() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
     let objects = large(&store, volume, 4, &[a, b])?;
     store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
@@ -118,7 +118,7 @@ fn a_copy_to_a_server_that_hangs_is_given_up() -> Result<()> {
 ///
 /// Scenario: The leading supervisor dies while a SeaweedFS volume is copied: its successor lets that copy end, and makes it again.
 #[test]
-fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
+fn the_leading_supervisor_dies_during_a_copy() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     let objects = large(&store, volume, 20, &[a, b])?;
     store.supervise(&json!({"grace_s": 0, "rate_mib": 1}))?;
@@ -142,7 +142,7 @@ fn s16_the_leading_supervisor_dies_during_a_copy() -> Result<()> {
 
 /// Scenario: The leading supervisor has lost the other two: it copies no SeaweedFS volume until they are back.
 #[test]
-fn s17_a_supervisor_without_a_quorum_does_nothing() -> Result<()> {
+fn a_supervisor_without_a_quorum_does_nothing() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 0}))?;
     let (leader, _) = store.group()?.status()?;
@@ -160,7 +160,7 @@ fn s17_a_supervisor_without_a_quorum_does_nothing() -> Result<()> {
 
 /// Scenario: SeaweedFS's leading master dies while a volume is copied, and the lock with it: the repair ends under the next one.
 #[test]
-fn s18_the_leading_master_dies_during_a_copy() -> Result<()> {
+fn the_leading_master_dies_during_a_copy() -> Result<()> {
     let mut store = up(&Layout {
         masters: 3,
         ..Layout::of(&[1, 2, 3])
@@ -186,7 +186,7 @@ fn s18_the_leading_master_dies_during_a_copy() -> Result<()> {
 
 /// Scenario: An operator holds the lock of `weed shell`: repairs wait and report it, and hung servers are still fenced.
 #[test]
-fn s19_repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
+fn repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 0}))?;
     let mut lock = store.run(store.client().lock("somebody"))?;
@@ -207,7 +207,7 @@ fn s19_repairs_wait_for_the_lock_and_fences_do_not() -> Result<()> {
 
 /// Scenario: A repair of SeaweedFS stalls until another client holds its lock: when it resumes, it quarantines nothing.
 #[test]
-fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
+fn a_repair_that_has_lost_its_lock_stops() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(a)?;
     store.storage("repair")?;
@@ -249,7 +249,7 @@ fn s20_a_repair_that_has_lost_its_lock_stops() -> Result<()> {
 ///
 /// Scenario: A large SeaweedFS volume is copied slowly, and another one loses a copy meanwhile. That is repaired beside it.
 #[test]
-fn s36_a_long_copy_holds_up_no_other_servers() -> Result<()> {
+fn a_long_copy_holds_up_no_other_servers() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3, 4, 5, 6]))?;
     let (small, [lost, source, spare, rest @ ..]) = store.volume::<6>("010")?;
     store.put(small, &FIRST, SMALL, &[lost, source])?;

@@ -106,7 +106,7 @@ fn without_a_sound_copy_a_person_decides() -> Result<()> {
 
 /// Scenario: A bit flips in a copy of a SeaweedFS volume: it is found, that copy is not copied, and the object is restored.
 #[test]
-fn s40_a_flipped_bit_is_found_and_mended() -> Result<()> {
+fn a_flipped_bit_is_found_and_mended() -> Result<()> {
     let mut store = up(&Layout::of(&[1, 2, 3, 4]))?;
     let (volume, [a, b, c, d]) = store.volume("020")?;
     store.put(volume, &FIRST, SMALL, &[a, b, c])?;
@@ -143,7 +143,7 @@ fn flip_index(store: &mut Store, volume: u32, at: usize) -> Result<()> {
 
 /// Scenario: Bits flip in the index of a SeaweedFS volume: a scrub finds the objects that can no longer be read there.
 #[test]
-fn s40_a_flipped_index_is_found_and_mended() -> Result<()> {
+fn a_flipped_index_is_found_and_mended() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     flip_index(&mut store, volume, a)?;
     let said = store.storage("repair --scrub")?;
@@ -161,7 +161,7 @@ fn s40_a_flipped_index_is_found_and_mended() -> Result<()> {
 /// Scenario: A copy of a SeaweedFS volume with a damaged index is copied before the damage is detected, and then the
 /// intact one comes back.
 #[test]
-fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
+fn two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
     let (mut store, volume, [a, b, _]) = with_a_volume()?;
     flip_index(&mut store, volume, a)?;
     store.kill(b)?;
@@ -178,7 +178,7 @@ fn s40_two_damaged_copies_do_not_outvote_a_sound_one() -> Result<()> {
 /// Scenario: An object is corrupt in both copies of a SeaweedFS volume, and intact in a quarantined one: it is restored
 /// from there.
 #[test]
-fn s40_a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Result<()> {
+fn a_copy_that_was_put_aside_restores_what_is_corrupt_in_all_others() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     change(&mut store, volume, a, FLIP)?;
     store.kill(b)?;
@@ -224,7 +224,7 @@ fn with_a_copy_aside() -> Result<(Store, u32, [usize; 3])> {
 /// Scenario: The next copy of a SeaweedFS volume goes to a server that has a quarantined one: that one is completed,
 /// and repairs its damaged source.
 #[test]
-fn s40_a_copy_that_was_put_aside_is_used_again() -> Result<()> {
+fn a_copy_that_was_put_aside_is_used_again() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
     let aside = fs::read(store.servers[b].file(volume, "dat"))?;
     flip(&store, volume, a, CONTENT)?;
@@ -244,7 +244,7 @@ fn s40_a_copy_that_was_put_aside_is_used_again() -> Result<()> {
 /// Scenario: A quarantined torn copy of a SeaweedFS volume has the last intact version of an object: the object is
 /// saved before the copy is overwritten.
 #[test]
-fn s40_a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
+fn a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_copy_aside()?;
     let file = store.servers[b].file(volume, "dat");
     let mut data = fs::read(&file)?;
@@ -263,7 +263,7 @@ fn s40_a_new_copy_does_not_overwrite_the_last_sound_object() -> Result<()> {
 /// Scenario: A bit flips in the index of a running SeaweedFS volume server: it is repaired before the server's next
 /// start, and blocks no other repair.
 #[test]
-fn s40_an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
+fn an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     flip(&store, volume, a, NUMBER)?;
     says(&store, "check --scrub", "1 objects do not match")?;
@@ -283,7 +283,7 @@ fn s40_an_index_that_flips_under_a_running_server_is_mended() -> Result<()> {
 
 /// Scenario: A SeaweedFS volume server has too little free space, and all its volumes turn read-only: they still count as copies.
 #[test]
-fn s24_copies_on_a_full_disk_still_count() -> Result<()> {
+fn copies_on_a_full_disk_still_count() -> Result<()> {
     let (mut store, volume, [a, _, _]) = with_a_volume()?;
     store.kill(a)?;
     store.servers[a].arguments.push("-minFreeSpace=100".to_owned());
@@ -302,7 +302,7 @@ fn s24_copies_on_a_full_disk_still_count() -> Result<()> {
 
 /// Scenario: An operator has marked a copy of a SeaweedFS volume read-only: it stays so, and is not written to.
 #[test]
-fn s25_a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
+fn a_copy_that_an_operator_has_marked_is_left_alone() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(b)?;
     store.storage("repair")?;

@@ -6,7 +6,7 @@ use super::*;
 
 /// Scenario: Both copies of a SeaweedFS volume stand in one rack: a third is made elsewhere before one of them goes.
 #[test]
-fn s12_copies_in_one_rack_are_spread() -> Result<()> {
+fn copies_in_one_rack_are_spread() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(b)?;
     store.servers[b].arguments.push(format!("-rack=r{}", a + 1));
@@ -24,7 +24,7 @@ fn s12_copies_in_one_rack_are_spread() -> Result<()> {
 
 /// Scenario: The disk of a SeaweedFS volume server is nearly full: it gets no copy, and this is reported.
 #[test]
-fn s21_no_copy_goes_to_a_full_disk() -> Result<()> {
+fn no_copy_goes_to_a_full_disk() -> Result<()> {
     let (mut store, volume, [a, b, c, d]) = with_a_volume()?;
     store.put(volume, &[4], 2 << 20, &[a, b])?;
     store.kill(c)?;
@@ -48,7 +48,7 @@ fn s21_no_copy_goes_to_a_full_disk() -> Result<()> {
 /// Scenario: SeaweedFS's volume servers have almost no free slots: this is reported before a loss stops writes, and no
 /// volume is requested.
 #[test]
-fn s22_used_slots_are_told_before_a_failure() -> Result<()> {
+fn used_slots_are_told_before_a_failure() -> Result<()> {
     let mut store = up(&Layout {
         volume_flags: &["-max=2"],
         ..Layout::of(&[1, 2])
@@ -65,7 +65,7 @@ fn s22_used_slots_are_told_before_a_failure() -> Result<()> {
 
 /// Scenario: All writable volumes of a bucket have a copy on one SeaweedFS server: further ones are made beforehand, and none for an empty bucket.
 #[test]
-fn s23_buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
+fn buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
     let (mut store, ..) = with_a_volume::<4>()?;
     store.supervise(&json!({}))?;
     store.ask("/vol/grow?count=1&collection=empty&replication=010")?;
@@ -94,7 +94,7 @@ fn s23_buckets_with_data_get_a_volume_for_every_loss() -> Result<()> {
 
 /// Scenario: A change of a SeaweedFS volume's replication was broken off between its copies: all get the higher one.
 #[test]
-fn s26_a_change_of_replication_is_finished() -> Result<()> {
+fn a_change_of_replication_is_finished() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.kill(b)?;
     store.shell(&format!(
@@ -117,7 +117,7 @@ fn s26_a_change_of_replication_is_finished() -> Result<()> {
 /// Scenario: A disk from another SeaweedFS is installed, and two buckets have a volume with the same id: this is
 /// reported, and nothing is changed.
 #[test]
-fn s30_volumes_that_share_a_number_are_left_alone() -> Result<()> {
+fn volumes_that_share_a_number_are_left_alone() -> Result<()> {
     let (mut store, volume, [a, _, c]) = with_a_volume()?;
     store.kill(c)?;
     for extension in ["dat", "idx", "vif"] {
@@ -138,7 +138,7 @@ fn s30_volumes_that_share_a_number_are_left_alone() -> Result<()> {
 /// Scenario: A SeaweedFS volume is erasure coded on three servers: it is left alone, and a finding warns that one loss
 /// would destroy it.
 #[test]
-fn s35_shards_are_not_touched_and_their_risk_is_told() -> Result<()> {
+fn shards_are_not_touched_and_their_risk_is_told() -> Result<()> {
     let (mut store, volume, [a, ..]) = with_a_volume::<3>()?;
     store.shell(&format!("ec.encode -volumeId {volume} -collection b -force"))?;
     // The script spreads only the shards that the masters know by then, which may be none.

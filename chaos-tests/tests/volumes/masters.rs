@@ -8,7 +8,7 @@ use super::*;
 
 /// Scenario: SeaweedFS's master starts without its state while the servers of the last volume are away: new volumes get other ids.
 #[test]
-fn s31_a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
+fn a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
     let (mut store, volume, [a, b, _, _]) = with_a_volume()?;
     store.supervise(&json!({"grace_s": 3600}))?;
     store.masters[0].kill();
@@ -33,7 +33,7 @@ fn s31_a_master_that_has_forgotten_its_ids_skips_them() -> Result<()> {
 ///
 /// Scenario: All three masters of SeaweedFS restart before any volume server: they still know their volume ids.
 #[test]
-fn s31_masters_that_resume_their_state_keep_their_ids() -> Result<()> {
+fn masters_that_resume_their_state_keep_their_ids() -> Result<()> {
     let mut store = up(&Layout {
         masters: 3,
         ..Layout::of(&[1, 2])

@@ -108,7 +108,7 @@ fn a_policy_holds_for_the_first_object() -> Result<()> {
 /// Scenario: A bucket must have three copies, and one of three SeaweedFS volume servers dies: the bucket stays readable
 /// but not writable, and this is reported.
 #[test]
-fn s04_a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
+fn a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 3")?;
     store.kill(0)?;
     is_shut(&store, "020")?;
@@ -118,7 +118,7 @@ fn s04_a_bucket_that_needs_all_copies_takes_no_writes() -> Result<()> {
 
 /// Scenario: Two of three SeaweedFS volume servers die, and a bucket may go on with one copy: what is written gets the second one later.
 #[test]
-fn s05_data_that_was_written_with_one_copy_is_completed() -> Result<()> {
+fn data_that_was_written_with_one_copy_is_completed() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 2 --minimum 1")?;
     [0, 1].into_iter().try_for_each(|nth| store.kill(nth))?;
     rule(&store, "000")?;
@@ -152,7 +152,7 @@ fn a_raise_that_was_broken_off_goes_on() -> Result<()> {
 
 /// Scenario: Two of three SeaweedFS volume servers die, and a bucket needs two copies: it is read, and not written.
 #[test]
-fn s06_below_the_minimum_nothing_is_written() -> Result<()> {
+fn below_the_minimum_nothing_is_written() -> Result<()> {
     let mut store = with_policy(&[1, 2, 3], "--copies 3 --minimum 2")?;
     [0, 1].into_iter().try_for_each(|nth| store.kill(nth))?;
     is_shut(&store, "010")
@@ -161,7 +161,7 @@ fn s06_below_the_minimum_nothing_is_written() -> Result<()> {
 /// Scenario: One of two racks is lost while an operator edits the filers' rules: a bucket continues within the other
 /// rack, and the operator's rule stays.
 #[test]
-fn s27_s33_a_rack_is_lost_and_rules_of_others_stay() -> Result<()> {
+fn a_rack_is_lost_and_rules_of_others_stay() -> Result<()> {
     let mut store = with_policy(&[1, 1, 2], "--copies 2 --minimum 2")?;
     store.kill(2)?;
     rule(&store, "001")?;
@@ -299,7 +299,7 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
 /// Scenario: One of three SeaweedFS volume servers shuts down slowly. A bucket whose target is three copies immediately
 /// continues with two.
 #[test]
-fn s34_a_server_that_is_stopping_counts_as_gone() -> Result<()> {
+fn a_server_that_is_stopping_counts_as_gone() -> Result<()> {
     let mut store = up(&Layout {
         filer: true,
         volume_flags: &["-preStopSeconds=600"],

@@ -15,7 +15,7 @@ fn replace(store: &mut Store, volume: u32, [a, b, c]: [usize; 3]) -> Result<()> 
 
 /// Scenario: A SeaweedFS volume server comes back with an object that no other copy has: the others get it, and its files stay.
 #[test]
-fn s09_what_only_the_returned_copy_has_is_kept() -> Result<()> {
+fn what_only_the_returned_copy_has_is_kept() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.put(volume, &[7], SMALL, &[a])?;
     replace(&mut store, volume, [a, b, c])?;
@@ -30,7 +30,7 @@ fn s09_what_only_the_returned_copy_has_is_kept() -> Result<()> {
 
 /// Scenario: Objects are deleted while a SeaweedFS volume server is away: they are deleted there too, and do not come back.
 #[test]
-fn s10_deletions_are_repeated_and_nothing_else_is_deleted() -> Result<()> {
+fn deletions_are_repeated_and_nothing_else_is_deleted() -> Result<()> {
     let (mut store, volume, [a, b]) = with_a_volume()?;
     // Another object under the same number, as in two volumes that have got one id.
     let other = format!("{}/{volume},0900000002?type=replicate", store.servers[a].address);
@@ -51,7 +51,7 @@ fn s10_deletions_are_repeated_and_nothing_else_is_deleted() -> Result<()> {
 /// Scenario: The newest copies of a SeaweedFS volume are the smallest, since they were compacted: the large old one is
 /// quarantined.
 #[test]
-fn s11_the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
+fn the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     store.put(volume, &[4], 1 << 20, &[a, b])?;
     store.put(volume, &[5], SMALL, &[a, b])?;
@@ -72,7 +72,7 @@ fn s11_the_smallest_copies_stay_if_they_are_the_newest() -> Result<()> {
 /// Scenario: The clock of a SeaweedFS volume server is five minutes ahead, so its old copy appears newest: it is still
 /// quarantined.
 #[test]
-fn s37_times_of_files_decide_nothing() -> Result<()> {
+fn times_of_files_decide_nothing() -> Result<()> {
     let (mut store, volume, [a, b, c]) = with_a_volume()?;
     replace(&mut store, volume, [a, b, c])?;
     store.put(volume, &[4], SMALL, &[b, c])?;

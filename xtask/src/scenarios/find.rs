@@ -45,7 +45,11 @@ pub(super) fn all(files: &[Source]) -> anyhow::Result<Vec<Scenario>> {
         });
         found.extend(documented);
         let cases = tests.cases.iter().map(|(name, function)| Scenario {
-            description: tests.explained.get(function).cloned().unwrap_or_else(|| in_words(name)),
+            description: tests
+                .explained
+                .get(function)
+                .cloned()
+                .unwrap_or_else(|| name.replace('_', " ")),
             test: name.clone(),
             file: file_name.clone(),
         });
@@ -104,17 +108,6 @@ fn module(path: &Path) -> String {
         .collect()
 }
 
-/// `s65_kill_reaches_the_right_session` as `65: kill reaches the right session`.
-fn in_words(name: &str) -> String {
-    let (number, words) = name.split_once('_').unwrap_or(("", name));
-    format!("{}: {}", number.trim_start_matches('s'), words.replace('_', " "))
-}
-
-fn is_numbered(name: &str) -> bool {
-    let number = name.strip_prefix('s').and_then(|rest| rest.split_once('_'));
-    number.is_some_and(|(digits, _)| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
 #[derive(Debug)]
 struct Test {
     name: String,
@@ -139,10 +132,6 @@ impl Tests {
         if !is_of_router(file) {
             tests.cases.clear();
         }
-        let explained = &tests.explained;
-        tests
-            .cases
-            .retain(|(name, function)| is_numbered(name) || explained.contains_key(function));
         Ok(tests)
     }
 }
@@ -160,7 +149,7 @@ impl<'ast> Visit<'ast> for Tests {
         visit::visit_item_fn(self, function);
     }
 
-    /// `CASES: &[Case] = &[("s65_…", function), …]`
+    /// `CASES: &[Case] = &[("name", function), …]`
     fn visit_item_const(&mut self, constant: &'ast ItemConst) {
         let Expr::Reference(reference) = &*constant.expr else {
             return;
@@ -172,6 +161,7 @@ impl<'ast> Visit<'ast> for Tests {
             if let Expr::Tuple(tuple) = element
                 && let (Some(Expr::Lit(name)), Some(Expr::Path(function))) = (tuple.elems.first(), tuple.elems.get(1))
                 && let (Lit::Str(name), Some(function)) = (&name.lit, function.path.get_ident())
+                && function.to_string().starts_with(char::is_lowercase)
             {
                 self.cases.push((name.value(), function.to_string()));
             }
@@ -239,8 +229,8 @@ mod unit {
     }
 
     #[test]
-    fn cases_of_the_router_with_a_number_or_a_paragraph_are_scenarios() {
-        let text = "const CASES: &[Case] = &[(\"s65_kill_reaches_it\", kill), (\"other\", other), (\"s7_x\", x), (\"plain\", x)];\n/// Scenario: told.\nfn x() {}";
+    fn a_case_of_the_router_is_described_by_its_paragraph_or_its_name() {
+        let text = "const CASES: &[Case] = &[(\"kill_reaches_it\", kill), (\"other\", other), (\"x\", x), (\"plain\", x)];\n/// Scenario: told.\nfn x() {}";
         let found = all(&[source("chaos-tests/tests/router/scenarios/stops.rs", text)]).unwrap();
         let descriptions: Vec<(&str, &str)> = found
             .iter()
@@ -249,8 +239,9 @@ mod unit {
         assert_eq!(
             descriptions,
             [
-                ("65: kill reaches it", "s65_kill_reaches_it"),
-                ("told.", "s7_x"),
+                ("kill reaches it", "kill_reaches_it"),
+                ("other", "other"),
+                ("told.", "x"),
                 ("told.", "plain")
             ]
         );

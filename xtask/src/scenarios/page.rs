@@ -73,17 +73,17 @@ mod unit {
     fn only_a_test_that_ran_has_a_result() {
         let scenario = |target: &str| Scenario {
             description: format!("A server | of {target}"),
-            test: "s01".to_owned(),
+            test: "killed".to_owned(),
             file: format!("chaos-tests/tests/{target}/failover.rs"),
         };
         let ran = TestResult {
             binary: "quorate-chaos::redis".to_owned(),
-            name: "faults::s01".to_owned(),
+            name: "faults::killed".to_owned(),
             ending: TestStatus::Passed,
             took: Duration::ZERO,
         };
         let page = render(&[scenario("redis"), scenario("s3")], &[&ran]);
-        assert!(page.contains("| A server \\| of redis | `s01` | passed |"), "{page}");
-        assert!(page.contains("| A server \\| of s3 | `s01` | not run |"), "{page}");
+        assert!(page.contains("| A server \\| of redis | `killed` | passed |"), "{page}");
+        assert!(page.contains("| A server \\| of s3 | `killed` | not run |"), "{page}");
     }
 }

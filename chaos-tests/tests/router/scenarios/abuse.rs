@@ -13,15 +13,18 @@ use crate::Case;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    ("s70_garbage_instead_of_a_login", s70_garbage),
-    ("s70_malformed_commands_get_the_servers_own_answers", s70_malformed),
-    ("s70_commands_that_nobody_knows", s70_unknown),
+    ("garbage_instead_of_a_login", garbage_instead_of_a_login),
+    (
+        "malformed_commands_get_the_servers_own_answers",
+        malformed_commands_get_the_servers_own_answers,
+    ),
+    ("commands_that_nobody_knows", commands_that_nobody_knows),
 ];
 
 /// Connections full of rubbish.
 const ROUNDS: u64 = 200;
 
-fn s70_garbage(world: &World) -> Result<()> {
+fn garbage_instead_of_a_login(world: &World) -> Result<()> {
     let mut witness = world.session()?;
     let address = world.through()?.address;
     // Two connections stay open until the end: one sends nothing, and one only a few bytes.
@@ -109,7 +112,7 @@ fn answers(world: &World, code: u8, body: &[u8]) -> Result<Vec<String>> {
     Ok(said)
 }
 
-fn s70_malformed(world: &World) -> Result<()> {
+fn malformed_commands_get_the_servers_own_answers(world: &World) -> Result<()> {
     for (code, body) in [
         (command::EXECUTE, &[][..]),
         (command::EXECUTE, &[1, 0]),
@@ -142,7 +145,7 @@ fn s70_malformed(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s70_unknown(world: &World) -> Result<()> {
+fn commands_that_nobody_knows(world: &World) -> Result<()> {
     for code in [0x00, 0x05, 0x0b, 0x0f, 0x10, 0x13, 0x14, 0x20, 0x7f, 0xf0, 0xff] {
         let said = answers(world, code, b"x").with_context(|| format!("command {code:#x}"))?;
         ensure!(

@@ -9,18 +9,33 @@ use crate::Case;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    ("s71_a_changed_password_counts_at_once", s71_password),
-    ("s71_agents_check_every_kind_of_password", s71_kinds),
-    ("s71_names_are_read_in_the_clients_character_set", s71_names),
-    ("s71_granted_and_revoked_rights_count_at_once", s71_rights),
-    ("s71_rights_of_a_moment_are_left_in_no_connection", s71_passing),
+    ("a_changed_password_counts_at_once", a_changed_password_counts_at_once),
     (
-        "s71_no_connection_from_before_a_change_of_rights_serves_a_login",
-        s71_pooled,
+        "agents_check_every_kind_of_password",
+        agents_check_every_kind_of_password,
     ),
-    ("s71_a_role_ends_with_its_session", s71_roles),
-    ("s71_refusals_read_as_the_servers_own", s71_refusals),
-    ("s71_compression_and_tls_by_the_command_line_client", s71_client),
+    (
+        "names_are_read_in_the_clients_character_set",
+        names_are_read_in_the_clients_character_set,
+    ),
+    (
+        "granted_and_revoked_rights_count_at_once",
+        granted_and_revoked_rights_count_at_once,
+    ),
+    (
+        "rights_of_a_moment_are_left_in_no_connection",
+        rights_of_a_moment_are_left_in_no_connection,
+    ),
+    (
+        "no_connection_from_before_a_change_of_rights_serves_a_login",
+        no_connection_from_before_a_change_of_rights_serves_a_login,
+    ),
+    ("a_role_ends_with_its_session", a_role_ends_with_its_session),
+    ("refusals_read_as_the_servers_own", refusals_read_as_the_servers_own),
+    (
+        "compression_and_tls_by_the_command_line_client",
+        compression_and_tls_by_the_command_line_client,
+    ),
     ("the_stock_client_gets_tls_on_every_port", stock_client),
 ];
 
@@ -43,7 +58,7 @@ fn someone(world: &World, user: &str, password: &str) -> Result<Login> {
     Ok(login)
 }
 
-fn s71_password(world: &World) -> Result<()> {
+fn a_changed_password_counts_at_once(world: &World) -> Result<()> {
     let mut admin = world.admin()?;
     admin.run("CREATE OR REPLACE USER changing@localhost IDENTIFIED BY 'p0'")?;
     let mut open = Session::open(&someone(world, "changing", "p0")?)?;
@@ -64,7 +79,7 @@ fn s71_password(world: &World) -> Result<()> {
 }
 
 /// The router has no hashes: the first login with each password is checked by an agent.
-fn s71_kinds(world: &World) -> Result<()> {
+fn agents_check_every_kind_of_password(world: &World) -> Result<()> {
     let mut admin = world.admin()?;
     let native = |password| format!("mysql_native_password USING PASSWORD('{password}')");
     admin.run(&format!(
@@ -93,7 +108,7 @@ fn s71_kinds(world: &World) -> Result<()> {
 /// The client declares latin1, so a server reads the UTF-8 bytes of `ö` as `Ã
 ///
 /// `.
-fn s71_names(world: &World) -> Result<()> {
+fn names_are_read_in_the_clients_character_set(world: &World) -> Result<()> {
     const LATIN1: u8 = 8;
     let mut admin = world.admin()?;
     admin.run("CREATE OR REPLACE DATABASE `Ã¶l`")?;
@@ -125,7 +140,7 @@ fn s71_names(world: &World) -> Result<()> {
     admin.run("DROP DATABASE `Ã¶l`").map(drop)
 }
 
-fn s71_rights(world: &World) -> Result<()> {
+fn granted_and_revoked_rights_count_at_once(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s71 (id INT PRIMARY KEY)",
         "INSERT INTO s71 VALUES (1)",
@@ -200,7 +215,7 @@ const LOSSES: &[(&[&str], &[&str], u16)] = &[
 ];
 
 /// A privilege that is granted and revoked between two logins leaves the account looking unchanged.
-fn s71_passing(world: &World) -> Result<()> {
+fn rights_of_a_moment_are_left_in_no_connection(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s71q (id INT PRIMARY KEY)",
         "INSERT INTO s71q VALUES (1)",
@@ -237,7 +252,7 @@ fn s71_passing(world: &World) -> Result<()> {
     admin.run("DROP USER passing@localhost").map(drop)
 }
 
-fn s71_pooled(world: &World) -> Result<()> {
+fn no_connection_from_before_a_change_of_rights_serves_a_login(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s71p (id INT PRIMARY KEY)",
         "INSERT INTO s71p VALUES (1)",
@@ -277,7 +292,7 @@ fn s71_pooled(world: &World) -> Result<()> {
     admin.run("DROP USER stale@localhost").map(drop)
 }
 
-fn s71_roles(world: &World) -> Result<()> {
+fn a_role_ends_with_its_session(world: &World) -> Result<()> {
     let mut admin = world.admin()?;
     for sql in [
         "CREATE OR REPLACE USER acting@localhost IDENTIFIED BY 'p'",
@@ -316,7 +331,7 @@ fn s71_roles(world: &World) -> Result<()> {
     admin.run("DROP USER acting@localhost").map(drop)
 }
 
-fn s71_refusals(world: &World) -> Result<()> {
+fn refusals_read_as_the_servers_own(world: &World) -> Result<()> {
     let around = world.around()?.address;
     for (user, password, database) in [
         ("nobody", "x", None),
@@ -406,7 +421,7 @@ fn stock_client(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s71_client(world: &World) -> Result<()> {
+fn compression_and_tls_by_the_command_line_client(world: &World) -> Result<()> {
     let mut admin = world.admin()?;
     admin.run("CREATE OR REPLACE USER secure@localhost IDENTIFIED BY 'p' REQUIRE SSL")?;
     let (compat, secure) = (world.through()?, someone(world, "secure", "p")?);

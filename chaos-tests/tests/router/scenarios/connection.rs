@@ -13,13 +13,13 @@ use crate::sidecar::Sidecar;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    ("s59_what_is_measured_is_all_that_the_session_did", s59_measured),
     (
-        "s59_a_connection_is_asked_for_what_it_did_where_it_did_it",
-        s59_on_a_replica,
+        "what_is_measured_is_all_that_the_session_did",
+        what_is_measured_is_all_that_the_session_did,
     ),
-    ("s59_the_last_id_is_found_as_null", s59_auto_is_null),
-    ("s59_the_last_id_is_one_that_the_server_made", s59_last_ids),
+    ("a_connection_is_asked_for_what_it_did_where_it_did_it", on_a_replica),
+    ("the_last_id_is_found_as_null", auto_is_null),
+    ("the_last_id_is_one_that_the_server_made", last_ids),
 ];
 
 /// A silence in which a session without pins gives its connections back to such a router.
@@ -40,7 +40,7 @@ fn answers(login: &Login, statements: &[&str]) -> Result<Vec<Vec<Vec<Option<Stri
     all.collect()
 }
 
-fn s59_measured(world: &World) -> Result<()> {
+fn what_is_measured_is_all_that_the_session_did(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s59m (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s59m SELECT seq, seq FROM seq_1_to_20",
@@ -79,7 +79,7 @@ fn s59_measured(world: &World) -> Result<()> {
 }
 
 /// A server's reply to an insert contains the row's id, whether the server or the client chose it.
-fn s59_last_ids(world: &World) -> Result<()> {
+fn last_ids(world: &World) -> Result<()> {
     let make = [
         "CREATE OR REPLACE TABLE s59i (id INT AUTO_INCREMENT PRIMARY KEY, v INT UNIQUE)",
         "INSERT INTO s59i VALUES (1, 1), (2, 2)",
@@ -112,7 +112,7 @@ fn s59_last_ids(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s59_on_a_replica(world: &World) -> Result<()> {
+fn on_a_replica(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s59r (id INT PRIMARY KEY)"])?;
     let router = sharing(world, "traces")?;
     let mut session = Session::open(&World::login(&router.rw))?;
@@ -134,7 +134,7 @@ fn s59_on_a_replica(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s59_auto_is_null(world: &World) -> Result<()> {
+fn auto_is_null(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s59n (id INT PRIMARY KEY AUTO_INCREMENT)"])?;
     let router = sharing(world, "last-ids")?;
     let mut session = Session::open(&World::login(&router.rw))?;

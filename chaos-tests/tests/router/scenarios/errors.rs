@@ -7,19 +7,28 @@ use crate::Case;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    ("s50_what_a_failed_statement_committed_is_read", s50_failed),
-    ("s60_what_a_statement_sets_before_it_fails_is_known", s60_failed),
-    ("s60_variables_of_get_diagnostics_have_their_values", s60_diagnostics),
     (
-        "s58_a_transaction_that_a_failed_procedure_began_or_ended_is_known",
-        s58_failed,
+        "what_a_failed_statement_committed_is_read",
+        what_a_failed_statement_committed_is_read,
+    ),
+    (
+        "what_a_statement_sets_before_it_fails_is_known",
+        what_a_statement_sets_before_it_fails_is_known,
+    ),
+    (
+        "variables_of_get_diagnostics_have_their_values",
+        variables_of_get_diagnostics_have_their_values,
+    ),
+    (
+        "a_transaction_that_a_failed_procedure_began_or_ended_is_known",
+        a_transaction_that_a_failed_procedure_began_or_ended_is_known,
     ),
 ];
 
 /// Writes of which each is read at once.
 const TURNS: usize = 30;
 
-fn s50_failed(world: &World) -> Result<()> {
+fn what_a_failed_statement_committed_is_read(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE failing (id INT PRIMARY KEY AUTO_INCREMENT, v INT)",
         "CREATE OR REPLACE TABLE failing_aria (id INT PRIMARY KEY) ENGINE = Aria",
@@ -63,7 +72,7 @@ fn s50_failed(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s60_failed(world: &World) -> Result<()> {
+fn what_a_statement_sets_before_it_fails_is_known(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s60f (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s60f VALUES (1, 0)",
@@ -112,7 +121,7 @@ fn s60_failed(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s60_diagnostics(world: &World) -> Result<()> {
+fn variables_of_get_diagnostics_have_their_values(world: &World) -> Result<()> {
     for (fails, code) in [
         // A replica's own error, and the primary's.
         ("SELECT 9223372036854775807 + 1", "1690"),
@@ -131,7 +140,7 @@ fn s60_diagnostics(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s58_failed(world: &World) -> Result<()> {
+fn a_transaction_that_a_failed_procedure_began_or_ended_is_known(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE failing_t (id INT PRIMARY KEY)",
         "CREATE OR REPLACE PROCEDURE failing_begin() BEGIN START TRANSACTION; INSERT INTO failing_t VALUES (1); \

@@ -11,21 +11,45 @@ use crate::Case;
 use crate::world::{RECOVERY, World};
 
 pub(super) const CASES: &[Case] = &[
-    ("s58_a_lock_is_never_lost_in_silence", s58_lock),
-    ("s61_statements_and_variables_survive_a_failover", s61_survive),
-    ("s63_a_server_that_dies_amid_a_file", s63_killed),
-    ("s66_a_failover_at_every_point_of_a_transaction", s66_points),
-    ("s66_commits_in_flight_are_resolved", s66_commits),
-    ("s66_implicit_commits_in_flight_are_resolved", s66_implicit),
-    ("s66_numbers_of_a_sequence_hinder_no_transaction", s66_numbers),
-    ("s66_an_error_that_drivers_pass_over_ends_no_transaction", s66_prepare),
-    ("s68_a_result_that_was_begun_is_not_completed_from_elsewhere", s68_begun),
-    ("s69_an_update_in_flight_is_applied_once", s69_increments),
-    ("s70_a_statement_ends_though_nobody_can_take_over", s70_blocked),
+    ("a_lock_is_never_lost_in_silence", a_lock_is_never_lost_in_silence),
+    (
+        "statements_and_variables_survive_a_failover",
+        statements_and_variables_survive_a_failover,
+    ),
+    ("a_server_that_dies_amid_a_file", a_server_that_dies_amid_a_file),
+    (
+        "a_failover_at_every_point_of_a_transaction",
+        a_failover_at_every_point_of_a_transaction,
+    ),
+    ("commits_in_flight_are_resolved", commits_in_flight_are_resolved),
+    (
+        "implicit_commits_in_flight_are_resolved",
+        implicit_commits_in_flight_are_resolved,
+    ),
+    (
+        "numbers_of_a_sequence_hinder_no_transaction",
+        numbers_of_a_sequence_hinder_no_transaction,
+    ),
+    (
+        "an_error_that_drivers_pass_over_ends_no_transaction",
+        an_error_that_drivers_pass_over_ends_no_transaction,
+    ),
+    (
+        "a_result_that_was_begun_is_not_completed_from_elsewhere",
+        a_result_that_was_begun_is_not_completed_from_elsewhere,
+    ),
+    (
+        "an_update_in_flight_is_applied_once",
+        an_update_in_flight_is_applied_once,
+    ),
+    (
+        "a_statement_ends_though_nobody_can_take_over",
+        a_statement_ends_though_nobody_can_take_over,
+    ),
 ];
 
 /// It waited for an answer until its server was awake again: for ever, where that had lost its machine.
-fn s70_blocked(world: &World) -> Result<()> {
+fn a_statement_ends_though_nobody_can_take_over(world: &World) -> Result<()> {
     world.lab.wait_healthy(RECOVERY)?;
     world.make(&["CREATE OR REPLACE TABLE s70b (id INT PRIMARY KEY AUTO_INCREMENT, v INT)"])?;
     let (primary, replicas) = (world.primary()?, world.replicas()?);
@@ -47,7 +71,7 @@ fn s70_blocked(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s58_lock(world: &World) -> Result<()> {
+fn a_lock_is_never_lost_in_silence(world: &World) -> Result<()> {
     let mut session = world.session()?;
     ensure!(session.value("SELECT GET_LOCK('s58', 1)")? == "1");
     world.fail_over()?;
@@ -60,7 +84,7 @@ fn s58_lock(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s61_survive(world: &World) -> Result<()> {
+fn statements_and_variables_survive_a_failover(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s61f (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s61f VALUES (1, 1)",
@@ -111,7 +135,7 @@ fn s61_survive(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s63_killed(world: &World) -> Result<()> {
+fn a_server_that_dies_amid_a_file(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s63k (a INT PRIMARY KEY, b VARCHAR(200))"])?;
     world.lab.wait_healthy(RECOVERY)?;
     let epoch = world.lab.status()?.epoch;
@@ -229,7 +253,7 @@ const POINTS: &[Point] = &[
     },
 ];
 
-fn s66_points(world: &World) -> Result<()> {
+fn a_failover_at_every_point_of_a_transaction(world: &World) -> Result<()> {
     world.make(&[
         "DROP TABLE IF EXISTS s66i",
         "CREATE OR REPLACE TABLE s66 (id INT PRIMARY KEY, v INT)",
@@ -323,7 +347,7 @@ fn count(world: &World, table: &str, increment: fn(&mut Session, &str, u64) -> R
     Ok(())
 }
 
-fn s66_commits(world: &World) -> Result<()> {
+fn commits_in_flight_are_resolved(world: &World) -> Result<()> {
     count(world, "s66c", |session, table, id| {
         session.run("BEGIN")?;
         session.run(&format!("UPDATE {table} SET n = n + 1 WHERE id = {id}"))?;
@@ -332,7 +356,7 @@ fn s66_commits(world: &World) -> Result<()> {
 }
 
 /// Committed by what comes after it: it must not be carried out once more.
-fn s66_implicit(world: &World) -> Result<()> {
+fn implicit_commits_in_flight_are_resolved(world: &World) -> Result<()> {
     count(world, "s66b", |session, table, id| {
         session.run("BEGIN")?;
         session.run(&format!("UPDATE {table} SET n = n + 1 WHERE id = {id}"))?;
@@ -346,7 +370,7 @@ fn s66_implicit(world: &World) -> Result<()> {
 }
 
 /// As ORMs do, it fetches a row's key before the insert.
-fn s66_numbers(world: &World) -> Result<()> {
+fn numbers_of_a_sequence_hinder_no_transaction(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE SEQUENCE s66q",
         "CREATE OR REPLACE TABLE s66n (id INT PRIMARY KEY, v INT)",
@@ -374,7 +398,7 @@ fn s66_numbers(world: &World) -> Result<()> {
 }
 
 /// MySQL's driver for Java goes on without a prepared statement if it cannot have one, and pools go on after a ping.
-fn s66_prepare(world: &World) -> Result<()> {
+fn an_error_that_drivers_pass_over_ends_no_transaction(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s66p (id INT PRIMARY KEY)"])?;
     let insert = |id: usize| format!("INSERT INTO s66p VALUES ({id})");
     let mut sessions = Vec::new();
@@ -413,7 +437,7 @@ fn s66_prepare(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s69_increments(world: &World) -> Result<()> {
+fn an_update_in_flight_is_applied_once(world: &World) -> Result<()> {
     count(world, "s69", |session, table, id| {
         session
             .run(&format!("UPDATE {table} SET n = n + 1 WHERE id = {id}"))
@@ -421,7 +445,7 @@ fn s69_increments(world: &World) -> Result<()> {
     })
 }
 
-fn s68_begun(world: &World) -> Result<()> {
+fn a_result_that_was_begun_is_not_completed_from_elsewhere(world: &World) -> Result<()> {
     world.lab.wait_healthy(RECOVERY)?;
     let epoch = world.lab.status()?.epoch;
     let mut session = world.session()?;

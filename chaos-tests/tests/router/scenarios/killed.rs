@@ -9,11 +9,8 @@ use crate::Case;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    (
-        "s65_a_session_that_is_killed_during_a_failover_is_never_replayed",
-        s65_held,
-    ),
-    ("s65_kill_breaks_off_a_replay", s65_replayed),
+    ("a_session_that_is_killed_during_a_failover_is_never_replayed", held),
+    ("kill_breaks_off_a_replay", kill_breaks_off_a_replay),
 ];
 
 /// The error that a session's command ends with that was sent before.
@@ -24,7 +21,7 @@ fn told(session: &mut Session, kill: &str, code: u16) -> Result<()> {
     Ok(())
 }
 
-fn s65_held(world: &World) -> Result<()> {
+fn held(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s65 (id INT PRIMARY KEY)"])?;
     let (former, epoch) = (world.primary()?, world.lab.status()?.epoch);
     let mut killer = world.session()?;
@@ -64,7 +61,7 @@ fn s65_held(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s65_replayed(world: &World) -> Result<()> {
+fn kill_breaks_off_a_replay(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s65r (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s65r VALUES (1, 0)",

@@ -15,20 +15,17 @@ use crate::world::{RECOVERY, World};
 
 pub(super) const CASES: &[Case] = &[
     (
-        "s72_a_router_that_is_restarted_under_load_loses_no_write_and_no_reply",
-        s72_restart,
+        "a_router_that_is_restarted_under_load_loses_no_write_and_no_reply",
+        restart,
     ),
-    (
-        "s73_a_router_that_slept_through_a_failover_writes_to_no_old_primary",
-        s73_stale,
-    ),
-    ("s72_whom_a_router_that_stops_has_not_let_in_is_told_so", s72_not_yet_in),
+    ("a_router_that_slept_through_a_failover_writes_to_no_old_primary", stale),
+    ("whom_a_router_that_stops_has_not_let_in_is_told_so", not_yet_in),
 ];
 
 /// Clients that write while their router is restarted.
 const WRITERS: u64 = 4;
 
-fn s72_restart(world: &World) -> Result<()> {
+fn restart(world: &World) -> Result<()> {
     // A machine that is busy must not cut off what is under way.
     let before = world.reconfigure("r2", &[("drain_ms: 1000", "drain_ms: 60000")])?;
     let restarted = restart_under_load(world);
@@ -63,7 +60,7 @@ fn restart_under_load(world: &World) -> Result<()> {
     })
 }
 
-fn s73_stale(world: &World) -> Result<()> {
+fn stale(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s73 (id INT PRIMARY KEY)"])?;
     world.lab.wait_healthy(RECOVERY)?;
     let mut session = Session::open(&World::login(&world.router("r2")?.rw))?;
@@ -90,7 +87,7 @@ fn s73_stale(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s72_not_yet_in(world: &World) -> Result<()> {
+fn not_yet_in(world: &World) -> Result<()> {
     let former = world.router("r2")?.pid;
     let login = World::login(&world.router("r2")?.rw);
     let mut greeted = TcpStream::connect(&login.address)?;

@@ -7,9 +7,12 @@ use crate::Case;
 use crate::world::{World, difference};
 
 pub(super) const CASES: &[Case] = &[
-    ("s64_packets_of_16_mib_and_a_little_more_or_less", s64_sizes),
-    ("s63_local_infile", s63_local_infile),
-    ("s63_files_of_awkward_sizes", s63_awkward),
+    (
+        "packets_of_16_mib_and_a_little_more_or_less",
+        packets_of_16_mib_and_a_little_more_or_less,
+    ),
+    ("local_infile", local_infile),
+    ("files_of_awkward_sizes", files_of_awkward_sizes),
 ];
 
 /// A statement of exactly `length` bytes with its command byte.
@@ -25,7 +28,7 @@ fn statement(length: usize) -> String {
     )
 }
 
-fn s64_sizes(world: &World) -> Result<()> {
+fn packets_of_16_mib_and_a_little_more_or_less(world: &World) -> Result<()> {
     // A row of one long value: its length takes four bytes, or nine from 16 MiB on.
     let sizes = [(PART_MAX - 1, 4), (PART_MAX, 4), (PART_MAX + 1, 4), (2 * PART_MAX, 9)];
     for (nth, (size, head)) in sizes.into_iter().enumerate() {
@@ -66,7 +69,7 @@ fn file(rows: std::ops::Range<u32>, width: usize) -> Vec<u8> {
         .collect()
 }
 
-fn s63_local_infile(world: &World) -> Result<()> {
+fn local_infile(world: &World) -> Result<()> {
     let mut replies = Vec::new();
     for mut login in [world.around()?, world.through()?] {
         world.make(&[TABLE])?;
@@ -100,7 +103,7 @@ fn s63_local_infile(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s63_awkward(world: &World) -> Result<()> {
+fn files_of_awkward_sizes(world: &World) -> Result<()> {
     let mut replies = Vec::new();
     for mut login in [world.around()?, world.through()?] {
         login.caps |= caps::LOCAL_FILES;

@@ -15,19 +15,28 @@ use crate::world::{Helper, World};
 
 pub(super) const CASES: &[Case] = &[
     ("what_depends_on_the_server_is_the_primarys", of_the_server),
-    ("s50_read_your_writes", s50_read_your_writes),
-    ("s50_every_kind_of_write_is_read", s50_kinds),
+    ("read_your_writes", read_your_writes),
+    ("every_kind_of_write_is_read", every_kind_of_write_is_read),
     (
-        "s51_a_read_that_no_replica_can_serve_in_time_is_served_by_the_primary",
-        s51_time_out,
+        "a_read_that_no_replica_can_serve_in_time_is_served_by_the_primary",
+        time_out,
     ),
-    ("s52_a_token_travels_and_one_of_another_epoch_does_no_harm", s52_tokens),
     (
-        "s59_last_insert_id_and_the_like_come_from_the_right_server",
-        s59_about_the_last_statement,
+        "a_token_travels_and_one_of_another_epoch_does_no_harm",
+        a_token_travels_and_one_of_another_epoch_does_no_harm,
     ),
-    ("s52_what_a_client_was_told_is_known_to_all_sessions_at_once", s52_told),
-    ("s59_what_a_statement_left_is_asked_for_where_it_ran", s59_elsewhere),
+    (
+        "last_insert_id_and_the_like_come_from_the_right_server",
+        about_the_last_statement,
+    ),
+    (
+        "what_a_client_was_told_is_known_to_all_sessions_at_once",
+        what_a_client_was_told_is_known_to_all_sessions_at_once,
+    ),
+    (
+        "what_a_statement_left_is_asked_for_where_it_ran",
+        what_a_statement_left_is_asked_for_where_it_ran,
+    ),
     (
         "reads_that_the_primary_never_takes_wait_for_a_replica",
         never_on_the_primary,
@@ -55,7 +64,7 @@ fn write_and_read(session: &mut Session, row: usize) -> Result<BTreeSet<String>>
     Ok(servers)
 }
 
-fn s50_read_your_writes(world: &World) -> Result<()> {
+fn read_your_writes(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s50 (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s50 VALUES (0, 0), (1, 0), (2, 0), (3, 0)",
@@ -86,7 +95,7 @@ fn position(session: &mut Session, rows: usize) -> Result<String> {
 }
 
 /// Servers report a write's position in different parts of their replies, and not at all for a bulk write.
-fn s50_kinds(world: &World) -> Result<()> {
+fn every_kind_of_write_is_read(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s50k (id INT PRIMARY KEY AUTO_INCREMENT, v INT)",
         "CREATE OR REPLACE PROCEDURE s50p() BEGIN INSERT INTO s50k (v) VALUES (0); SELECT 1; END",
@@ -148,7 +157,7 @@ pub(super) fn hold_all_back(world: &World) -> Result<Vec<Helper>> {
     world.replicas()?.iter().map(|node| hold_back(world, node)).collect()
 }
 
-fn s51_time_out(world: &World) -> Result<()> {
+fn time_out(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s51 (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s51 VALUES (1, 0)",
@@ -233,7 +242,7 @@ fn held_back_from_the_primary(session: &mut Session, primary: &str) -> Result<()
     Ok(())
 }
 
-fn s52_tokens(world: &World) -> Result<()> {
+fn a_token_travels_and_one_of_another_epoch_does_no_harm(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s52 (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s52 VALUES (1, 0)",
@@ -270,7 +279,7 @@ pub(super) fn wait_for_route(session: &mut Session, item: &str, what: &str) -> R
 }
 
 /// The client has received only the start of a long reply, which acknowledges a commit.
-fn s52_told(world: &World) -> Result<()> {
+fn what_a_client_was_told_is_known_to_all_sessions_at_once(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s52t (id INT PRIMARY KEY)"])?;
     // It learns of the row from the writer's reply, or not for long.
     let router = Sidecar::start(world, "slow-monitor", |config| config.reads.monitor_ms = 2000)?;
@@ -293,7 +302,7 @@ fn s52_told(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s59_about_the_last_statement(world: &World) -> Result<()> {
+fn about_the_last_statement(world: &World) -> Result<()> {
     let make = ["CREATE OR REPLACE TABLE s59 (id INT PRIMARY KEY AUTO_INCREMENT, v TINYINT)"];
     let statements = [
         "INSERT INTO s59 (v) VALUES (1), (2), (3)",
@@ -336,7 +345,7 @@ fn s59_about_the_last_statement(world: &World) -> Result<()> {
 }
 
 /// Queries the state that a read has left on a server which is no longer eligible for other reads.
-fn s59_elsewhere(world: &World) -> Result<()> {
+fn what_a_statement_left_is_asked_for_where_it_ran(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s59e (id INT PRIMARY KEY, v VARCHAR(10))",
         "INSERT INTO s59e VALUES (1, 'x'), (2, '2'), (3, '3')",

@@ -8,30 +8,39 @@ use crate::Case;
 use crate::world::{RECOVERY, World};
 
 pub(super) const CASES: &[Case] = &[
-    (
-        "s67_what_was_read_stays_true_or_the_transaction_fails",
-        s67_not_repeatable,
-    ),
+    ("what_was_read_stays_true_or_the_transaction_fails", not_repeatable),
     ("a_lost_write_through_a_view_is_not_acknowledged", write_through_view),
-    ("s67_rows_keep_the_ids_that_were_seen", s67_ids),
-    ("s67_an_id_that_the_client_gave_is_no_triggers", s67_named),
-    ("s67_triggers_and_functions_take_ids_of_their_own", s67_trigger),
+    ("rows_keep_the_ids_that_were_seen", rows_keep_the_ids_that_were_seen),
     (
-        "s67_the_last_id_before_a_transaction_is_not_the_last_one_in_it",
-        s67_last,
+        "an_id_that_the_client_gave_is_no_triggers",
+        an_id_that_the_client_gave_is_no_triggers,
     ),
-    ("s67_rows_keep_their_ids_without_begin", s67_no_begin),
-    ("s67_the_statement_prepared_last_is_that_of_then", s67_prepared_last),
-    ("s67_row_counts_are_those_that_were_seen", s67_row_count),
-    ("s67_parameters_keep_the_types_that_they_had", s67_types),
     (
-        "s67_what_was_written_under_other_settings_stays_as_it_was",
-        s67_settings,
+        "triggers_and_functions_take_ids_of_their_own",
+        triggers_and_functions_take_ids_of_their_own,
     ),
-    ("s67_a_prepared_text_means_what_it_meant", s67_context),
+    (
+        "the_last_id_before_a_transaction_is_not_the_last_one_in_it",
+        the_last_id_before_a_transaction_is_not_the_last_one_in_it,
+    ),
+    ("rows_keep_their_ids_without_begin", no_begin),
+    ("the_statement_prepared_last_is_that_of_then", prepared_last),
+    ("row_counts_are_those_that_were_seen", row_count),
+    (
+        "parameters_keep_the_types_that_they_had",
+        parameters_keep_the_types_that_they_had,
+    ),
+    (
+        "what_was_written_under_other_settings_stays_as_it_was",
+        what_was_written_under_other_settings_stays_as_it_was,
+    ),
+    (
+        "a_prepared_text_means_what_it_meant",
+        a_prepared_text_means_what_it_meant,
+    ),
 ];
 
-fn s67_not_repeatable(world: &World) -> Result<()> {
+fn not_repeatable(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67 (id INT PRIMARY KEY, v VARCHAR(64))"])?;
     let sources = [
         "NOW(6)",
@@ -67,7 +76,7 @@ fn s67_not_repeatable(world: &World) -> Result<()> {
 
 /// The new primary does not know the ids that were assigned to open transactions, and would reassign them in another
 /// order.
-fn s67_ids(world: &World) -> Result<()> {
+fn rows_keep_the_ids_that_were_seen(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67i (id INT AUTO_INCREMENT PRIMARY KEY, parent INT)"])?;
     let mut sessions = Vec::new();
     for number in 0..4 {
@@ -116,7 +125,7 @@ pub(super) fn allow_programs(world: &World) -> Result<()> {
 }
 
 /// A server reports an id that the client supplied in the same way as a generated one.
-fn s67_named(world: &World) -> Result<()> {
+fn an_id_that_the_client_gave_is_no_triggers(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67n (id INT AUTO_INCREMENT PRIMARY KEY)",
@@ -140,7 +149,7 @@ fn s67_named(world: &World) -> Result<()> {
 }
 
 /// They took those that the replay had laid ready for the statement's own rows.
-fn s67_trigger(world: &World) -> Result<()> {
+fn triggers_and_functions_take_ids_of_their_own(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67r (id INT AUTO_INCREMENT PRIMARY KEY, v INT)",
@@ -175,7 +184,7 @@ fn s67_trigger(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s67_last(world: &World) -> Result<()> {
+fn the_last_id_before_a_transaction_is_not_the_last_one_in_it(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67l (id INT AUTO_INCREMENT PRIMARY KEY, parent INT)"])?;
     let mut session = world.session()?;
     for sql in [
@@ -195,7 +204,7 @@ fn s67_last(world: &World) -> Result<()> {
 }
 
 /// As JDBC does it. The new primary does not know the ids of the rolled-back rows.
-fn s67_no_begin(world: &World) -> Result<()> {
+fn no_begin(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67b (id INT AUTO_INCREMENT PRIMARY KEY, v INT)"])?;
     let mut sessions = Vec::new();
     for _ in 0..2 {
@@ -224,7 +233,7 @@ fn s67_no_begin(world: &World) -> Result<()> {
 }
 
 /// MariaDB's driver for Java executes "the last one", to save a round trip.
-fn s67_prepared_last(world: &World) -> Result<()> {
+fn prepared_last(world: &World) -> Result<()> {
     const LAST: u32 = u32::MAX;
     world.make(&[
         "CREATE OR REPLACE TABLE s67p (a INT, b INT)",
@@ -243,7 +252,7 @@ fn s67_prepared_last(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s67_row_count(world: &World) -> Result<()> {
+fn row_count(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s67c (id INT AUTO_INCREMENT PRIMARY KEY, v INT)",
         "INSERT INTO s67c (v) VALUES (1), (1)",
@@ -265,7 +274,7 @@ fn s67_row_count(world: &World) -> Result<()> {
 }
 
 /// Clients send the types of parameters when they change, and a replay begins in the middle.
-fn s67_types(world: &World) -> Result<()> {
+fn parameters_keep_the_types_that_they_had(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s67t (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(64))"])?;
     let mut session = world.session()?;
     let insert = session.prepare("INSERT INTO s67t (v) VALUES (?)")?.id;
@@ -298,7 +307,7 @@ fn make_other_database(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s67_settings(world: &World) -> Result<()> {
+fn what_was_written_under_other_settings_stays_as_it_was(world: &World) -> Result<()> {
     make_other_database(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67s (id INT PRIMARY KEY, v VARCHAR(64), t TIMESTAMP NULL)",
@@ -334,7 +343,7 @@ fn s67_settings(world: &World) -> Result<()> {
 }
 
 /// A server keeps the default database and `sql_mode` with a prepared statement. Another one prepares it later.
-fn s67_context(world: &World) -> Result<()> {
+fn a_prepared_text_means_what_it_meant(world: &World) -> Result<()> {
     make_other_database(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s67x (v VARCHAR(9))",

@@ -14,9 +14,18 @@ use crate::Case;
 use crate::world::{RECOVERY, World, brief};
 
 pub(super) const CASES: &[Case] = &[
-    ("s69_a_lost_reply_leaves_the_session_as_it_would_be", s69_session),
-    ("s69_what_nobody_waits_for_is_not_written", s69_abandoned),
-    ("s69_a_setting_that_writes_is_carried_out_once", s69_hidden),
+    (
+        "a_lost_reply_leaves_the_session_as_it_would_be",
+        a_lost_reply_leaves_the_session_as_it_would_be,
+    ),
+    (
+        "what_nobody_waits_for_is_not_written",
+        what_nobody_waits_for_is_not_written,
+    ),
+    (
+        "a_setting_that_writes_is_carried_out_once",
+        a_setting_that_writes_is_carried_out_once,
+    ),
 ];
 
 /// The tests' database as a `Table_map` event names it. Each statement here writes to one table.
@@ -90,7 +99,7 @@ fn without_replies(world: &World, statements: Vec<(Session, &'static str)>) -> R
         .collect()
 }
 
-fn s69_session(world: &World) -> Result<()> {
+fn a_lost_reply_leaves_the_session_as_it_would_be(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s69r (id SMALLINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, v INT) AUTO_INCREMENT = 40000",
         "CREATE OR REPLACE TABLE s69rv (id INT PRIMARY KEY, v INT, name VARCHAR(9) UNIQUE)",
@@ -146,7 +155,7 @@ fn s69_session(world: &World) -> Result<()> {
 
 /// Regression: a `SET` was considered harmless and sent again; `SET STATEMENT` pinned the session to its server; and
 /// the result of `RETURNING`, which ORMs use, was lost.
-fn s69_hidden(world: &World) -> Result<()> {
+fn a_setting_that_writes_is_carried_out_once(world: &World) -> Result<()> {
     allow_programs(world)?;
     world.make(&[
         "CREATE OR REPLACE TABLE s69h (id INT AUTO_INCREMENT PRIMARY KEY, v INT)",
@@ -185,7 +194,7 @@ fn s69_hidden(world: &World) -> Result<()> {
 }
 
 /// If a client gives up and retries on another connection, its first attempt must not overwrite the retry.
-fn s69_abandoned(world: &World) -> Result<()> {
+fn what_nobody_waits_for_is_not_written(world: &World) -> Result<()> {
     const CLIENTS: i32 = 8;
     world.make(&[
         "CREATE OR REPLACE TABLE s69ra (id INT PRIMARY KEY, v INT)",

@@ -11,7 +11,10 @@ use super::between::{holding, until};
 use crate::Case;
 use crate::world::{RECOVERY, World};
 
-pub(super) const CASES: &[Case] = &[("s52_a_replica_that_was_restored_shows_nothing_old", s52_restored)];
+pub(super) const CASES: &[Case] = &[(
+    "a_replica_that_was_restored_shows_nothing_old",
+    a_replica_that_was_restored_shows_nothing_old,
+)];
 
 /// So many that there is time to hold the restored replica up before it has them again, and so few that its data are young enough to be read.
 const ROWS: u32 = 50_000;
@@ -23,7 +26,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-fn s52_restored(world: &World) -> Result<()> {
+fn a_replica_that_was_restored_shows_nothing_old(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s52r (id INT PRIMARY KEY, v INT)",
         "CREATE OR REPLACE TABLE s52m (id INT PRIMARY KEY)",

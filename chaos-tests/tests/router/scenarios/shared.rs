@@ -7,12 +7,12 @@ use crate::Case;
 use crate::world::{PASSWORD, World};
 
 pub(super) const CASES: &[Case] = &[
-    ("s60_variables_that_tick_or_are_used_up_are_no_constants", taking_turns),
-    ("s60_a_variable_without_a_scope_is_set_on_replicas_too", s60_unscoped),
+    ("variables_that_tick_or_are_used_up_are_no_constants", taking_turns),
     (
-        "s60_a_database_that_a_replica_does_not_name_is_not_chosen",
-        s60_no_database,
+        "a_variable_without_a_scope_is_set_on_replicas_too",
+        a_variable_without_a_scope_is_set_on_replicas_too,
     ),
+    ("a_database_that_a_replica_does_not_name_is_not_chosen", no_database),
 ];
 
 /// Makes sessions of the second router share one connection to each server, for as long as `seen` runs.
@@ -193,7 +193,7 @@ fn on_a_replica(session: &mut Session, replica: &str, name: &str) -> Result<Stri
     session.value(&format!("/* quorate route to node {replica} */ SELECT @@{name}"))
 }
 
-fn s60_unscoped(world: &World) -> Result<()> {
+fn a_variable_without_a_scope_is_set_on_replicas_too(world: &World) -> Result<()> {
     let replica = world.replicas()?.swap_remove(0);
     let mut session = world.session()?;
     for (set, name, value) in [
@@ -236,7 +236,7 @@ fn s60_unscoped(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s60_no_database(world: &World) -> Result<()> {
+fn no_database(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE nowhere (id INT PRIMARY KEY)",
         "CREATE OR REPLACE VIEW nowhere_view AS SELECT id FROM nowhere",

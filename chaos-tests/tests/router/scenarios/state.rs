@@ -10,20 +10,23 @@ use crate::Case;
 use crate::world::{GUEST, PASSWORD, USER, World};
 
 pub(super) const CASES: &[Case] = &[
-    ("s57_temporary_tables_are_read_where_they_are", s57_temporary_tables),
-    ("s60_user_variables_have_one_value", s60_user_variables),
+    ("temporary_tables_are_read_where_they_are", temporary_tables),
+    ("user_variables_have_one_value", user_variables),
     ("character_sets_of_one_statement_count_in_its_order", character_sets),
-    ("s62_change_user_and_reset_leave_nothing_behind", s62_leftovers),
+    (
+        "change_user_and_reset_leave_nothing_behind",
+        change_user_and_reset_leave_nothing_behind,
+    ),
     ("the_first_text_is_read_as_the_login_and_the_server_say", first_texts),
     ("pins_end_when_nothing_is_left_of_what_set_them", pins_end),
     (
         "what_the_client_lets_the_server_report_is_not_all_that_is_known",
-        s60_tracked,
+        tracked,
     ),
-    ("s74_set_global_goes_to_the_primary_alone", s74_set_global),
+    ("set_global_goes_to_the_primary_alone", set_global),
 ];
 
-fn s57_temporary_tables(world: &World) -> Result<()> {
+fn temporary_tables(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE PROCEDURE p57() BEGIN CREATE OR REPLACE TEMPORARY TABLE t57 (id INT); INSERT INTO t57 VALUES (3); END",
         "CREATE OR REPLACE TABLE s57 (id INT PRIMARY KEY)",
@@ -98,7 +101,7 @@ fn character_sets(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s60_user_variables(world: &World) -> Result<()> {
+fn user_variables(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s60 (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s60 VALUES (1, 0), (2, 0)",
@@ -190,7 +193,7 @@ fn is_clean(session: &mut Session, user: &str, database: &str) -> Result<()> {
     Ok(())
 }
 
-fn s62_leftovers(world: &World) -> Result<()> {
+fn change_user_and_reset_leave_nothing_behind(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s62 (id INT PRIMARY KEY)"])?;
     let mut session = world.session()?;
     for turn in 0..15 {
@@ -392,7 +395,7 @@ fn pins_end(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s60_tracked(world: &World) -> Result<()> {
+fn tracked(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s60t (id INT PRIMARY KEY AUTO_INCREMENT)"])?;
     // As MariaDB's connector for Java connects, with more to set before it and after.
     let connector = "set sql_mode=CONCAT(@@sql_mode,',HIGH_NOT_PRECEDENCE'),session_track_system_variables = \
@@ -431,7 +434,7 @@ fn s60_tracked(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s74_set_global(world: &World) -> Result<()> {
+fn set_global(world: &World) -> Result<()> {
     let mut session = Session::open(&world.as_admin(world.through()?)?)?;
     session.run("SET GLOBAL max_connect_errors = 4711")?;
     let nodes = [vec![world.primary()?], world.replicas()?].concat();

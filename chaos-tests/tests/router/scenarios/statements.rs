@@ -7,21 +7,27 @@ use crate::Case;
 use crate::world::{World, brief, difference};
 
 pub(super) const CASES: &[Case] = &[
-    ("s61_ten_thousand_statements_are_open", s61_many),
-    ("s61_prepared_texts_are_bounded_together", s61_bounded),
-    ("s61_long_data_types_and_nulls", s61_arguments),
-    ("s61_cursors_hand_out_their_rows", s61_cursors),
-    ("s61_bulk_execution_and_metadata_left_out", s61_bulk),
+    ("ten_thousand_statements_are_open", ten_thousand_statements_are_open),
     (
-        "s61_columns_that_changed_are_told_by_whichever_server_answers",
-        s61_changed_columns,
+        "prepared_texts_are_bounded_together",
+        prepared_texts_are_bounded_together,
+    ),
+    ("long_data_types_and_nulls", long_data_types_and_nulls),
+    ("cursors_hand_out_their_rows", cursors_hand_out_their_rows),
+    (
+        "bulk_execution_and_metadata_left_out",
+        bulk_execution_and_metadata_left_out,
+    ),
+    (
+        "columns_that_changed_are_told_by_whichever_server_answers",
+        changed_columns,
     ),
 ];
 
 /// Open statements; servers allow 16,382 in all.
 const OPEN: i64 = 10_000;
 
-fn s61_many(world: &World) -> Result<()> {
+fn ten_thousand_statements_are_open(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s61 (id INT PRIMARY KEY, v INT)",
         "INSERT INTO s61 VALUES (1, 1)",
@@ -47,7 +53,7 @@ fn s61_many(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s61_bounded(world: &World) -> Result<()> {
+fn prepared_texts_are_bounded_together(world: &World) -> Result<()> {
     let mut session = world.session()?;
     let text = format!("SELECT 1 /* {} */", "x".repeat(1_000_000));
     let ids = (0..16)
@@ -118,7 +124,7 @@ fn prepare(session: &mut Session, sql: &str, replies: &mut Vec<Reply>) -> Result
     Ok(prepared.id)
 }
 
-fn s61_arguments(world: &World) -> Result<()> {
+fn long_data_types_and_nulls(world: &World) -> Result<()> {
     let make = ["CREATE OR REPLACE TABLE s61a (id INT PRIMARY KEY, a BIGINT, d DOUBLE, s VARCHAR(200), b LONGBLOB)"];
     both(world, &make, |session| {
         let mut replies = Vec::new();
@@ -180,7 +186,7 @@ fn s61_arguments(world: &World) -> Result<()> {
     })
 }
 
-fn s61_cursors(world: &World) -> Result<()> {
+fn cursors_hand_out_their_rows(world: &World) -> Result<()> {
     let make = [
         "CREATE OR REPLACE TABLE s61c (id INT PRIMARY KEY, s VARCHAR(20))",
         "INSERT INTO s61c SELECT seq, CONCAT('row ', seq) FROM seq_1_to_100",
@@ -220,7 +226,7 @@ fn ended(replies: &[Reply]) -> bool {
     fetched.is_some_and(|reply| reply.status() & LAST_ROW != 0)
 }
 
-fn s61_bulk(world: &World) -> Result<()> {
+fn bulk_execution_and_metadata_left_out(world: &World) -> Result<()> {
     let make = ["CREATE OR REPLACE TABLE s61b (id INT PRIMARY KEY AUTO_INCREMENT, a BIGINT, s VARCHAR(100))"];
     both(world, &make, |session| {
         let mut replies = Vec::new();
@@ -262,7 +268,7 @@ fn s61_bulk(world: &World) -> Result<()> {
 
 /// A server resends a prepared statement's columns only if they have changed since it last sent them. But the client
 /// may have received other columns from another server meanwhile.
-fn s61_changed_columns(world: &World) -> Result<()> {
+fn changed_columns(world: &World) -> Result<()> {
     let text = |session: &mut Session, id: u32, place: &str| -> Result<()> {
         let reply = session.execute(id, &[]).with_context(|| place.to_owned())?;
         let row = &reply.sets[0].rows[0];

@@ -11,10 +11,16 @@ use crate::Case;
 use crate::world::{RECOVERY, USER, World};
 
 pub(super) const CASES: &[Case] = &[
-    ("s65_kill_reaches_the_right_session", s65_kill),
-    ("s65_kill_of_an_expression_means_what_it_gives", s65_expressions),
-    ("s65_kill_of_what_does_not_exist_or_belongs_to_others", s65_refused),
-    ("s65_kill_of_who_waits_for_a_connection", s65_while_waiting),
+    ("kill_reaches_the_right_session", kill_reaches_the_right_session),
+    (
+        "kill_of_an_expression_means_what_it_gives",
+        kill_of_an_expression_means_what_it_gives,
+    ),
+    (
+        "kill_of_what_does_not_exist_or_belongs_to_others",
+        kill_of_what_does_not_exist_or_belongs_to_others,
+    ),
+    ("kill_of_who_waits_for_a_connection", while_waiting),
 ];
 
 /// The poll interval.
@@ -58,7 +64,7 @@ fn interrupted(
     Ok((victim, ended))
 }
 
-fn s65_kill(world: &World) -> Result<()> {
+fn kill_reaches_the_right_session(world: &World) -> Result<()> {
     let (mut victim, ended) = interrupted(world, |killer, id| killer.run(&format!("KILL QUERY {id}")).map(drop))?;
     let error = ended?;
     ensure!(error.code == 1317, "KILL QUERY: {error}");
@@ -101,7 +107,7 @@ fn s65_kill(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s65_expressions(world: &World) -> Result<()> {
+fn kill_of_an_expression_means_what_it_gives(world: &World) -> Result<()> {
     for kill in [
         "KILL QUERY @victim",
         "KILL QUERY IF(@victim > 0, @victim, CONNECTION_ID())",
@@ -143,7 +149,7 @@ fn s65_expressions(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s65_refused(world: &World) -> Result<()> {
+fn kill_of_what_does_not_exist_or_belongs_to_others(world: &World) -> Result<()> {
     let mut replies = Vec::new();
     let mut owner = Session::open(&world.as_admin(world.through()?)?)?;
     for login in [world.around()?, world.through()?] {
@@ -202,7 +208,7 @@ fn until(what: &str, mut seen: impl FnMut() -> Result<bool>) -> Result<()> {
     bail!("{what}: not within {RECOVERY:?}")
 }
 
-fn s65_while_waiting(world: &World) -> Result<()> {
+fn while_waiting(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s65w (id INT PRIMARY KEY)"])?;
     // All sessions share one connection, and none is rejected.
     let before = world.reconfigure(

@@ -9,8 +9,8 @@ use crate::sidecar::Sidecar;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[(
-    "s44_a_storm_of_clients_after_a_failover_is_let_through_in_turn",
-    s44_storm,
+    "a_storm_of_clients_after_a_failover_is_let_through_in_turn",
+    a_storm_of_clients_after_a_failover_is_let_through_in_turn,
 )];
 
 /// Where the limit of open files has room. `make bench-router` has five times as many.
@@ -24,7 +24,7 @@ const EACH_MOST_KIB: u64 = 32;
 /// Beyond what any machine takes, so that who waits long is not sent away.
 const WAIT_MS: u64 = 90_000;
 
-fn s44_storm(world: &World) -> Result<()> {
+fn a_storm_of_clients_after_a_failover_is_let_through_in_turn(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s44 (id INT PRIMARY KEY AUTO_INCREMENT, client INT, KEY (client))"])?;
     let clients = Storm::room(CLIENTS)?;
     let router = Sidecar::start(world, "storm", |config| {

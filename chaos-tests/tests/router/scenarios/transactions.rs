@@ -8,18 +8,33 @@ use crate::Case;
 use crate::world::World;
 
 pub(super) const CASES: &[Case] = &[
-    ("s53_begin_and_commit_hidden_in_prepared_statements", s53_hidden),
-    ("s54_reads_without_autocommit_stay_on_the_primary", s54_no_autocommit),
     (
-        "s55_a_read_only_transaction_stays_on_one_server_and_refuses_writes",
-        s55_read_only,
+        "begin_and_commit_hidden_in_prepared_statements",
+        begin_and_commit_hidden_in_prepared_statements,
     ),
-    ("s55_a_read_only_transaction_that_lost_its_server_is_told_so", s55_lost),
-    ("s55_what_comes_after_a_read_only_transaction", s55_after),
-    ("s55_what_is_no_part_of_a_read_only_transaction", s55_beside),
-    ("s55_nothing_writes_on_a_replica", s55_never),
-    ("s55_settings_that_hold_for_one_statement_or_transaction", s55_once),
-    ("s56_selects_that_write_or_lock_go_to_the_primary", s56_writing_selects),
+    ("reads_without_autocommit_stay_on_the_primary", no_autocommit),
+    (
+        "a_read_only_transaction_stays_on_one_server_and_refuses_writes",
+        read_only,
+    ),
+    (
+        "a_read_only_transaction_that_lost_its_server_is_told_so",
+        a_read_only_transaction_that_lost_its_server_is_told_so,
+    ),
+    (
+        "what_comes_after_a_read_only_transaction",
+        what_comes_after_a_read_only_transaction,
+    ),
+    (
+        "what_is_no_part_of_a_read_only_transaction",
+        what_is_no_part_of_a_read_only_transaction,
+    ),
+    ("nothing_writes_on_a_replica", nothing_writes_on_a_replica),
+    (
+        "settings_that_hold_for_one_statement_or_transaction",
+        settings_that_hold_for_one_statement_or_transaction,
+    ),
+    ("selects_that_write_or_lock_go_to_the_primary", writing_selects),
 ];
 
 const HERE: &str = "SELECT @@server_id";
@@ -38,7 +53,7 @@ fn executed(session: &mut Session, sql: &str) -> Result<()> {
     session.run("DEALLOCATE PREPARE hidden").map(drop)
 }
 
-fn s53_hidden(world: &World) -> Result<()> {
+fn begin_and_commit_hidden_in_prepared_statements(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s53 (id INT PRIMARY KEY)"])?;
     let primary = world.primary_id()?;
     let (mut session, mut other) = (world.session()?, world.direct()?);
@@ -63,7 +78,7 @@ fn s53_hidden(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s55_lost(world: &World) -> Result<()> {
+fn a_read_only_transaction_that_lost_its_server_is_told_so(world: &World) -> Result<()> {
     let mut session = world.session()?;
     session.run("START TRANSACTION READ ONLY")?;
     let server = session.value("SELECT @@server_id")?;
@@ -81,7 +96,7 @@ fn s55_lost(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s54_no_autocommit(world: &World) -> Result<()> {
+fn no_autocommit(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s54 (id INT PRIMARY KEY)"])?;
     let primary = world.primary_id()?;
     let mut session = world.session()?;
@@ -102,7 +117,7 @@ fn s54_no_autocommit(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s55_read_only(world: &World) -> Result<()> {
+fn read_only(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s55 (id INT PRIMARY KEY)",
         "INSERT INTO s55 VALUES (1)",
@@ -128,7 +143,7 @@ fn s55_read_only(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s55_after(world: &World) -> Result<()> {
+fn what_comes_after_a_read_only_transaction(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s55a (id INT PRIMARY KEY)"])?;
     let mut session = world.session()?;
     let begin = "START TRANSACTION READ ONLY";
@@ -180,7 +195,7 @@ fn s55_after(world: &World) -> Result<()> {
     session.run("ROLLBACK").map(drop)
 }
 
-fn s55_beside(world: &World) -> Result<()> {
+fn what_is_no_part_of_a_read_only_transaction(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s55c (id INT PRIMARY KEY)"])?;
     let begin = "START TRANSACTION READ ONLY";
     let primary = world.primary_id()?;
@@ -222,7 +237,7 @@ fn s55_beside(world: &World) -> Result<()> {
 }
 
 /// Not even for an account that may write on a read-only server: the replica would no longer be a copy of the primary.
-fn s55_never(world: &World) -> Result<()> {
+fn nothing_writes_on_a_replica(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s55d (id INT PRIMARY KEY AUTO_INCREMENT)",
         "CREATE OR REPLACE PROCEDURE p55() BEGIN COMMIT; INSERT INTO s55d VALUES (NULL); END",
@@ -259,7 +274,7 @@ fn s55_never(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s55_once(world: &World) -> Result<()> {
+fn settings_that_hold_for_one_statement_or_transaction(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s55b (id INT PRIMARY KEY)",
         "INSERT INTO s55b VALUES (1), (2), (3)",
@@ -288,7 +303,7 @@ fn s55_once(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn s56_writing_selects(world: &World) -> Result<()> {
+fn writing_selects(world: &World) -> Result<()> {
     world.make(&[
         "CREATE OR REPLACE TABLE s56 (id INT PRIMARY KEY AUTO_INCREMENT)",
         "INSERT INTO s56 VALUES (1)",

@@ -11,7 +11,10 @@ use crate::Case;
 use crate::sidecar::{Sidecar, ended};
 use crate::world::{RECOVERY, World};
 
-pub(super) const CASES: &[Case] = &[("s72_an_upgrade_under_load_loses_no_reply", s72_upgrade)];
+pub(super) const CASES: &[Case] = &[(
+    "an_upgrade_under_load_loses_no_reply",
+    an_upgrade_under_load_loses_no_reply,
+)];
 
 /// Statements of one connection: some come and go, some stay for a while.
 const STAYS: [u64; 4] = [1, 1, 10, 40];
@@ -57,7 +60,7 @@ impl Load {
     }
 }
 
-fn s72_upgrade(world: &World) -> Result<()> {
+fn an_upgrade_under_load_loses_no_reply(world: &World) -> Result<()> {
     world.make(&["CREATE OR REPLACE TABLE s72u (id BIGINT PRIMARY KEY, v BIGINT)"])?;
     let mut router = Sidecar::start(world, "upgraded", |_| {})?;
     let login = World::login(&router.rw);

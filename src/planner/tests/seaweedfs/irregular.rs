@@ -11,7 +11,7 @@ fn copy<'a>(topology: &'a mut Topology, id: VolumeId, at: &str) -> &'a mut Volum
 }
 
 #[test]
-fn s30_two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_copied() {
+fn two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_copied() {
     for placement in [0, 10, 20] {
         let mut topology = servers(&[1, 2, 3], 5);
         put(&mut topology, 1, placement, &["1", "2"]);
@@ -27,7 +27,7 @@ fn s30_two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_cop
 
 /// By the first server's word the volume was complete, or had a copy too many.
 #[test]
-fn s26_copies_that_disagree_on_their_replication_get_the_higher_one() {
+fn copies_that_disagree_on_their_replication_get_the_higher_one() {
     for (lower, higher) in [(10, 20), (0, 10)] {
         let mut topology = servers(&[1, 2, 3], 5);
         put(&mut topology, 1, lower, &["1"]);
@@ -51,7 +51,7 @@ fn a_replication_that_has_no_place_is_not_passed_on() {
 
 /// The intact copy that has returned must not be the one that is quarantined.
 #[test]
-fn s40_no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
+fn no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1", "2", "3"]);
     copy(&mut topology, 1, "2").damage = Some(quorate_model::seaweedfs::Damage::Corrupt(vec![7]));
@@ -62,7 +62,7 @@ fn s40_no_copy_is_put_aside_while_another_is_known_to_be_corrupt() {
 }
 
 #[test]
-fn s12_of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
+fn of_two_copies_in_one_rack_one_goes_after_a_third_is_there() {
     let mut topology = servers(&[1, 1, 1, 2], 5);
     put(&mut topology, 1, 10, &["1", "2"]);
     put(&mut topology, 2, 1, &["1", "4"]);
@@ -114,7 +114,7 @@ fn a_copy_that_never_existed_is_not_waited_for() {
 }
 
 #[test]
-fn s34_a_restart_during_a_repair_has_its_own_grace() {
+fn a_restart_during_a_repair_has_its_own_grace() {
     let (mut topology, mut due) = (servers(&[1, 2, 3], 5), poller());
     put(&mut topology, 1, 10, &["1"]);
     assert!(due(&topology, 0).is_empty());
@@ -135,7 +135,7 @@ fn s34_a_restart_during_a_repair_has_its_own_grace() {
 }
 
 #[test]
-fn s36_of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_once() {
+fn of_five_hundred_volumes_the_rarest_and_smallest_come_first_on_all_servers_at_once() {
     let mut topology = servers(&[1, 2, 3, 4, 5, 6, 7, 8], 500);
     for id in 0..500 {
         let holders = [id % 8 + 1, (id + 3) % 8 + 1].map(|nth| nth.to_string());
