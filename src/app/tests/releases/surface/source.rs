@@ -35,7 +35,7 @@ const PATTERNS: &[(&str, &str, &str)] = &[
     (FINDING_SOURCES, CODE, "finding {}"),
     // Codes that are assembled at run time.
     ("mariadb/src/contract", r#"\brule\(\s*"(\w+)""#, "finding variable.{}"),
-    ("^src/model/src/.*alike", r#"\balike\(\s*"(\w+)""#, "finding differs.{}"),
+    ("^src/model/src/.*(alike|config_drift)", r#"\b(?:alike|setting)\(\s*"(\w+)""#, "finding differs.{}"),
     (
         "supervisor/src/certificates",
         r#"\bfind\(\s*"(\w+)""#,
@@ -65,9 +65,9 @@ const NOT_A_CODE: &str = concat!(
 const CLI_JSON_SOURCES: &str = concat!(
     "^src/app/src/cli/([a-z]+)|^src/app/src/(lab)/(?:demo|down|inventory|play)|^src/app/src/(manifests)/answers",
     // The same files from 0.3.0 on.
-    "|^src/app/cli/src/([a-z]+)|^src/(lab)/src/(?:demo|down|inventory|play)|^src/deploy/src/(manifests)/answers",
+    "|^src/app/cli/src/([a-z]+)|^src/(lab)/src/(?:demo|down|inventory|play|faults)|^src/deploy/src/(manifests)/(?:answers|values)",
     "|^src/deploy/src/kubernetes/([a-z]+)|^src/deploy/src/(restore)|^src/app/(output)/",
-    "|^src/app/src/(output)/|^src/model/src/(redis)/(?:examination|shift|step)"
+    "|^src/app/src/(output)/|^src/model/src/(redis)/(?:examination|health_report|shift|slot_migration|step)"
 );
 
 /// A source file without its comments and tests.
