@@ -349,7 +349,9 @@ impl Lab {
             let view: DoctorView = serde_json::from_slice(&self.run(&["--json", "doctor"])?.stdout)?;
             let of_nodes = view.nodes.into_iter().flat_map(|node| node.findings);
             last = view.cluster.into_iter().chain(of_nodes).collect();
-            last.retain(|finding| finding.code != "disk.filling" && finding.code != "supervisor.disk");
+            last.retain(|finding| {
+                finding.code.as_str() != "disk.filling" && finding.code.as_str() != "supervisor.disk"
+            });
             if last.is_empty() {
                 return Ok(());
             }

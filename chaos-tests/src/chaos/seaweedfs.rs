@@ -43,7 +43,7 @@ fn await_all_copies(api: &Api, heal: Duration) -> Result<()> {
         let is_current = status.at_unix_ms >= fresh && status.volumes.is_some();
         ensure!(is_current, "the supervisors have no current list of volumes");
         let is_about_copies = |code: &str| code.starts_with("volumes.") || code == "masters.new";
-        let is_whole = !status.troubles.iter().any(|it| is_about_copies(&it.code));
+        let is_whole = !status.troubles.iter().any(|it| is_about_copies(&it.code.to_string()));
         ensure!(is_whole && status.running.is_empty(), "{:?}", status.troubles);
         Ok(())
     })

@@ -163,7 +163,7 @@ impl Cluster {
         let mut said = None;
         until(code, || {
             let troubles = self.control.leader()?.1.troubles;
-            said = troubles.into_iter().find(|trouble| trouble.code == code);
+            said = troubles.into_iter().find(|trouble| trouble.code.as_str() == code);
             Ok(said.is_some())
         })?;
         Ok(said

@@ -269,7 +269,9 @@ impl Store {
 
     /// Waits until the leading supervisor reports a finding with this code.
     pub fn told(&self, code: &str) -> Result<()> {
-        until(code, || Ok(self.status()?.troubles.iter().any(|it| it.code == code)))
+        until(code, || {
+            Ok(self.status()?.troubles.iter().any(|it| it.code.as_str() == code))
+        })
     }
 
     /// The steps that supervisors have carried out, as their logs have them.

@@ -75,7 +75,11 @@ impl Alone {
 
 fn is_whole(status: &RedisStatus) -> bool {
     // How full the disk is under the lab is not the lab's affair.
-    status.served == SLOTS && status.troubles.iter().all(|trouble| trouble.code == "disk.filling")
+    status.served == SLOTS
+        && status
+            .troubles
+            .iter()
+            .all(|trouble| trouble.code.as_str() == "disk.filling")
 }
 
 /// Redis alone would wait indefinitely, because no election can get a majority.
@@ -104,7 +108,11 @@ async fn two_of_three_redis_masters_are_replaced_without_being_asked() {
     }
     // The dead ones are missed as replicas only now.
     alone.redis_until("every slot served again", |status| {
-        status.served == SLOTS && status.troubles.iter().any(|trouble| trouble.code == "node.down")
+        status.served == SLOTS
+            && status
+                .troubles
+                .iter()
+                .any(|trouble| trouble.code.as_str() == "node.down")
     });
     let reads: String = (0..KEYS).map(|key| format!("GET key:{key}\n")).collect();
     let said = alone.redis_client(&reads);

@@ -79,6 +79,12 @@ fn a_scrub_reports_objects_whose_chunks_are_gone() -> Result<()> {
     put(deleted)?;
     call(Method::DELETE, format!("{filer}{lost}"), Vec::new())?;
     operate(&store, "storage scrub")?;
-    ensure!(store.status()?.troubles.iter().all(|it| it.code != "objects.broken"));
+    ensure!(
+        store
+            .status()?
+            .troubles
+            .iter()
+            .all(|it| it.code.as_str() != "objects.broken")
+    );
     Ok(())
 }

@@ -123,7 +123,11 @@ fn a_flipped_bit_is_found_and_mended() -> Result<()> {
     store.supervise(&json!({"grace_s": 3600}))?;
     until("the object", || store.has(volume, &FIRST, &[a]))?;
     until("no trouble", || {
-        Ok(store.status()?.troubles.iter().all(|it| it.code != "volumes.corrupt"))
+        Ok(store
+            .status()?
+            .troubles
+            .iter()
+            .all(|it| it.code.as_str() != "volumes.corrupt"))
     })?;
     ensure!(!store.holders(volume)?.contains(&d));
     Ok(())

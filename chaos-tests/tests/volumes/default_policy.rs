@@ -213,7 +213,7 @@ fn a_lifecycle_rule_follows_the_buckets_policy() -> Result<()> {
             .status()?
             .advisories
             .iter()
-            .any(|it| it.code == "policy.bypassed")
+            .any(|it| it.code.as_str() == "policy.bypassed")
     );
     Ok(())
 }

@@ -33,7 +33,9 @@ fn under_agent(store: &mut Store, wrapper: &[&str], flags: &[&str]) -> Result<Li
 }
 
 fn reports(store: &Store, code: &str) -> Result<()> {
-    until(code, || Ok(store.status()?.troubles.iter().any(|it| it.code == code)))
+    until(code, || {
+        Ok(store.status()?.troubles.iter().any(|it| it.code.as_str() == code))
+    })
 }
 
 /// Scenario: The agent does not own its server's directory, as on a Kubernetes volume. New volumes become synchronous all the same.

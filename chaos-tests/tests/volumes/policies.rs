@@ -287,7 +287,13 @@ fn the_volumes_of_a_deleted_bucket_are_not_lost() -> Result<()> {
     store.told("volumes.copies")?;
     store.kill(1)?;
     store.told("volumes.lost")?;
-    let is_told = || Ok(store.status()?.troubles.iter().any(|it| it.code == "volumes.lost"));
+    let is_told = || {
+        Ok(store
+            .status()?
+            .troubles
+            .iter()
+            .any(|it| it.code.as_str() == "volumes.lost"))
+    };
     stays("the alarm", WATCHED, is_told)?;
     file(&store, Method::DELETE, "buckets/data?recursive=true", Vec::new())?;
     until("its end", || Ok(!is_told()?))
@@ -317,9 +323,12 @@ fn a_server_that_is_stopping_counts_as_gone() -> Result<()> {
         codes = store.status()?.troubles.into_iter().map(|it| it.code).collect();
         Ok(codes
             .iter()
-            .any(|code| code == "servers.gone" || code == "servers.unheard"))
+            .any(|code| code.as_str() == "servers.gone" || code.as_str() == "servers.unheard"))
     })?;
-    ensure!(!codes.iter().any(|code| code == "servers.unheard"), "{codes:?}");
+    ensure!(
+        !codes.iter().any(|code| code.as_str() == "servers.unheard"),
+        "{codes:?}"
+    );
     rule(&store, "010")?;
     written(&store, 2)
 }

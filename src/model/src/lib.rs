@@ -38,6 +38,7 @@ pub use repair_vote::RepairVote;
 pub use tier::disk::DiskSpace;
 pub use tier::epoch::Epoch;
 pub use tier::finding::{Finding, Severity};
+pub use tier::finding_code::{CodeGroup, CodeName, FindingCode};
 pub use tier::format::FORMAT;
 pub use tier::id::{ClusterId, Incarnation, NodeId, OperationId, RouterId, SupervisorId};
 pub use tier::moment::{Moment, UnixMillis};

@@ -6,6 +6,6 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
-pub use findings::{Problem, WORKER_DOWN, findings, scratch_space, unreadable_objects};
+pub use findings::{Problem, findings, scratch_space, unreadable_objects};
 pub use jobs::{blocker, outcome};
 pub use schedule::{due, is_covered, is_restoring, next_backup};

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use quorate_model::seaweedfs::{
     HealthReport, Policies, Step, StorageFinding, Topology, Volume, VolumeId, VolumeServer,
 };
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 mod anti_entropy;
 mod audit;
@@ -174,7 +174,7 @@ fn missing_copies<'a>(
     });
     Some(StorageFinding {
         finding: Finding::new(
-            "volumes.copies",
+            FindingCode::VolumesCopies,
             if *fewest == 1 {
                 Severity::Critical
             } else {
@@ -241,7 +241,7 @@ fn surplus_copies(
     let steps: Vec<Step> = steps.collect();
     (!surplus.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
-            "volumes.surplus",
+            FindingCode::VolumesSurplus,
             Severity::Warning,
             format!(
                 "{} too many copies, which stops writes there",

@@ -7,7 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_api::pki::Renewer;
 use quorate_api::rest::{DoctorView, FindingView, SeverityView, StatusView};
 use quorate_api::tls::{Age, Certificate, Role, Tls, Validity};
-use quorate_model::UnixMillis;
+use quorate_model::{FindingCode, UnixMillis};
 use rustls::pki_types::CertificateDer;
 
 use crate::metric;
@@ -126,7 +126,7 @@ impl Drop for CertificateRegistration {
 
 fn revoked(certificate: &Certificate) -> FindingView {
     FindingView {
-        code: "certificate.revoked".to_owned(),
+        code: FindingCode::CertificateRevoked,
         severity: SeverityView::Critical,
         problem: format!(
             "{} connects with a revoked certificate, and is refused",
@@ -141,9 +141,9 @@ fn revoked(certificate: &Certificate) -> FindingView {
 
 fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMillis) -> Vec<FindingView> {
     let mut findings = Vec::new();
-    let mut find = |code: &str, severity, problem: String, lost: &str, remedy: &str| {
+    let mut find = |code: FindingCode, severity, problem: String, lost: &str, remedy: &str| {
         findings.push(FindingView {
-            code: format!("certificate.{code}"),
+            code,
             severity,
             problem,
             lost_guarantee: lost.to_owned(),
@@ -156,13 +156,19 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expired on {day}");
         let lost = "components still accept it; Redis and SeaweedFS with TLS, browsers and other programs refuse it";
-        find("ended", SeverityView::Critical, problem, lost, renew);
+        find(
+            FindingCode::CertificateEnded,
+            SeverityView::Critical,
+            problem,
+            lost,
+            renew,
+        );
     }
     for certificate in of(Age::Due) {
         let (holder, day) = (&certificate.holder, certificate.validity.last_day());
         let problem = format!("the certificate of {holder} expires on {day}; two thirds of its lifetime have passed");
         find(
-            "due",
+            FindingCode::CertificateDue,
             SeverityView::Warning,
             problem,
             "none yet; from that day, Redis and SeaweedFS with TLS refuse it",
@@ -173,7 +179,13 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     if let Some(names) = names(&of(Age::NoExpiry)) {
         let problem = format!("these certificates never expire: {names}");
         let lost = "access: a stolen certificate stays valid indefinitely";
-        find("endless", SeverityView::Warning, problem, lost, renew_all);
+        find(
+            FindingCode::CertificateEndless,
+            SeverityView::Warning,
+            problem,
+            lost,
+            renew_all,
+        );
     }
     if let Some(names) = names(
         &certificates
@@ -183,7 +195,13 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
     ) {
         let problem = format!("these certificates name no cluster: {names}");
         let lost = "access: other clusters with the same CA accept these certificates";
-        find("no_cluster", SeverityView::Warning, problem, lost, renew_all);
+        find(
+            FindingCode::CertificateNoCluster,
+            SeverityView::Warning,
+            problem,
+            lost,
+            renew_all,
+        );
     }
     for life in authorities {
         let (age, day) = (life.age(now), life.last_day());
@@ -191,7 +209,13 @@ fn findings(certificates: &[Certificate], authorities: &[Validity], now: UnixMil
             let problem = format!("the authority's own certificate expires, or has expired, on {day}");
             let lost = "none between Quorate's components; Redis, SeaweedFS and browsers refuse its certificates after that date";
             let remedy = "rotate the CA: docs/runbooks/certificate-expiry.md";
-            find("authority", SeverityView::Warning, problem, lost, remedy);
+            find(
+                FindingCode::CertificateAuthority,
+                SeverityView::Warning,
+                problem,
+                lost,
+                remedy,
+            );
         }
     }
     findings
@@ -237,7 +261,12 @@ mod tests {
                 },
             };
             let found = findings(&[certificate], &[], UnixMillis(3 * YEAR_S * 1000));
-            assert_eq!(found.first().and_then(|it| it.code.strip_prefix("certificate.")), code);
+            assert_eq!(
+                found
+                    .first()
+                    .and_then(|it| it.code.as_str().strip_prefix("certificate.")),
+                code
+            );
         }
     }
 }

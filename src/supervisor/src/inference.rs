@@ -168,7 +168,7 @@ mod tests {
                 (state, code)
             );
             assert_eq!(
-                inference.status(at(9)).unwrap().findings[0].code,
+                inference.status(at(9)).unwrap().findings[0].code.as_str(),
                 "inference.unobserved"
             );
             assert_eq!(inference.status(at(9000)), None);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_api::link::Declarations;
 use quorate_model::cluster::{EngineKind, RECORD_FORMAT, RecordChange};
 use quorate_model::mariadb::{PLANNER, RouterReport, Timestamped, VoterView};
-use quorate_model::{Change, ClusterId, Finding, Moment, RouterId, Severity, SupervisorId, Tier, backup};
+use quorate_model::{Change, ClusterId, Finding, FindingCode, Moment, RouterId, Severity, SupervisorId, Tier, backup};
 
 use crate::inference::{self, Inference};
 use crate::mariadb::machine::{Done, Effect, Event};
@@ -238,7 +238,7 @@ impl TierMachine {
                 ..finding
             },
             None => Finding {
-                code: "config.orphaned".to_owned(),
+                code: FindingCode::ConfigOrphaned,
                 severity: Severity::Notice,
                 problem: format!("{engine} cluster `{name}` has stored state, but is no longer configured"),
                 lost_guarantee: "none, unless it still runs: it is not supervised".to_owned(),

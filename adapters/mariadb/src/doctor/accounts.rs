@@ -2,7 +2,7 @@
 //! proxy could use without a password, and for broken replication and router accounts.
 
 use quorate_model::mariadb::LOCAL_DOMAIN;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use serde::Deserialize;
 
 use crate::error::SqlError;
@@ -98,7 +98,7 @@ fn check_replication(found: Option<&Privileges>, known: &Account) -> Option<Find
     };
     let account = format!("'{REPLICATION_USER}'@'localhost'");
     Some(Finding {
-        code: "account.replication".to_owned(),
+        code: FindingCode::AccountReplication,
         severity: Severity::Critical,
         problem: format!("{REPLICATION_USER}@localhost {what}"),
         lost_guarantee: "availability: a disconnected replica cannot reconnect, and writes stop with the last one"
@@ -123,7 +123,7 @@ fn check_router_login(found: &Privileges, known: &Account) -> Option<Finding> {
         return None;
     };
     Some(Finding {
-        code: "account.router_password".to_owned(),
+        code: FindingCode::AccountRouterPassword,
         severity: Severity::Critical,
         problem: format!("{ROUTER_USER}@localhost {what}"),
         lost_guarantee: "availability: a router that starts or reconnects refuses its clients".to_owned(),
@@ -136,7 +136,7 @@ fn check_router_privileges(found: Option<&Privileges>) -> Option<Finding> {
     let account = format!("'{ROUTER_USER}'@'localhost'");
     let (code, problem, mut remedy) = match found {
         None => (
-            "account.router_missing",
+            FindingCode::AccountRouterMissing,
             format!("{ROUTER_USER}@localhost does not exist"),
             vec![format!(
                 "CREATE USER {account} IDENTIFIED BY the password in the file `router`, made beside `agent` if it is missing"
@@ -149,12 +149,12 @@ fn check_router_privileges(found: Option<&Privileges>) -> Option<Finding> {
                 return None;
             }
             let problem = format!("{ROUTER_USER}@localhost lacks {}", names.join(", "));
-            ("account.router_privileges", problem, Vec::new())
+            (FindingCode::AccountRouterPrivileges, problem, Vec::new())
         }
     };
     remedy.extend(router_grants(&account));
     Some(Finding {
-        code: code.to_owned(),
+        code,
         severity: Severity::Warning,
         problem,
         lost_guarantee:
@@ -169,7 +169,7 @@ fn check_router_privileges(found: Option<&Privileges>) -> Option<Finding> {
 fn check_router_excess(found: &Privileges) -> Option<Finding> {
     let (name, _) = ROUTER_EXCESS.iter().find(|(_, bit)| found.access & bit != 0)?;
     Some(Finding {
-        code: "account.router_binlog".to_owned(),
+        code: FindingCode::AccountRouterBinlog,
         severity: Severity::Warning,
         problem: format!("{ROUTER_USER}@localhost holds {name}"),
         lost_guarantee: "anyone who can read a router's files can read every change of every table".to_owned(),
@@ -184,7 +184,7 @@ fn check_account(user: &str, host: &str, privileges: &Privileges, agent: &str) -
     let mut findings = Vec::new();
     if privileges.access & READ_ONLY_ADMIN != 0 && user != agent {
         findings.push(Finding {
-            code: "account.read_only_admin".to_owned(),
+            code: FindingCode::AccountReadOnlyAdmin,
             severity: Severity::Warning,
             problem: format!("{user}@{host} holds READ ONLY ADMIN"),
             lost_guarantee: "it can write to a replica, which then must be rebuilt before it can ever be primary"
@@ -196,7 +196,7 @@ fn check_account(user: &str, host: &str, privileges: &Privileges, agent: &str) -
         privileges.plugin == "unix_socket" || privileges.auth_or.iter().any(|method| method.plugin == "unix_socket");
     if by_socket && !privileges.account_locked && !privileges.is_role {
         findings.push(Finding {
-            code: "account.unix_socket".to_owned(),
+            code: FindingCode::AccountUnixSocket,
             severity: Severity::Critical,
             problem: format!("{user}@{host} may log in by its operating system user"),
             lost_guarantee: "every client of the agent's proxy connects as the agent's OS user and needs no password for this account"
@@ -217,7 +217,7 @@ fn check_domain_privileges(user: &str, host: &str, privileges: &Privileges) -> O
     }
     let names = names.join(", ");
     Some(Finding {
-        code: "account.gtid_domain".to_owned(),
+        code: FindingCode::AccountGtidDomain,
         severity: Severity::Warning,
         problem: format!("{user}@{host} holds {names}, so it can bypass replication by setting gtid_domain_id"),
         lost_guarantee: format!(
@@ -230,7 +230,7 @@ fn check_domain_privileges(user: &str, host: &str, privileges: &Privileges) -> O
 
 fn unreadable(user: &str, host: &str) -> Finding {
     Finding {
-        code: "account.unreadable".to_owned(),
+        code: FindingCode::AccountUnreadable,
         severity: Severity::Warning,
         problem: format!("the entry of {user}@{host} in mysql.global_priv has an unexpected format"),
         lost_guarantee: "whether it can write to a replica is unknown".to_owned(),
@@ -253,7 +253,7 @@ mod tests {
     fn codes(user: &str, json: &str) -> Vec<String> {
         check_account(user, "localhost", &serde_json::from_str(json).unwrap(), "quorate_agent")
             .into_iter()
-            .map(|f| f.code)
+            .map(|f| f.code.to_string())
             .collect()
     }
 
@@ -293,7 +293,7 @@ mod tests {
             "quorate_router@localhost lacks PROCESS"
         );
         let missing = check_router_privileges(None).unwrap();
-        assert_eq!(missing.code, "account.router_missing");
+        assert_eq!(missing.code.as_str(), "account.router_missing");
         for part in ["CREATE USER", "GRANT PROCESS, REFERENCES ON *.*", "`router`"] {
             assert!(missing.remedy.contains(part), "{}", missing.remedy);
         }
@@ -343,7 +343,7 @@ mod tests {
                 access,
                 ..Privileges::default()
             };
-            check_router_excess(&privileges).map(|found| found.code)
+            check_router_excess(&privileges).map(|found| found.code.to_string())
         };
         assert_eq!(check_account(1_575_168).as_deref(), Some("account.router_binlog"));
         assert!(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use crate::error::SqlError;
 use crate::session::{Session, column};
@@ -19,7 +19,7 @@ pub async fn binlog_filter(session: &mut Session, limit: Duration) -> Result<Opt
         let databases = column::<String>(&status, name).filter(|value| !value.is_empty())?;
         let option = name.to_ascii_lowercase();
         Some(Finding {
-            code: "binlog.filtered".to_owned(),
+            code: FindingCode::BinlogFiltered,
             severity: Severity::Critical,
             problem: format!("{option}={databases} keeps writes out of the binlog"),
             lost_guarantee: "those writes reach no replica and are lost at a change of primary".to_owned(),

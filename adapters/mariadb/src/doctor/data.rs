@@ -1,6 +1,6 @@
 //! Checks whether the node's data has diverged from the primary's, or is about to.
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use crate::error::SqlError;
 use crate::observe::{Facts, observe};
@@ -15,7 +15,7 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
 fn unappliable(facts: &Facts) -> Option<Finding> {
     let error = facts.unappliable()?;
     Some(Finding {
-        code: "replication.stuck".to_owned(),
+        code: FindingCode::ReplicationStuck,
         severity: Severity::Critical,
         problem: format!(
             "replication is permanently stuck at error {}: {}",
@@ -30,7 +30,7 @@ fn unappliable(facts: &Facts) -> Option<Finding> {
 fn strayed(facts: &Facts) -> Option<Finding> {
     let strayed = facts.strayed.as_ref()?;
     Some(Finding {
-        code: "data.strayed".to_owned(),
+        code: FindingCode::DataStrayed,
         severity: Severity::Critical,
         problem: format!("this server alone {strayed}"),
         lost_guarantee:

@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::named;
 use crate::error::SqlError;
@@ -45,7 +45,7 @@ pub(crate) async fn check(session: &mut Session, deadline: Deadline) -> Result<O
         .map(|(definer, objects)| format!("{definer} ({})", named(&Vec::from_iter(objects))))
         .collect();
     Ok((!missing.is_empty()).then(|| Finding {
-        code: "definer.missing".to_owned(),
+        code: FindingCode::DefinerMissing,
         severity: Severity::Warning,
         problem: format!("definers do not exist: {}", named(&missing)),
         lost_guarantee: "these objects, and writes that fire these triggers, fail with error 1449 or 1045".to_owned(),

@@ -1,6 +1,6 @@
 //! Scheduled events that run nowhere.
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::Role;
 use crate::error::SqlError;
@@ -27,7 +27,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
         more => format!(" and {more} more"),
     };
     Ok(vec![Finding {
-        code: "event.runs_nowhere".to_owned(),
+        code: FindingCode::EventRunsNowhere,
         severity: Severity::Warning,
         problem: format!("scheduled events run on no node: {}{more}", named.join(", ")),
         lost_guarantee: "a transparent failover: these scheduled events no longer run".to_owned(),
@@ -45,7 +45,7 @@ async fn switched_off(session: &mut Session, deadline: Deadline) -> Result<Optio
     let row = session.row("check whether events run", sql, deadline.left()).await?;
     let idle = cell::<u64>(&row, 0).filter(|events| *events > 0);
     Ok(idle.map(|events| Finding {
-        code: "event.runs_nowhere".to_owned(),
+        code: FindingCode::EventRunsNowhere,
         severity: Severity::Warning,
         problem: format!("event_scheduler is off on the primary: {events} scheduled events run on no node"),
         lost_guarantee: "these scheduled events do not run".to_owned(),

@@ -15,7 +15,7 @@ mod variables;
 
 pub use binlog_filter::binlog_filter;
 pub use connections::Connections;
-pub use traps::{PREPARED, restore_system_objects};
+pub use traps::restore_system_objects;
 pub use variables::restore;
 
 pub(crate) use tables::{InMemory, in_memory, named};
@@ -23,7 +23,7 @@ pub(crate) use tables::{InMemory, in_memory, named};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_model::Finding;
+use quorate_model::{Finding, FindingCode};
 
 use crate::error::SqlError;
 use crate::secrets::Secrets;
@@ -65,7 +65,7 @@ pub async fn examine(
     let mut findings = variables::check(session, role, deadline).await?;
     findings.extend(privileges::check(session, deadline).await?);
     // Without the agent's account, the other checks cannot run.
-    if findings.iter().any(|finding| finding.code == privileges::GONE) {
+    if findings.iter().any(|finding| finding.code == FindingCode::AccountAgent) {
         return Ok(findings);
     }
     findings.extend(accounts::check(session, secrets, deadline).await?);

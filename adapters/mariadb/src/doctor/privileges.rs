@@ -1,14 +1,12 @@
 //! Checks that the agent's account has the privileges that a failover needs.
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use crate::error::SqlError;
 use crate::install::AGENT_PRIVILEGES;
 use crate::session::{Deadline, Session, cell};
 
 const ER_NONEXISTING_GRANT: u16 = 1141;
-/// The finding code for a dropped agent account.
-pub(super) const GONE: &str = "account.agent";
 
 pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
     let rows = match session
@@ -30,7 +28,7 @@ pub(super) async fn check(session: &mut Session, deadline: Deadline) -> Result<V
 
 fn gone() -> Finding {
     Finding {
-        code: GONE.to_owned(),
+        code: FindingCode::AccountAgent,
         severity: Severity::Critical,
         problem: "the agent's account was dropped".to_owned(),
         lost_guarantee: "a quick failover: this node's agent cannot log in again, so the node cannot become primary"
@@ -67,7 +65,7 @@ fn canonical(name: &str) -> String {
 
 fn finding(name: &str) -> Finding {
     Finding {
-        code: format!("privilege.{}", name.to_lowercase().replace(' ', "_")),
+        code: FindingCode::privilege(name),
         severity: Severity::Critical,
         problem: format!("the agent's account lacks {name}"),
         lost_guarantee: "a failover or a rejoin would stop half-way on this node".to_owned(),

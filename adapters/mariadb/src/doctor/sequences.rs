@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::tables::named;
 use crate::error::SqlError;
@@ -34,7 +34,7 @@ pub(super) async fn check(
         .await
         .unwrap_or_default();
     Ok((!tables.is_empty()).then(|| Finding {
-        code: "table.unlogged_sequence".to_owned(),
+        code: FindingCode::TableUnloggedSequence,
         severity: Severity::Warning,
         problem: format!(
             "a column default takes sequence values that may not reach the binlog: {}",

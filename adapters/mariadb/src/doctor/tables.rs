@@ -8,7 +8,7 @@ use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use crate::error::SqlError;
 use crate::session::{Deadline, Session, cell};
@@ -61,7 +61,7 @@ async fn keyless(session: &mut Session, deadline: Deadline) -> Result<Option<Fin
         .collect();
     tables.dedup();
     Ok((!tables.is_empty()).then(|| Finding {
-        code: "table.no_key".to_owned(),
+        code: FindingCode::TableNoKey,
         severity: Severity::Warning,
         problem: format!("no primary key, and no unique one without NULL: {}", named(&tables)),
         lost_guarantee: "speed: after an UPDATE or DELETE of many rows replicas scan the whole table for each row. If the primary is lost \
@@ -133,7 +133,7 @@ impl Tables {
 
     fn findings(&self) -> Vec<Finding> {
         let non_transactional = (!self.non_transactional.is_empty()).then(|| Finding {
-            code: "table.non_transactional".to_owned(),
+            code: FindingCode::TableNonTransactional,
             severity: Severity::Warning,
             problem: format!("not InnoDB: {}", named(&self.non_transactional)),
             lost_guarantee:
@@ -144,7 +144,7 @@ impl Tables {
         });
         let in_memory: Vec<String> = self.in_memory.iter().map(ToString::to_string).collect();
         let in_memory = (!in_memory.is_empty()).then(|| Finding {
-            code: "table.memory".to_owned(),
+            code: FindingCode::TableMemory,
             severity: Severity::Warning,
             problem: format!("in memory only (ENGINE=MEMORY): {}", named(&in_memory)),
             lost_guarantee: "the rows of such a table, once all servers have restarted; and a server that has just started finds none in it \

@@ -3,17 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::Role;
 use super::tables::named;
 use crate::error::SqlError;
 use crate::own_tables;
 use crate::session::{Deadline, Session, cell};
-
-/// The finding code for prepared XA transactions. It may be transient, because their transaction manager may be about
-/// to complete them.
-pub const PREPARED: &str = "transaction.prepared";
 
 pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline) -> Result<Vec<Finding>, SqlError> {
     if !role.is_open() {
@@ -38,7 +34,7 @@ pub(super) async fn check(session: &mut Session, role: Role, deadline: Deadline)
 
 fn init_connect_finding(statement: &str) -> Finding {
     Finding {
-        code: "variable.init_connect".to_owned(),
+        code: FindingCode::variable("init_connect"),
         severity: Severity::Notice,
         problem: format!("each login carries out init_connect: {statement}"),
         lost_guarantee: "availability, if it fails: the server disconnects accounts that may not run it, and logins wait for locks"
@@ -50,7 +46,7 @@ fn init_connect_finding(statement: &str) -> Finding {
 fn altered_tables_finding(altered: &[String]) -> Option<Finding> {
     let tables = altered.join(", ");
     (!altered.is_empty()).then(|| Finding {
-        code: "table.own_altered".to_owned(),
+        code: FindingCode::TableOwnAltered,
         severity: Severity::Critical,
         problem: format!(
             "the next failover may not open: {tables} has lost a column, or has a trigger or a constraint"
@@ -62,7 +58,7 @@ fn altered_tables_finding(altered: &[String]) -> Option<Finding> {
 
 fn prepared_finding(prepared: &[String]) -> Option<Finding> {
     (!prepared.is_empty()).then(|| Finding {
-        code: PREPARED.to_owned(),
+        code: FindingCode::TransactionPrepared,
         severity: Severity::Warning,
         problem: format!("XA transactions are prepared but not completed: {}", named(prepared)),
         lost_guarantee: "speed: statements that need their rows wait. They have no connection that could be killed, and outlive a failover"

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::Role;
 use crate::contract::{Rule, rules_for};
@@ -77,7 +77,7 @@ pub async fn restore(
 ) -> Result<Vec<&'static str>, SqlError> {
     let deadline = Deadline::after(limit);
     let is_changed = |rule: &&Rule| {
-        let code = format!("variable.{}", rule.variable);
+        let code = FindingCode::variable(rule.variable);
         RESTORED.contains(&rule.variable) && findings.iter().any(|finding| finding.code == code)
     };
     let mut restored = Vec::new();
@@ -106,7 +106,7 @@ fn finding(rule: &Rule, actual: &str) -> Finding {
         ..
     } = rule;
     Finding {
-        code: format!("variable.{variable}"),
+        code: FindingCode::variable(variable),
         severity: Severity::Critical,
         problem: format!("{variable} is {actual}, it must be {value}"),
         lost_guarantee: (*consequence).to_owned(),

@@ -8,7 +8,7 @@ use crate::support::{LIMIT, Node, secrets};
 
 async fn codes(node: &mut Node, role: Role) -> Vec<String> {
     let findings = examine(node.session(), role, &secrets(), LIMIT).await.unwrap();
-    findings.into_iter().map(|finding| finding.code).collect()
+    findings.into_iter().map(|finding| finding.code.to_string()).collect()
 }
 
 /// Scenario: An administrator changes a server setting on which a guarantee depends.
@@ -18,7 +18,7 @@ async fn a_changed_variable_is_found_with_the_guarantee_it_costs() {
     node.admin().await.query_drop("SET GLOBAL sync_binlog=0").await.unwrap();
     let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
     assert_eq!(findings.len(), 1, "{findings:#?}");
-    assert_eq!(findings[0].code, "variable.sync_binlog");
+    assert_eq!(findings[0].code.as_str(), "variable.sync_binlog");
     assert!(findings[0].lost_guarantee.contains("power cut"), "{findings:#?}");
 }
 
@@ -173,7 +173,7 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
         app.query_drop(sql).await.unwrap();
     }
     let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
-    let unlogged = findings.iter().find(|it| it.code == "table.unlogged_sequence");
+    let unlogged = findings.iter().find(|it| it.code.as_str() == "table.unlogged_sequence");
     let tables = unlogged.map(|it| it.problem.rsplit_once(": ").unwrap().1);
     assert_eq!(
         tables,
@@ -184,7 +184,7 @@ async fn tables_that_a_crash_or_a_restart_harms_are_found() {
         ("table.non_transactional", ": app.a, app.m"),
         ("table.memory", ": app.h"),
     ] {
-        let found = findings.iter().find(|finding| finding.code == code).unwrap();
+        let found = findings.iter().find(|finding| finding.code.as_str() == code).unwrap();
         assert!(found.problem.ends_with(tables), "{found:?}");
     }
 }
@@ -228,7 +228,10 @@ async fn the_routers_account_reads_what_it_must_and_writes_nothing_and_is_missed
     );
     admin.query_drop("DROP USER quorate_router@localhost").await.unwrap();
     let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
-    let found = findings.iter().find(|it| it.code == "account.router_missing").unwrap();
+    let found = findings
+        .iter()
+        .find(|it| it.code.as_str() == "account.router_missing")
+        .unwrap();
     // The remedy, taken at its word.
     for sql in found.remedy.trim_start_matches("on the primary: ").split("; ") {
         let sql = match sql.split_once(" IDENTIFIED BY ") {

@@ -220,7 +220,7 @@ async fn rows_that_only_this_server_has_are_named_without_passwords() {
     );
     let findings = examine(node.session(), Role::Replica, &secrets(), LIMIT).await.unwrap();
     assert!(
-        findings.iter().any(|finding| finding.code == "data.strayed"),
+        findings.iter().any(|finding| finding.code.as_str() == "data.strayed"),
         "{findings:#?}"
     );
 }
@@ -283,7 +283,10 @@ async fn a_statement_that_replicas_cannot_carry_out_is_found_with_its_text() {
                 let findings = examine(replica.session(), Role::Replica, &secrets(), LIMIT)
                     .await
                     .unwrap();
-                if let Some(found) = findings.into_iter().find(|finding| finding.code == "replication.stuck") {
+                if let Some(found) = findings
+                    .into_iter()
+                    .find(|finding| finding.code.as_str() == "replication.stuck")
+                {
                     return found;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_model::FindingCode;
 use quorate_model::seaweedfs::{Removal, Step, VolumeId};
 use quorate_supervisor::seaweedfs::{Action, SeaweedfsController};
 
@@ -111,7 +112,7 @@ impl Oracle {
             && tier
                 .snapshot()
                 .and_then(|it| it.status)
-                .is_none_or(|it| it.troubles.iter().all(|it| it.code != "volumes.lost"));
+                .is_none_or(|it| it.troubles.iter().all(|it| it.code != FindingCode::VolumesLost));
         self.unreported.run_in(tier.now, term.filter(|_| is_unreported));
         if self.unreported.elapsed() > REACTION {
             tier.fail(

@@ -58,7 +58,7 @@ fn owners(world: &Run) -> Vec<usize> {
 
 fn is_shard_lost(world: &Run) -> bool {
     let status = world.tier.snapshot().and_then(|it| it.status);
-    owners(world).is_empty() && status.is_some_and(|it| it.troubles.iter().any(|it| it.code == "shard.lost"))
+    owners(world).is_empty() && status.is_some_and(|it| it.troubles.iter().any(|it| it.code.as_str() == "shard.lost"))
 }
 
 fn lag_then_lose_master(world: &mut Run) {
@@ -175,7 +175,10 @@ fn the_majority_overrules_the_leaders_configuration() {
         world.tier.elect(leader);
         world.run_for(2 * SECOND);
         check(&world, world.tier.leader() == Some(leader) && owners(&world).is_empty());
-        assert_eq!(world.tier.snapshot().unwrap().findings[0].code, "config.differs");
+        assert_eq!(
+            world.tier.snapshot().unwrap().findings[0].code.as_str(),
+            "config.differs"
+        );
     }
     world.tier.reconfigure(1, |spec| spec.automatic = true);
     within(&mut world, 8, |world| owners(world) == [REPLICA]);

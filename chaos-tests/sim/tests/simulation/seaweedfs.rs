@@ -133,7 +133,7 @@ fn every_empty_supervisor_knows_the_lost_volumes() {
         let findings = world.tier.snapshot().unwrap().status.unwrap().troubles;
         check(
             &world,
-            world.tier.leader() == Some(at) && findings.iter().any(|it| it.code == "volumes.lost"),
+            world.tier.leader() == Some(at) && findings.iter().any(|it| it.code.as_str() == "volumes.lost"),
         );
     }
     recovers(&mut world);

@@ -15,7 +15,7 @@ async fn a_write_that_replicas_acknowledge_and_ignore_ends_the_term() {
         let alarm = report
             .findings
             .iter()
-            .any(|finding| finding.code == "primary.local_write");
+            .any(|finding| finding.code.as_str() == "primary.local_write");
         (report.boot_nonce > boot && alarm)
             .then(|| facts(report)?.local_change)
             .flatten()

@@ -16,7 +16,13 @@ async fn allowed_unlogged_writes_are_reported() {
     config.door.allow_unlogged_writes = true;
     cluster.start(config);
     let reported = async |code: &str| {
-        let has = |report: &AgentReport| report.findings.iter().any(|found| found.code == code).then_some(());
+        let has = |report: &AgentReport| {
+            report
+                .findings
+                .iter()
+                .any(|found| found.code.as_str() == code)
+                .then_some(())
+        };
         cluster.supervisor.until("m1", code, has).await;
     };
     reported("binlog.bypass_allowed").await;

@@ -1,6 +1,6 @@
 //! `GET /v1/doctor`: the findings that weaken a guarantee.
 
-use quorate_model::Finding;
+use quorate_model::{Finding, FindingCode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -34,7 +34,8 @@ pub struct NodeFindings {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FindingView {
     /// Stable code.
-    pub code: String,
+    #[schema(value_type = String)]
+    pub code: FindingCode,
     /// The severity.
     pub severity: SeverityView,
     /// What was found and what was expected.

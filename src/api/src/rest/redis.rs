@@ -1,5 +1,6 @@
 //! Redis Clusters in `GET /v1/status`.
 
+use quorate_model::FindingCode;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,7 +60,8 @@ pub struct RedisShardView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TroubleView {
     /// Stable code, for example `master.dead`.
-    pub code: String,
+    #[schema(value_type = String)]
+    pub code: FindingCode,
     /// The severity.
     pub severity: SeverityView,
     /// What was found.

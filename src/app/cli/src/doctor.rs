@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use quorate_api::rest::{DoctorView, FindingView, SeverityView};
+use quorate_model::FindingCode;
 use quorate_output::api::problem;
 use quorate_output::status::forecast;
 use quorate_output::time;
@@ -21,8 +22,11 @@ pub(super) async fn run(console: Console, global: &Global, _: Plain) -> anyhow::
     let no_quorum = view
         .cluster
         .iter()
-        .any(|finding| finding.code == "supervisors.no_quorum");
-    let blocked = view.cluster.iter().any(|finding| finding.code == "writes.blocked");
+        .any(|finding| finding.code == FindingCode::SupervisorsNoQuorum);
+    let blocked = view
+        .cluster
+        .iter()
+        .any(|finding| finding.code == FindingCode::WritesBlocked);
     Ok(match view.worst {
         Some(_) if no_quorum => Exit::NoQuorum,
         Some(_) if blocked => Exit::Refused,
@@ -70,7 +74,7 @@ fn print_finding(console: Console, nodes: String, finding: &FindingView) {
         SeverityView::Critical => ("critical", Tone::Bad),
     };
     let rows = [
-        (severity, finding.code.clone(), tone),
+        (severity, finding.code.to_string(), tone),
         ("  nodes", nodes, Tone::Plain),
         ("  problem", finding.problem.clone(), Tone::Plain),
         ("  impact", finding.lost_guarantee.clone(), Tone::Plain),

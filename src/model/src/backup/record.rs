@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{JobOutcome, Routine, Task};
 use crate::cluster::{Engine, EngineKind, JobId, JobState, RecordChange, Records, Shared};
-use crate::{Refusal, Tier, UnixMillis};
+use crate::{FindingCode, Refusal, Tier, UnixMillis};
 
 /// A job fails after this many worker restarts, since it may be their cause.
 pub const ATTEMPTS_MAX: usize = 4;
@@ -65,7 +65,7 @@ pub struct State {
     /// The latest results, newest first.
     pub results: VecDeque<Shared<Finished>>,
     /// Codes of the findings whose beginning has an event, and whose end has none.
-    pub incidents: BTreeSet<String>,
+    pub incidents: BTreeSet<FindingCode>,
 }
 
 impl State {
@@ -136,7 +136,7 @@ pub enum Change {
     /// Stores a result.
     Finished(Finished),
     /// Replaces [`State::incidents`].
-    Incidents(BTreeSet<String>),
+    Incidents(BTreeSet<FindingCode>),
 }
 
 impl History {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::FindingCode;
 use crate::tier::finding::{Finding, Severity};
 use crate::tier::id::NodeId;
 
@@ -127,7 +128,7 @@ fn finding(setting: &UniformSetting, by_value: &BTreeMap<&str, Vec<&str>>) -> Fi
         format!("give it one value everywhere: {how} in the included configuration file, which a restart reads")
     };
     Finding {
-        code: format!("differs.{variable}"),
+        code: FindingCode::differs(variable),
         severity: setting.severity,
         problem: format!("{variable} is {}", values.join(", ")),
         lost_guarantee: setting.lost_guarantee.to_owned(),
@@ -158,7 +159,7 @@ mod tests {
         let distrusts = values(&[("log_bin_trust_function_creators", "OFF"), ("time_zone", "SYSTEM")]);
         let found = found(&[trusts, distrusts.clone(), distrusts]);
         assert_eq!(found.len(), 1, "{found:#?}");
-        assert_eq!(found[0].code, "differs.log_bin_trust_function_creators");
+        assert_eq!(found[0].code.as_str(), "differs.log_bin_trust_function_creators");
         assert_eq!(found[0].severity, Severity::Warning);
         assert!(
             found[0].problem.ends_with("is `OFF` on m2 and m3, `ON` on m1"),

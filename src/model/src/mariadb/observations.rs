@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::mariadb::{
     AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, PersistentFault, Phase, Progress, RouterReport, ServerState,
 };
-use crate::{ClusterId, DiskSpace, Epoch, Moment, NodeId, RouterId, SupervisorId};
+use crate::{ClusterId, DiskSpace, Epoch, FindingCode, Moment, NodeId, RouterId, SupervisorId};
 
 /// A value with its arrival time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,7 +178,7 @@ pub struct PromotionFailure {
     pub why: String,
     /// The finding codes of the privileges that its agent lacked. The failure is forgotten when this set changes.
     #[serde(rename = "lacking")]
-    pub missing_privileges: BTreeSet<String>,
+    pub missing_privileges: BTreeSet<FindingCode>,
 }
 
 /// A stream is idle after this long without data: two of the primary's heartbeats.
@@ -362,9 +362,12 @@ fn unapplied(report: &AgentReport) -> Option<&GtidSet> {
     }
 }
 
-fn missing_privileges(report: &AgentReport) -> BTreeSet<String> {
+fn missing_privileges(report: &AgentReport) -> BTreeSet<FindingCode> {
     let codes = report.findings.iter().map(|finding| &finding.code);
-    codes.filter(|code| code.starts_with("privilege.")).cloned().collect()
+    codes
+        .filter(|code| matches!(code, FindingCode::Privilege(_)))
+        .cloned()
+        .collect()
 }
 
 /// A running server's received position.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Moment;
 use crate::mariadb::{AgentReport, ExitReason, GtidSet, IoThread, Progress, ServerFacts, ServerState, StuckReason};
+use crate::{FindingCode, Moment};
 
 /// Agents restart stopped replication every few seconds, which briefly clears the error. A fault ends only after it has
 /// been absent for this long.
@@ -55,7 +55,12 @@ impl PersistentFault {
         let position = facts(report).map(|facts| &facts.applied);
         // No server starts on a full disk, so these failures do not indicate bad data. Counting starts once space is
         // free.
-        if position.is_none() && report.findings.iter().any(|finding| finding.code == "disk.full") {
+        if position.is_none()
+            && report
+                .findings
+                .iter()
+                .any(|finding| finding.code == FindingCode::DiskFull)
+        {
             return None;
         }
         let moved = |before: &Self| position.is_some_and(|position| *position != before.applied);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, serialize_stuck};
 use crate::mariadb::{Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ServerVersion, StuckReason};
-use crate::{DiskSpace, Epoch, Finding, Incarnation, NodeId};
+use crate::{DiskSpace, Epoch, Finding, FindingCode, Incarnation, NodeId};
 
 /// An agent's view of its node, sent periodically and on every change.
 ///
@@ -97,7 +97,7 @@ impl AgentReport {
 
     /// Its finding with that code.
     #[must_use]
-    pub fn finding(&self, code: &str) -> Option<&Finding> {
+    pub fn finding(&self, code: FindingCode) -> Option<&Finding> {
         self.findings.iter().find(|finding| finding.code == code)
     }
 }

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 
 use super::{Members, NodeId, SlotSet, name_of};
-use crate::{Finding, Severity};
+use crate::{Finding, FindingCode, Severity};
 
 /// A finding with its repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ impl Deref for RedisFinding {
 impl RedisFinding {
     /// A finding with its repair.
     #[must_use]
-    pub fn new(code: &str, severity: Severity, problem: String, repair: Repair) -> Self {
+    pub fn new(code: FindingCode, severity: Severity, problem: String, repair: Repair) -> Self {
         let remedy = match &repair {
             Repair::Operator { remedy } => remedy.clone(),
             Repair::Steps(_) | Repair::Wait { .. } => String::new(),

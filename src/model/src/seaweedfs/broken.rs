@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Finding, Severity};
+use crate::{Finding, FindingCode, Severity};
 
 /// The most example paths that are kept, since the result goes into the Raft log.
 const EXAMPLES_MAX: usize = 10;
@@ -38,7 +38,7 @@ impl BrokenObjects {
             );
             let remedy = "start all volume servers. Restore, upload again or delete the objects, then run `quorate storage scrub`; \
                           `quorate storage check --scrub` lists them all";
-            Finding::new("objects.broken", Severity::Warning, problem, remedy.to_owned())
+            Finding::new(FindingCode::ObjectsBroken, Severity::Warning, problem, remedy.to_owned())
         })
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{BrokenObjects, LastSeen, PolicyEdit, PolicyFile, Step, VolumeId, VolumeMap};
 use crate::cluster::{Engine, EngineKind, RecordChange, Records, Shared};
-use crate::{Refusal, Tier, UnixMillis};
+use crate::{FindingCode, Refusal, Tier, UnixMillis};
 
 /// The SeaweedFS engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct State {
     /// When that search ended.
     pub searched_at: Option<UnixMillis>,
     /// Codes of the findings whose beginning has an event, and whose end has none.
-    pub incidents: BTreeSet<String>,
+    pub incidents: BTreeSet<FindingCode>,
     /// The destructive steps that may run.
     pub approved: BTreeSet<Removal>,
     /// Volume servers that are kept empty.
@@ -165,7 +165,7 @@ pub enum Change {
     /// Replaces [`State::roster`].
     Roster(Roster),
     /// Replaces [`State::incidents`].
-    Incidents(BTreeSet<String>),
+    Incidents(BTreeSet<FindingCode>),
     /// Replaces [`State::approved`].
     Approved(BTreeSet<Removal>),
     /// Starts or stops keeping a volume server empty.

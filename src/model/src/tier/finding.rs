@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::FindingCode;
+
 /// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -18,7 +20,7 @@ pub enum Severity {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
     /// Stable code, for example `variable.sync_binlog`.
-    pub code: String,
+    pub code: FindingCode,
     /// Its severity.
     pub severity: Severity,
     /// What was found and what was expected.
@@ -34,27 +36,13 @@ pub struct Finding {
 impl Finding {
     /// A finding that names no lost guarantee.
     #[must_use]
-    pub fn new(code: &str, severity: Severity, problem: String, remedy: String) -> Self {
+    pub fn new(code: FindingCode, severity: Severity, problem: String, remedy: String) -> Self {
         Self {
-            code: code.to_owned(),
+            code,
             severity,
             problem,
             lost_guarantee: String::new(),
             remedy,
         }
     }
-}
-
-/// The codes of agent findings that the planner uses.
-impl Finding {
-    /// A replica's applier waits for a lock of a local session.
-    pub const APPLIER_LOCKED: &str = "applier.locked";
-    /// A replica's applier is delayed by `MASTER_DELAY`.
-    pub const APPLIER_DELAYED: &str = "applier.delayed";
-    /// A primary's commits are waiting for MariaDB's own retry after a full disk.
-    pub const COMMITS_ASLEEP: &str = "commits.asleep";
-    /// A lock holds up every commit of a primary.
-    pub const COMMITS_LOCKED: &str = "commits.locked";
-    /// Clients of a primary wait for a locked table.
-    pub const STATEMENTS_LOCKED: &str = "statements.locked";
 }

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use quorate_model::backup::{Backup, Coverage, Report, Routine};
 use quorate_model::cluster::Record;
-use quorate_model::{Bytes, Finding, Severity, UnixMillis};
+use quorate_model::{Bytes, Finding, FindingCode, Severity, UnixMillis};
 
 use super::is_restoring;
 
-/// The code of the finding that no worker reports.
-pub const WORKER_DOWN: &str = "backup.worker_down";
 /// Longer than a failover, during which the archive waits.
 const ARCHIVE_LAG_MAX_MS: u64 = 30_000;
 /// A backup is stale after two intervals and this time.
@@ -27,7 +25,7 @@ pub struct Problem {
 impl Problem {
     /// A warning with a grace period in seconds.
     #[must_use]
-    pub fn warning(code: &str, grace_s: u64, problem: String, remedy: &str) -> Self {
+    pub fn warning(code: FindingCode, grace_s: u64, problem: String, remedy: &str) -> Self {
         let mut finding = Finding::new(code, Severity::Warning, problem, remedy.to_owned());
         "recovery: recent changes may not be restorable; writes are not affected"
             .clone_into(&mut finding.lost_guarantee);
@@ -50,7 +48,7 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
     let mut all = Vec::new();
     if !connected {
         all.push(Problem::warning(
-            WORKER_DOWN,
+            FindingCode::BackupWorkerDown,
             20,
             "no backup worker is connected".to_owned(),
             "start `quorate backup serve`, or check its log",
@@ -65,7 +63,7 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
     if let Some(error) = &report.repository_error {
         let problem = format!("the backup repository {} cannot be used: {error}", report.repository);
         all.push(Problem::warning(
-            "backup.repository",
+            FindingCode::BackupRepository,
             10,
             problem,
             "check its free space, network path and credentials",
@@ -73,7 +71,7 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
     } else if report.clusters.is_empty() {
         let problem = "the backup worker reports no cluster".to_owned();
         all.push(Problem::warning(
-            "backup.missing",
+            FindingCode::BackupMissing,
             600,
             problem,
             "check its log and `backup.exclude`",
@@ -81,7 +79,7 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
     } else if !report.encrypted {
         let problem = "backups are not encrypted, so they omit the secrets".to_owned();
         let problem = Problem::warning(
-            "backup.unencrypted",
+            FindingCode::BackupUnencrypted,
             0,
             problem,
             "keep a copy of the secrets, or use a repository with a key",
@@ -96,7 +94,12 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
             "backups are suspended: the repository has an earlier tier's data, and its restore is not complete"
                 .to_owned();
         let remedy = "run `quorate restore --new-tier --finish`, or `quorate backup create` to keep this tier as it is";
-        all.push(Problem::warning("backup.restore_pending", 600, problem, remedy));
+        all.push(Problem::warning(
+            FindingCode::BackupRestorePending,
+            600,
+            problem,
+            remedy,
+        ));
     } else {
         all.extend(
             report
@@ -112,7 +115,7 @@ pub fn findings(record: &Record<Backup>, report: Option<&Report>, connected: boo
 #[must_use]
 pub fn unreadable_objects(cluster: &str, count: u64) -> Finding {
     Problem::warning(
-        "backup.unreadable_objects",
+        FindingCode::BackupUnreadableObjects,
         0,
         format!("the last snapshot of SeaweedFS cluster `{cluster}` lacks {count} unreadable object(s)"),
         "`quorate job list` names them. Run `quorate storage repair --scrub`, or replace or delete them; then `quorate backup create`",
@@ -129,7 +132,7 @@ pub fn scratch_space(cluster: &str, base_bytes: u64, scratch_bytes: u64) -> Opti
             "a drill of MariaDB cluster `{cluster}` needs {base} and its binlogs; the backup worker has {scratch}"
         );
         Problem::warning(
-            "backup.scratch",
+            FindingCode::BackupScratch,
             0,
             problem,
             "enlarge the worker's `work_dir`, or `backup.scratch` in quorate.yaml",
@@ -156,12 +159,18 @@ fn failed_jobs(record: &Record<Backup>) -> impl Iterator<Item = Problem> {
         })
     };
     [
-        failed(Routine::Backup, "backup.failed", 60, "backup", "create"),
-        failed(Routine::Prune, "backup.prune_failed", 60, "pruning of backups", "prune")
-            .map(|it| it.with_impact(Severity::Warning, "none until the repository is full")),
+        failed(Routine::Backup, FindingCode::BackupFailed, 60, "backup", "create"),
+        failed(
+            Routine::Prune,
+            FindingCode::BackupPruneFailed,
+            60,
+            "pruning of backups",
+            "prune",
+        )
+        .map(|it| it.with_impact(Severity::Warning, "none until the repository is full")),
         failed(
             Routine::Drill,
-            "backup.drill_failed",
+            FindingCode::BackupDrillFailed,
             0,
             "restore drill",
             "verify --drill",
@@ -177,7 +186,7 @@ fn of_cluster(coverage: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Prob
     let create = "check `quorate job list`, and run `quorate backup create` unless a backup is running";
     let Some(last) = coverage.last_backup else {
         return vec![Problem::warning(
-            "backup.missing",
+            FindingCode::BackupMissing,
             600,
             format!("{name} has no backup"),
             create,
@@ -190,12 +199,12 @@ fn of_cluster(coverage: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Prob
             "the last backup of {name} is {} s old; the interval is {interval_s} s",
             age_ms / 1000
         );
-        all.push(Problem::warning("backup.stale", 0, problem, create));
+        all.push(Problem::warning(FindingCode::BackupStale, 0, problem, create));
     }
     let Some(archive) = &coverage.archive else { return all };
     if archive.needs_base {
         let problem = format!("the binlog archive of {name} does not connect to a base backup");
-        all.push(Problem::warning("backup.archive_gap", 30, problem, create));
+        all.push(Problem::warning(FindingCode::BackupArchiveGap, 30, problem, create));
     }
     if archive.lag_ms > ARCHIVE_LAG_MAX_MS || archive.error.is_some() {
         let cause = archive
@@ -208,7 +217,7 @@ fn of_cluster(coverage: &Coverage, interval_s: u32, now: UnixMillis) -> Vec<Prob
             archive.lag_ms / 1000
         );
         all.push(Problem::warning(
-            "backup.archive_lag",
+            FindingCode::BackupArchiveLag,
             30,
             problem,
             "see docs/runbooks/backup-failing.md",

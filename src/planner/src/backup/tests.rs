@@ -114,7 +114,7 @@ impl Tier {
 
     fn codes(&self) -> Vec<String> {
         let all = findings(&self.record, Some(&self.report), true, self.now());
-        all.into_iter().map(|it| it.finding.code).collect()
+        all.into_iter().map(|it| it.finding.code.to_string()).collect()
     }
 }
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use quorate_model::NodeId;
 use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ServerFacts};
+use quorate_model::{FindingCode, NodeId};
 
 use super::elect::rank;
 use super::proof::SafetyProof;
@@ -132,7 +132,7 @@ pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
             let reports = view.state.primary.iter().filter_map(|primary| view.report(primary));
             if let Some(found) = reports
                 .flat_map(|it| &it.findings)
-                .find(|it| it.code == "table.own_altered")
+                .find(|it| it.code == FindingCode::TableOwnAltered)
             {
                 note.push_str(&format!(", but {}", found.problem));
             }

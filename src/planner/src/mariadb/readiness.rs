@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use quorate_model::mariadb::{AgentReport, ServerFacts};
-use quorate_model::{Finding, NodeId};
+use quorate_model::{Finding, FindingCode, NodeId};
 
 use super::view::{View, ms};
 
@@ -15,16 +15,16 @@ const SOON: Duration = Duration::from_secs(2);
 /// Above this backlog, the replication lag also counts as an estimate of the apply time.
 const QUEUE_MAX: u64 = 1_000;
 
-/// The finding codes of missing agent privileges that prevent a promotion.
+/// The privileges without which an agent cannot promote its server.
 const REQUIRED_PRIVILEGES: [&str; 8] = [
-    "privilege.reload",
-    "privilege.super",
-    "privilege.binlog_monitor",
-    "privilege.binlog_replay",
-    "privilege.replica_monitor",
-    "privilege.replication_master_admin",
-    "privilege.replication_slave_admin",
-    "privilege.read_only_admin",
+    "RELOAD",
+    "SUPER",
+    "BINLOG MONITOR",
+    "BINLOG REPLAY",
+    "REPLICA MONITOR",
+    "REPLICATION MASTER ADMIN",
+    "REPLICATION SLAVE ADMIN",
+    "READ_ONLY ADMIN",
 ];
 
 /// How soon a node could open, best first.
@@ -107,23 +107,24 @@ pub(crate) fn apply_time(view: &View<'_>, node: &NodeId, facts: &ServerFacts) ->
 
 /// Describes a privilege that the agent lacks for a promotion, with the remedy.
 pub(crate) fn missing_privilege(report: &AgentReport) -> Option<String> {
-    let finding = report
-        .findings
-        .iter()
-        .find(|finding| REQUIRED_PRIVILEGES.contains(&finding.code.as_str()))?;
+    let finding = report.findings.iter().find(|finding| {
+        REQUIRED_PRIVILEGES
+            .iter()
+            .any(|name| finding.code == FindingCode::privilege(name))
+    })?;
     Some(format!("{}; {}", finding.problem, finding.remedy))
 }
 
 /// The agent's finding that a local session's lock blocks the applier of `node`. Waiting does not clear it.
 pub(crate) fn blocking_lock<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a Finding> {
-    view.fresh(node)?.finding(Finding::APPLIER_LOCKED)
+    view.fresh(node)?.finding(FindingCode::ApplierLocked)
 }
 
 /// Whether `MASTER_DELAY` delays the applier of `node`. Waiting does not help: its agent removes the delay once the
 /// node is elected.
 pub(crate) fn is_delayed(view: &View<'_>, node: &NodeId) -> bool {
     let report = view.fresh(node);
-    report.is_some_and(|report| report.finding(Finding::APPLIER_DELAYED).is_some())
+    report.is_some_and(|report| report.finding(FindingCode::ApplierDelayed).is_some())
 }
 
 /// The condition that `node` must meet before it could open; none if it is ready.

@@ -7,7 +7,7 @@ use quorate_model::mariadb::{
     AgentReport, FaultKind, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
     RebuildStep, ServerFacts, ServerState, StuckCode,
 };
-use quorate_model::{Bytes, Finding, NodeId};
+use quorate_model::{Bytes, CodeGroup, Finding, FindingCode, NodeId};
 
 use super::diverged::diverged;
 use super::stream::streams;
@@ -199,7 +199,7 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
     let reason = report
         .findings
         .iter()
-        .find(|finding| finding.code.starts_with("applier."));
+        .find(|finding| finding.code.is_in(CodeGroup::Applier));
     match reason {
         Some(finding) => format!("{lag} behind: {}", finding.problem),
         None => format!("{lag} behind"),
@@ -246,7 +246,7 @@ fn rebuilding(view: &View<'_>, progress: &RebuildProgress) -> String {
 
 /// The agent's finding that commits are waiting for MariaDB's own retry after a full disk.
 pub(crate) fn disk_full_wait(report: &AgentReport) -> Option<&Finding> {
-    report.finding(Finding::COMMITS_ASLEEP)
+    report.finding(FindingCode::CommitsAsleep)
 }
 
 fn primary_condition(view: &View<'_>, report: &AgentReport) -> (NodeState, String) {
@@ -255,8 +255,8 @@ fn primary_condition(view: &View<'_>, report: &AgentReport) -> (NodeState, Strin
             if let Some(finding) = disk_full_wait(report) {
                 return (NodeState::Stuck, finding.problem.clone());
             }
-            let locked = report.finding(Finding::COMMITS_LOCKED);
-            let locked = locked.or_else(|| report.finding(Finding::STATEMENTS_LOCKED));
+            let locked = report.finding(FindingCode::CommitsLocked);
+            let locked = locked.or_else(|| report.finding(FindingCode::StatementsLocked));
             let serving = || format!("serving under epoch {epoch}");
             (
                 NodeState::Healthy,

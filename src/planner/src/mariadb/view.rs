@@ -6,7 +6,7 @@ use quorate_model::mariadb::{
     AgentReport, ClusterSpec, Gtid, GtidSet, Observations, Policy, Progress, RebuildProgress, ServerFacts, ServerState,
     State, VoterView,
 };
-use quorate_model::{Epoch, Moment, NodeId};
+use quorate_model::{CodeGroup, Epoch, Moment, NodeId};
 
 /// An older view from another supervisor is ignored.
 const VOTER_FRESH: Duration = Duration::from_secs(1);
@@ -135,7 +135,10 @@ impl<'a> View<'a> {
         if stalled < self.policy().stalled_disk {
             return None;
         }
-        let disk_finding = report.findings.iter().find(|finding| finding.code.starts_with("disk."));
+        let disk_finding = report
+            .findings
+            .iter()
+            .find(|finding| finding.code.is_in(CodeGroup::Disk));
         let what = disk_finding.map_or("its disk takes no writes", |finding| finding.problem.as_str());
         Some(format!("{what}, for {}", ms(stalled)))
     }

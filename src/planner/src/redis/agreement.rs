@@ -7,9 +7,7 @@
 use std::time::Duration;
 
 use quorate_model::redis::{Grace, HealthReport, PendingRepairs, RedisFinding, RepairVote, SLOTS};
-use quorate_model::{Moment, Severity};
-
-use super::maintenance::MAINTENANCE;
+use quorate_model::{FindingCode, Moment, Severity};
 
 /// An outage is repaired once two consecutive polls have shown it.
 const OUTAGE: Duration = Duration::from_millis(150);
@@ -57,22 +55,26 @@ pub fn agree(finding: &RedisFinding, others: &[RepairVote], needed: usize) -> bo
 fn grace_period(found: &HealthReport, grace: Grace, finding: &RedisFinding) -> Duration {
     let all_served = found.served == usize::from(SLOTS);
     let lacks_replica = found.shards.iter().any(|shard| shard.replicas.is_empty());
-    match finding.code.as_str() {
+    match finding.code {
         // A cluster that is being formed receives its slots one master at a time.
-        "slots.unowned" => grace.unassigned,
-        "node.replaced" => REPLACED,
+        FindingCode::SlotsUnowned => grace.unassigned,
+        FindingCode::NodeReplaced => REPLACED,
         // A stale node ID is the evidence for admitting the empty server that replaces it, so it is forgotten early
         // only if no replacement is pending.
-        "node.ghost" if !lacks_replica && found.findings.iter().all(|it| it.code != "node.replaced") => REPLACED,
-        "master.empty" if all_served && lacks_replica => grace.unassigned,
-        "node.unknown" if all_served => FORGOTTEN,
-        "master.alone" => SPARE,
-        "replica.barred" => READMITTED,
-        "slot.open" => grace.open_slot,
-        "shard.lost" => LOST,
-        "shard.one_host" => MISPLACED,
+        FindingCode::NodeGhost
+            if !lacks_replica && found.findings.iter().all(|it| it.code != FindingCode::NodeReplaced) =>
+        {
+            REPLACED
+        }
+        FindingCode::MasterEmpty if all_served && lacks_replica => grace.unassigned,
+        FindingCode::NodeUnknown if all_served => FORGOTTEN,
+        FindingCode::MasterAlone => SPARE,
+        FindingCode::ReplicaBarred => READMITTED,
+        FindingCode::SlotOpen => grace.open_slot,
+        FindingCode::ShardLost => LOST,
+        FindingCode::ShardOneHost => MISPLACED,
         // Its master has no second copy until the replica learns the new address.
-        "replica.astray" | MAINTENANCE => OUTAGE,
+        FindingCode::ReplicaAstray | FindingCode::MaintenancePending => OUTAGE,
         _ if finding.severity == Severity::Critical => OUTAGE,
         _ => grace.harmless,
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_model::FindingCode;
 use quorate_model::redis::{
     HealthReport, Map, Members, NodeId, NodeLine, Observation, Observations, Repair, Role, SLOTS, SlotSet, Step, View,
 };
@@ -76,7 +77,7 @@ pub fn await_creation(found: &mut HealthReport, observations: &Observations, com
     for finding in found
         .findings
         .iter_mut()
-        .filter(|it| it.code == "slots.unowned" || !it.steps().is_empty())
+        .filter(|it| it.code == FindingCode::SlotsUnowned || !it.steps().is_empty())
     {
         finding.repair = Repair::Operator {
             remedy: "form the cluster with `quorate redis create`".to_owned(),

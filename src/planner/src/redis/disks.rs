@@ -1,7 +1,7 @@
 //! Rules for disks that are filling. A server with a full disk refuses writes, and exits when its `nodes.conf` grows.
 
-use quorate_model::Severity;
 use quorate_model::redis::{RedisFinding, Repair};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -19,7 +19,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding
             "free disk space, or enlarge the volume. At {FULL_PERCENT} % a master fails over to a replica with free space"
         );
         findings.push(new_finding(
-            "disk.filling",
+            FindingCode::DiskFilling,
             Severity::Warning,
             problem,
             Repair::Operator { remedy },

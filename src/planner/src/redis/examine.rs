@@ -4,8 +4,8 @@
 //! and findings are sorted by severity. Invariant: no repair is proposed if fewer than half of the nodes are reachable,
 //! two servers share a node ID, or the nodes form several clusters of which none has a majority.
 
-use quorate_model::Severity;
 use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Shard};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::new_finding;
@@ -71,13 +71,13 @@ fn unreliable_view(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         let repair = Repair::Operator {
             remedy: remedy.to_owned(),
         };
-        return Some(new_finding("node.twice", Severity::Critical, problem, repair));
+        return Some(new_finding(FindingCode::NodeTwice, Severity::Critical, problem, repair));
     }
     if let Some((one, other)) = cluster.separate_clusters() {
         let problem = format!("{one} and {other} belong to different clusters");
         let remedy = "list nodes of one cluster only: merging two clusters deletes data".to_owned();
         return Some(new_finding(
-            "cluster.two",
+            FindingCode::ClusterTwo,
             Severity::Critical,
             problem,
             Repair::Operator { remedy },
@@ -88,6 +88,11 @@ fn unreliable_view(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         let problem = format!("only {answering} of {known} nodes are reachable from here");
         let remedy =
             "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
-        new_finding("view.partial", Severity::Critical, problem, Repair::Operator { remedy })
+        new_finding(
+            FindingCode::ViewPartial,
+            Severity::Critical,
+            problem,
+            Repair::Operator { remedy },
+        )
     })
 }

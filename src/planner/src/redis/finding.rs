@@ -1,11 +1,11 @@
 //! Helpers for building and wording findings.
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, RedisFinding, Repair};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 
-pub(super) fn new_finding(code: &str, severity: Severity, problem: String, repair: Repair) -> RedisFinding {
+pub(super) fn new_finding(code: FindingCode, severity: Severity, problem: String, repair: Repair) -> RedisFinding {
     RedisFinding::new(code, severity, problem, repair)
 }
 

@@ -9,12 +9,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_model::FindingCode;
 use quorate_model::redis::{NodeId, NodeLine, Nodes, Observation, Observations, Repair, Role, Step};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
 use super::examine::examine;
-use super::masters::BACK;
 
 /// Whether a server may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,10 @@ pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
 pub fn clear_fail_flag(own: &NodeId, observations: &Observations) -> Vec<Step> {
     let concerns = |step: &&Step| matches!(step, Step::Forget { node, .. } | Step::Meet { node, .. } if node == own);
     let found = examine(observations);
-    let findings = found.findings.iter().filter(|finding| finding.code == BACK);
+    let findings = found
+        .findings
+        .iter()
+        .filter(|finding| finding.code == FindingCode::MasterBack);
     let steps = findings.filter_map(|finding| match &finding.repair {
         Repair::Steps(steps) => Some(steps),
         Repair::Wait { .. } | Repair::Operator { .. } => None,

@@ -6,15 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::Severity;
 use quorate_model::redis::{
     NodeId, Observation, Observations, RedisFinding, Replication, Role, SLOTS, SlotMigration, SlotSet,
 };
+use quorate_model::{CodeGroup, FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::examine::examine;
 use super::finding::named;
-use super::masters::REFUSES;
 
 /// With fewer masters that own slots, no majority remains to elect a replica when one fails.
 const MASTERS_MIN: usize = 3;
@@ -275,10 +274,13 @@ pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_
     let found = examine(observations);
     // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
     let is_blocking = |finding: &&RedisFinding| {
-        (finding.severity == Severity::Critical && finding.code != REFUSES) || finding.code.starts_with("slot.")
+        (finding.severity == Severity::Critical && finding.code != FindingCode::MasterRefuses)
+            || finding.code.is_in(CodeGroup::Slot)
     };
     match found.findings.iter().find(is_blocking) {
-        Some(finding) if finding.code == "slot.moving" => Err(format!("{}: wait until it finishes", finding.problem)),
+        Some(finding) if finding.code == FindingCode::SlotMoving => {
+            Err(format!("{}: wait until it finishes", finding.problem))
+        }
         Some(finding) => Err(format!(
             "{}: repair that first with `quorate redis fix`",
             finding.problem

@@ -4,8 +4,8 @@
 //! advanced replica, or else reassign the slots without their keys. Invariant: steps that lose data are proposed only
 //! under `cache`.
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Observation, Policy, RedisFinding, Repair, Shard, Step, View};
+use quorate_model::{FindingCode, Severity};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
@@ -25,7 +25,7 @@ pub(super) fn shard(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy, fo
         ),
         None => (found.to_owned(), wait_for_data(cluster, &shard.master, why)),
     };
-    new_finding("shard.lost", Severity::Critical, problem, repair)
+    new_finding(FindingCode::ShardLost, Severity::Critical, problem, repair)
 }
 
 /// Bars the replicas of a lost shard. Redis would elect one after its node timeout, however much data it lacks.
@@ -60,7 +60,14 @@ fn bar_if(cluster: &ClusterView<'_>, shard: &Shard, may_lack: impl Fn(&View) -> 
         "Redis would elect a replica of {} that lacks data",
         named(cluster, &shard.master)
     );
-    (!steps.is_empty()).then(|| new_finding("replica.stale", Severity::Critical, problem, Repair::Steps(steps)))
+    (!steps.is_empty()).then(|| {
+        new_finding(
+            FindingCode::ReplicaStale,
+            Severity::Critical,
+            problem,
+            Repair::Steps(steps),
+        )
+    })
 }
 
 /// Readmits one barred replica that has caught up with its reachable master.
@@ -86,7 +93,7 @@ pub(super) fn unbar(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFin
         barred: false,
     };
     Some(new_finding(
-        "replica.barred",
+        FindingCode::ReplicaBarred,
         Severity::Notice,
         problem,
         Repair::Steps(vec![step]),

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::Severity;
 use quorate_model::redis::{HealthReport, NodeId, Observations, RedisFinding, Repair, Step};
+use quorate_model::{FindingCode, Severity};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
-
-/// The code of a node that is in maintenance mode and not yet out of service.
-pub(super) const MAINTENANCE: &str = "maintenance.pending";
 
 /// Adapts a health report to the `nodes` in maintenance mode.
 pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations, nodes: &BTreeSet<NodeId>) {
@@ -38,14 +35,14 @@ pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations
 }
 
 /// Whether a step gives `node` another role, makes up for its absence, or gives up data that it has.
-fn displaces(cluster: &ClusterView<'_>, code: &str, step: &Step, node: &NodeId) -> bool {
+fn displaces(cluster: &ClusterView<'_>, code: &FindingCode, step: &Step, node: &NodeId) -> bool {
     let is_away = !cluster.views.contains_key(node);
     let follows = |master: &NodeId| cluster.others(node).any(|(_, line)| line.master() == Some(master));
     match step {
         Step::Forget { node: forgotten, .. } => forgotten == node && is_away,
         Step::Replicate { node: moved, master } if moved == node => !follows(master),
-        Step::Replicate { master, .. } => is_away && follows(master) && code != "replica.astray",
-        Step::Meet { .. } => is_away && code == "node.replaced",
+        Step::Replicate { master, .. } => is_away && follows(master) && *code != FindingCode::ReplicaAstray,
+        Step::Meet { .. } => is_away && *code == FindingCode::NodeReplaced,
         Step::TakeOverLossy { node: heir, from } | Step::Reassign { node: heir, from, .. } => {
             heir == node || from == node || follows(from)
         }
@@ -78,7 +75,12 @@ fn pending(cluster: &ClusterView<'_>, found: &HealthReport, node: &NodeId) -> Op
         None => return None,
     };
     let problem = format!("{} is in maintenance mode and {state}", named(cluster, node));
-    Some(new_finding(MAINTENANCE, Severity::Warning, problem, repair))
+    Some(new_finding(
+        FindingCode::MaintenancePending,
+        Severity::Warning,
+        problem,
+        repair,
+    ))
 }
 
 /// The replica that takes over from `master` in a switchover: `to`, or else the most advanced one.

@@ -4,18 +4,12 @@
 //! unreachable but not known to be dead is waited for. A reachable master is checked for leftover `fail` flags and
 //! refused writes. Invariant: a takeover is proposed only if `is_dead` holds for the master.
 
-use quorate_model::Severity;
 use quorate_model::redis::{Failing, NodeId, Observation, Policy, RedisFinding, Repair, Shard, Step};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
 use super::{candidate, lost};
-
-/// The code of a master that refuses writes.
-pub(super) const REFUSES: &str = "master.refuses";
-
-/// The code of a master that has returned but is still flagged as failed.
-pub(super) const BACK: &str = "master.back";
 
 /// A master counts as returned if some node received its pong within this time, which does not exceed the shortest
 /// sensible node timeout.
@@ -52,7 +46,7 @@ pub(super) fn reporting_cluster_down(cluster: &ClusterView<'_>, shards: &[Shard]
         );
         let why = "its cluster state to recover; Redis takes up to five seconds".to_owned();
         findings.push(new_finding(
-            "master.hesitates",
+            FindingCode::MasterHesitates,
             Severity::Critical,
             problem,
             Repair::Wait { why },
@@ -89,7 +83,12 @@ fn refusing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFinding> {
                 .to_owned(),
         },
     };
-    Some(new_finding(REFUSES, Severity::Critical, problem, repair))
+    Some(new_finding(
+        FindingCode::MasterRefuses,
+        Severity::Critical,
+        problem,
+        repair,
+    ))
 }
 
 fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> RedisFinding {
@@ -106,7 +105,12 @@ fn dead(cluster: &ClusterView<'_>, shard: &Shard, policy: Policy) -> RedisFindin
                 from: master.clone(),
             };
             let problem = format!("{found}; {}", lost::describe_loss(cluster, node));
-            new_finding("master.dead", Severity::Critical, problem, Repair::Steps(vec![step]))
+            new_finding(
+                FindingCode::MasterDead,
+                Severity::Critical,
+                problem,
+                Repair::Steps(vec![step]),
+            )
         }
         Err(why) => lost::shard(cluster, shard, policy, &found, &why),
     }
@@ -120,13 +124,23 @@ fn unconfirmed_failure(cluster: &ClusterView<'_>, shard: &Shard) -> RedisFinding
             let problem = format!("{} refuses this client: {why}", named(cluster, &shard.master));
             let remedy = "give it the password that the other servers have, or name an account that may run CLUSTER, INFO and PING: \
                           --user and --password-file, for supervisors `user` and `password_file`".to_owned();
-            return new_finding("node.denies", Severity::Critical, problem, Repair::Operator { remedy });
+            return new_finding(
+                FindingCode::NodeDenies,
+                Severity::Critical,
+                problem,
+                Repair::Operator { remedy },
+            );
         }
         _ => "is unreachable from here, but a majority has not marked it as failed".to_owned(),
     };
     let why = format!("{} {why}", named(cluster, &shard.master));
     let wait = "it to respond, or other nodes to confirm the failure".to_owned();
-    new_finding("master.quiet", Severity::Warning, why, Repair::Wait { why: wait })
+    new_finding(
+        FindingCode::MasterQuiet,
+        Severity::Warning,
+        why,
+        Repair::Wait { why: wait },
+    )
 }
 
 /// The finding for a reachable master that other nodes still flag as failed. Redis clears the flag of a master with
@@ -151,7 +165,7 @@ fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFindin
         );
         let why = "Redis to elect its replica, or its bus port to become reachable".to_owned();
         return Some(new_finding(
-            "master.isolated",
+            FindingCode::MasterIsolated,
             Severity::Critical,
             problem,
             Repair::Wait { why },
@@ -181,5 +195,10 @@ fn still_failing(cluster: &ClusterView<'_>, shard: &Shard) -> Option<RedisFindin
             why: "twice the node timeout, after which they clear the flag".to_owned(),
         },
     };
-    Some(new_finding(BACK, Severity::Critical, problem, repair))
+    Some(new_finding(
+        FindingCode::MasterBack,
+        Severity::Critical,
+        problem,
+        repair,
+    ))
 }

@@ -4,8 +4,8 @@
 //! forgotten, and idle masters become replicas of masters that have none. Invariant: a node that owns slots or is the
 //! target of an open migration is never forgotten here.
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, RedisFinding, Repair, Role, Shard, Step, View};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -64,7 +64,7 @@ fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         }
     );
     Some(new_finding(
-        "node.unknown",
+        FindingCode::NodeUnknown,
         Severity::Critical,
         problem,
         Repair::Steps(meetings),
@@ -87,7 +87,12 @@ fn stray(address: &str, view: &View, shards: &[Shard]) -> RedisFinding {
              {address} NODE`, with any other node as NODE. If it belongs to another cluster, stop listing it"
         ),
     };
-    new_finding("node.stray", Severity::Warning, problem, Repair::Operator { remedy })
+    new_finding(
+        FindingCode::NodeStray,
+        Severity::Warning,
+        problem,
+        Repair::Operator { remedy },
+    )
 }
 
 /// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
@@ -114,7 +119,7 @@ fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<RedisFinding>
     };
     let problem = format!("{gone} is gone, and the empty server {place} can replace it");
     Some(new_finding(
-        "node.replaced",
+        FindingCode::NodeReplaced,
         Severity::Warning,
         problem,
         Repair::Steps(vec![step]),
@@ -161,14 +166,14 @@ fn dead_member(
             format!("{name} is down but not needed: as many servers are reachable as the supervisors' `nodes` lists")
         };
         let repair = Repair::Steps(knowing.collect());
-        return Some(new_finding("node.ghost", Severity::Notice, problem, repair));
+        return Some(new_finding(FindingCode::NodeGhost, Severity::Notice, problem, repair));
     }
     let problem = format!("{} is down", named(cluster, node));
     let remedy = "restart it; if it is permanently lost, run `quorate redis remove`";
     let repair = Repair::Operator {
         remedy: remedy.to_owned(),
     };
-    Some(new_finding("node.down", Severity::Warning, problem, repair))
+    Some(new_finding(FindingCode::NodeDown, Severity::Warning, problem, repair))
 }
 
 /// Members that are masters without slots and keys.
@@ -206,7 +211,7 @@ fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<RedisFinding> {
                         .to_owned(),
                 },
             };
-            new_finding("master.empty", Severity::Notice, problem, repair)
+            new_finding(FindingCode::MasterEmpty, Severity::Notice, problem, repair)
         })
         .collect()
 }

@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Observations, RedisFinding, Repair, Role, SlotMigration, SlotSet, Step, Winner};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -21,7 +21,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding
         let why = "the command or supervisor that runs the migration".to_owned();
         let problem = "slot migration in progress".to_owned();
         findings.push(new_finding(
-            "slot.moving",
+            FindingCode::SlotMoving,
             Severity::Notice,
             problem,
             Repair::Wait { why },
@@ -144,7 +144,7 @@ fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<RedisFind
     });
     let steps = reopens.chain(finishes).collect();
     Some(new_finding(
-        "slot.torn",
+        FindingCode::SlotTorn,
         Severity::Critical,
         problem,
         Repair::Steps(steps),
@@ -211,13 +211,13 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<RedisFinding> {
         let (holder, owner) = (named(cluster, holder), named(cluster, owner));
         let problem = format!("{holder} has keys of slot {slot}, which its owner {owner} reports as missing");
         return Some(new_finding(
-            "slot.stranded",
+            FindingCode::SlotStranded,
             Severity::Critical,
             problem,
             Repair::Steps(steps),
         ));
     }
-    (!steps.is_empty()).then(|| new_finding("slot.open", Severity::Warning, problem, Repair::Steps(steps)))
+    (!steps.is_empty()).then(|| new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Steps(steps)))
 }
 
 /// Other masters that have keys of a slot.
@@ -262,11 +262,11 @@ fn without_receiver(
     let receiver = named(cluster, to);
     if !cluster.slots_of(Some(to)).is_empty() {
         let why = format!("{receiver} or its successor: some of the keys are there");
-        return new_finding("slot.open", Severity::Warning, problem, Repair::Wait { why });
+        return new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Wait { why });
     }
     if migrating_to(cluster, to).any(|(slot, from)| holders(cluster, slot, from).next().is_some()) {
         let steps = cancel_migration(cluster, slot, owner);
-        return new_finding("slot.open", Severity::Warning, problem, Repair::Steps(steps));
+        return new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Steps(steps));
     }
     // A master that had no slots yet cannot have a successor.
     let problem =
@@ -275,7 +275,7 @@ fn without_receiver(
         "restart it with its data. Only if the data is permanently lost, run `quorate redis remove {to}`, which discards those keys"
     );
     new_finding(
-        "slot.receiver_down",
+        FindingCode::SlotReceiverDown,
         Severity::Critical,
         problem,
         Repair::Operator { remedy },

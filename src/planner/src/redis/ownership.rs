@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, NodeLine, RedisFinding, Repair, Role, SLOTS, SlotSet, Step, View};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{named, new_finding};
@@ -20,7 +20,12 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding
             Ok(steps) => Repair::Steps(steps),
             Err(remedy) => Repair::Operator { remedy },
         };
-        findings.push(new_finding("slots.unowned", Severity::Critical, problem, repair));
+        findings.push(new_finding(
+            FindingCode::SlotsUnowned,
+            Severity::Critical,
+            problem,
+            repair,
+        ));
     }
     // During a migration the source can give up a slot before the target has claimed it.
     if !cluster.views.values().any(|view| view.moving) {
@@ -118,7 +123,7 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<RedisFinding> {
     };
     let steps = std::iter::once(claim).chain(returns).collect();
     Some(new_finding(
-        "slots.given_up",
+        FindingCode::SlotsGivenUp,
         Severity::Critical,
         problem,
         Repair::Steps(steps),
@@ -151,7 +156,7 @@ fn contested(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         slots,
     };
     Some(new_finding(
-        "slots.contested",
+        FindingCode::SlotsContested,
         Severity::Critical,
         problem,
         Repair::Steps(vec![step]),

@@ -1,7 +1,7 @@
 //! Checks the placement of servers on machines, their agents, and their coverage setting.
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, RedisFinding, Repair, Shard, Step};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{abridged, named, new_finding};
@@ -25,7 +25,12 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
                 remedy: "add a replica on another machine with `quorate redis add`".to_owned(),
             },
         };
-        findings.push(new_finding("shard.one_host", Severity::Warning, problem, repair));
+        findings.push(new_finding(
+            FindingCode::ShardOneHost,
+            Severity::Warning,
+            problem,
+            repair,
+        ));
     }
     findings.extend(without_agent(cluster));
     findings.extend(requiring_coverage(cluster));
@@ -69,7 +74,7 @@ fn without_agent(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
             .to_owned();
     (!all.is_empty()).then(|| {
         new_finding(
-            "node.unattended",
+            FindingCode::NodeUnattended,
             Severity::Notice,
             problem,
             Repair::Operator { remedy },
@@ -87,5 +92,12 @@ fn requiring_coverage(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         abridged(&all)
     );
     let remedy = "set it to `no` with `CONFIG SET`, and in each server's configuration".to_owned();
-    (!all.is_empty()).then(|| new_finding("node.coverage", Severity::Notice, problem, Repair::Operator { remedy }))
+    (!all.is_empty()).then(|| {
+        new_finding(
+            FindingCode::NodeCoverage,
+            Severity::Notice,
+            problem,
+            Repair::Operator { remedy },
+        )
+    })
 }

@@ -6,17 +6,17 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::Moment;
 use quorate_model::cluster::Record;
 use quorate_model::redis::{
     Exclusion, HealthReport, NodeId, Observations, PendingRepairs, Policy, Redis, RedisFinding, Repair, RepairVote,
     Step, View,
 };
+use quorate_model::{FindingCode, Moment};
 
 use super::agreement::{agree, due_at};
 use super::candidate::STALE_MAX_MS;
 use super::examine::examine_declared;
-use super::maintenance::{MAINTENANCE, respect_maintenance};
+use super::maintenance::respect_maintenance;
 use super::offsets::reachable_views;
 
 /// A finding that has a repair.
@@ -50,7 +50,8 @@ impl Hold {
     #[must_use]
     pub fn by_record(record: &Record<Redis>, finding: &RedisFinding) -> Option<Self> {
         let all = |is: fn(&Step) -> bool| finding.steps().iter().all(is);
-        let is_requested = finding.code == MAINTENANCE || (record.fix().is_some() && all(Step::is_failover));
+        let is_requested =
+            finding.code == FindingCode::MaintenancePending || (record.fix().is_some() && all(Step::is_failover));
         if is_requested || all(|step| matches!(step, Step::Bar { barred: false, .. })) {
             None
         } else if !record.spec.automatic {

@@ -3,8 +3,8 @@
 //! Rule: a replica that uses an outdated address is pointed at its master again. A master without a replica gets a
 //! spare one, but only from a shard that keeps another replica in sync.
 
-use quorate_model::Severity;
 use quorate_model::redis::{NodeId, Observation, RedisFinding, Repair, Shard, Step, View};
+use quorate_model::{FindingCode, Severity};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
@@ -53,7 +53,7 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
             master: master.clone(),
         };
         return Some(new_finding(
-            "replica.astray",
+            FindingCode::ReplicaAstray,
             Severity::Warning,
             problem,
             Repair::Steps(vec![step]),
@@ -71,7 +71,7 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
         let repair = Repair::Operator {
             remedy: remedy.to_owned(),
         };
-        new_finding("replica.cut", Severity::Warning, problem, repair)
+        new_finding(FindingCode::ReplicaCut, Severity::Warning, problem, repair)
     })
 }
 
@@ -90,7 +90,12 @@ fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shar
     let repair = Repair::Operator {
         remedy: remedy.to_owned(),
     };
-    Some(new_finding("node.denies", Severity::Critical, problem, repair))
+    Some(new_finding(
+        FindingCode::NodeDenies,
+        Severity::Critical,
+        problem,
+        repair,
+    ))
 }
 
 fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<RedisFinding> {
@@ -109,7 +114,7 @@ fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -
                 remedy: "restart its replica, or add one with `quorate redis add`".to_owned(),
             },
         };
-        new_finding("master.alone", Severity::Warning, problem, repair)
+        new_finding(FindingCode::MasterAlone, Severity::Warning, problem, repair)
     })
 }
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::Severity;
 use quorate_model::redis::{RedisFinding, Repair};
+use quorate_model::{FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::finding::{abridged, new_finding};
@@ -35,7 +35,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
                   within seconds, but not users from configuration files: make those equal on all servers"
         .to_owned();
     Some(new_finding(
-        "node.users",
+        FindingCode::NodeUsers,
         Severity::Warning,
         problem,
         Repair::Operator { remedy },

@@ -15,7 +15,7 @@ use std::time::Duration;
 use quorate_model::seaweedfs::{
     Step, StorageFinding, Topology, Volume, VolumeId, VolumeMap, VolumeServer, WriteCounters,
 };
-use quorate_model::{Finding, Moment, Severity};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
 
 use super::irregular::Irregular;
 use super::volumes_have;
@@ -221,7 +221,7 @@ pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<StorageFinding> {
     let objects: usize = mismatch.iter().map(|(_, objects)| objects).sum();
     (objects > 0).then(|| StorageFinding {
 finding: Finding::new(
-"volumes.differ",
+FindingCode::VolumesDiffer,
 Severity::Critical,
 format!(
             "{} copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",

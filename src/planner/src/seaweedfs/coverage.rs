@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_model::seaweedfs::{
     Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer, label,
 };
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::Slots;
 use super::policy::{has_room, rules};
@@ -191,7 +191,7 @@ fn slots(topology: &Topology) -> Option<StorageFinding> {
         .filter(|(count, _)| *count > 0)?;
     Some(StorageFinding {
         finding: Finding::new(
-            "servers.slots",
+            FindingCode::ServersSlots,
             Severity::Warning,
             format!("if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"),
             CAPACITY_REMEDY.to_owned(),
@@ -219,7 +219,7 @@ fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Stor
     let with_free_slots = topology.servers.values().filter(|server| server.free > 0).count();
     (with_free_slots < usual).then(|| StorageFinding {
 finding: Finding::new(
-"servers.full",
+FindingCode::ServersFull,
 Severity::Critical,
 format!(
             "{with_free_slots} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
@@ -252,7 +252,7 @@ fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<
     let at_risk: Vec<String> = buckets(topology, policies).into_iter().filter_map(fatal).collect();
     Some(StorageFinding {
         finding: Finding::new(
-            "servers.room",
+            FindingCode::ServersRoom,
             Severity::Warning,
             format!(
                 "if one more server were lost, {} of the buckets could not be written to: {}",

@@ -5,7 +5,7 @@
 //! torn copy is removed only if a copy that is not torn exists.
 
 use quorate_model::seaweedfs::{Damage, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::anti_entropy::is_unrepairable;
 use super::volumes_have;
@@ -42,7 +42,7 @@ pub(super) fn torn<'a>(
     };
     Some(StorageFinding {
         finding: Finding::new(
-            "volumes.torn",
+            FindingCode::VolumesTorn,
             Severity::Warning,
             format!(
                 "{} a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
@@ -115,7 +115,7 @@ pub(super) fn corrupt(topology: &Topology) -> Option<StorageFinding> {
     });
     Some(StorageFinding {
 finding: Finding::new(
-"volumes.corrupt",
+FindingCode::VolumesCorrupt,
 Severity::Critical,
 format!(
             "{} objects do not match their checksums, for example in volume {example} at {at}",

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::operations::{Rejection, reject};
 use super::{Slots, reserve, source, volumes_have};
@@ -62,7 +62,7 @@ pub(super) fn examine<'a>(
         ),
     };
     Some(StorageFinding {
-        finding: Finding::new("servers.draining", severity, problem, remedy),
+        finding: Finding::new(FindingCode::ServersDraining, severity, problem, remedy),
         steps,
     })
 }

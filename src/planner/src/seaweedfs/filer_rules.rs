@@ -11,7 +11,7 @@ use quorate_model::seaweedfs::{
     DefaultPolicy, FilerConfig, PLACEHOLDER, PathRule, Placement, Policies, PolicyEdit, PolicyFile, RuleChanges,
     Topology, collection_of, label,
 };
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::listed;
 use super::policy::{default_rule, rules};
@@ -178,7 +178,7 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         );
         let remedy = "run `fs.configure -locationPrefix PREFIX -delete -apply` in `weed shell`, and set the copies with `quorate storage policy`";
         findings.push(Finding::new(
-            "policy.overridden",
+            FindingCode::PolicyOverridden,
             Severity::Warning,
             problem,
             remedy.to_owned(),
@@ -190,7 +190,12 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
             config.configured
         );
         let remedy = "run `quorate storage policy --default`".to_owned();
-        findings.push(Finding::new("policy.no_default", Severity::Notice, problem, remedy));
+        findings.push(Finding::new(
+            FindingCode::PolicyNoDefault,
+            Severity::Notice,
+            problem,
+            remedy,
+        ));
     }
     // Gateways assign these writes by the request's URL, which matches only the rule for `/`.
     let fixed = config.configured.copies();
@@ -207,7 +212,7 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         );
         let remedy = "upload such objects instead of copying them, or match the policy with `quorate storage policy --default --copies N --minimum N`";
         findings.push(Finding::new(
-            "policy.bypassed",
+            FindingCode::PolicyBypassed,
             Severity::Notice,
             problem,
             remedy.to_owned(),

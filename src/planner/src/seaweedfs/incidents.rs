@@ -3,27 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::Moment;
+use quorate_model::{FindingCode, Moment};
 
 /// Findings whose text only names servers, so a changed text is reported as a new event.
-const STABLE_TEXT_CODES: [&str; 8] = [
-    "servers.gone",
-    "servers.hang",
-    "masters.hang",
-    "filers.none",
-    "filers.hang",
-    "filers.one",
-    "gateways.hang",
-    "gateways.one",
+const STABLE_TEXT_CODES: [FindingCode; 8] = [
+    FindingCode::ServersGone,
+    FindingCode::ServersHang,
+    FindingCode::MastersHang,
+    FindingCode::FilersNone,
+    FindingCode::FilersHang,
+    FindingCode::FilersOne,
+    FindingCode::GatewaysHang,
+    FindingCode::GatewaysOne,
 ];
 /// Findings whose text may change with every poll.
-const VARYING_TEXT_CODES: [&str; 6] = [
-    "volumes.lost",
-    "bucket.unwritable",
-    "servers.disk",
-    "masters.unheard",
-    "filers.names",
-    "gateways.none",
+const VARYING_TEXT_CODES: [FindingCode; 6] = [
+    FindingCode::VolumesLost,
+    FindingCode::BucketUnwritable,
+    FindingCode::ServersDisk,
+    FindingCode::MastersUnheard,
+    FindingCode::FilersNames,
+    FindingCode::GatewaysNone,
 ];
 
 /// A change of the findings between two polls.
@@ -32,14 +32,14 @@ pub enum Change {
     /// A finding is new, or concerns different servers.
     Began {
         /// Its code.
-        code: &'static str,
+        code: FindingCode,
         /// Its text.
         problem: String,
     },
     /// A finding has disappeared.
     Ended {
         /// Its code.
-        code: &'static str,
+        code: FindingCode,
         /// The time since the first poll that found it.
         lasted: Duration,
     },
@@ -47,23 +47,23 @@ pub enum Change {
 
 /// The open findings by code, each with its start time and last reported text.
 #[derive(Debug, Default)]
-pub struct OpenIncidents(BTreeMap<&'static str, (Moment, String)>);
+pub struct OpenIncidents(BTreeMap<FindingCode, (Moment, String)>);
 
 impl OpenIncidents {
     /// Their codes.
     #[must_use]
-    pub fn codes(&self) -> BTreeSet<String> {
-        self.0.keys().map(|code| (*code).to_owned()).collect()
+    pub fn codes(&self) -> BTreeSet<FindingCode> {
+        self.0.keys().cloned().collect()
     }
 
     /// Forgets the findings that no earlier leader has `reported`, so that they begin again.
-    pub fn resume(&mut self, reported: &BTreeSet<String>) {
-        self.0.retain(|code, _| reported.contains(*code));
+    pub fn resume(&mut self, reported: &BTreeSet<FindingCode>) {
+        self.0.retain(|code, _| reported.contains(code));
     }
 
     /// Records the problem texts of one poll, by code. Only a complete poll (`is_complete`) ends findings, since a partial
     /// one omits some.
-    pub fn record(&mut self, found: &BTreeMap<&str, &str>, is_complete: bool, now: Moment) -> Vec<Change> {
+    pub fn record(&mut self, found: &BTreeMap<FindingCode, &str>, is_complete: bool, now: Moment) -> Vec<Change> {
         let over = self
             .0
             .extract_if(.., |code, _| is_complete && !found.contains_key(code));
@@ -73,8 +73,8 @@ impl OpenIncidents {
         });
         let mut changes: Vec<Change> = ended.collect();
         for code in STABLE_TEXT_CODES.into_iter().chain(VARYING_TEXT_CODES) {
-            let Some(&problem) = found.get(code) else { continue };
-            let (_, reported_text) = self.0.entry(code).or_insert((now, String::new()));
+            let Some(&problem) = found.get(&code) else { continue };
+            let (_, reported_text) = self.0.entry(code.clone()).or_insert((now, String::new()));
             if reported_text.is_empty() || reported_text != problem && STABLE_TEXT_CODES.contains(&code) {
                 problem.clone_into(reported_text);
                 changes.push(Change::Began {
@@ -91,7 +91,7 @@ impl OpenIncidents {
 mod tests {
     use super::*;
 
-    fn began(code: &'static str, problem: &str) -> Change {
+    fn began(code: FindingCode, problem: &str) -> Change {
         let problem = problem.to_owned();
         Change::Began { code, problem }
     }
@@ -99,18 +99,32 @@ mod tests {
     #[test]
     fn a_finding_is_told_when_it_begins_spreads_and_ends() {
         let (mut ongoing, mut now) = (OpenIncidents::default(), Moment::ZERO);
-        let mut look = |found: &[(&str, &str)], is_complete| {
+        let mut look = |found: &[(FindingCode, &str)], is_complete| {
             now = now.after(Duration::from_secs(1));
-            ongoing.record(&found.iter().copied().collect(), is_complete, now)
+            ongoing.record(&found.iter().cloned().collect(), is_complete, now)
         };
-        let gone = "servers.gone";
-        assert_eq!(look(&[(gone, "a"), ("volumes.torn", "1")], true), [began(gone, "a")]);
-        assert_eq!(look(&[(gone, "a")], true), []);
-        assert_eq!(look(&[(gone, "a, b")], true), [began(gone, "a, b")]);
+        assert_eq!(
+            look(
+                &[(FindingCode::ServersGone, "a"), (FindingCode::VolumesTorn, "1")],
+                true
+            ),
+            [began(FindingCode::ServersGone, "a")]
+        );
+        assert_eq!(look(&[(FindingCode::ServersGone, "a")], true), []);
+        assert_eq!(
+            look(&[(FindingCode::ServersGone, "a, b")], true),
+            [began(FindingCode::ServersGone, "a, b")]
+        );
         assert_eq!(look(&[], false), [], "an election ends nothing");
         let lasted = Duration::from_secs(4);
-        assert_eq!(look(&[], true), [Change::Ended { code: gone, lasted }]);
-        assert_eq!(look(&[("servers.disk", "9 MiB")], true).len(), 1);
-        assert_eq!(look(&[("servers.disk", "8 MiB")], true), []);
+        assert_eq!(
+            look(&[], true),
+            [Change::Ended {
+                code: FindingCode::ServersGone,
+                lasted
+            }]
+        );
+        assert_eq!(look(&[(FindingCode::ServersDisk, "9 MiB")], true).len(), 1);
+        assert_eq!(look(&[(FindingCode::ServersDisk, "8 MiB")], true), []);
     }
 }

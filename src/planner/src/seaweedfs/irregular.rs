@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::{Slots, reserve, volumes_have};
 
@@ -57,25 +57,25 @@ impl Irregular {
     ) -> StorageFinding {
         let (code, severity, what, remedy) = match self {
             Self::Duplicate => (
-                "volumes.duplicate",
+                FindingCode::VolumesDuplicate,
                 Severity::Critical,
                 "the id of another bucket's volume",
                 "they are not repaired. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
             ),
             Self::Encoded => (
-                "volumes.encoded",
+                FindingCode::VolumesEncoded,
                 Severity::Warning,
                 "both copies and erasure-coded shards",
                 "they are not repaired. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
             ),
             Self::ReplicationMismatch => (
-                "volumes.unsettled",
+                FindingCode::VolumesUnsettled,
                 Severity::Warning,
                 "copies that disagree on their replication",
                 "there are too few servers for the higher one: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
             ),
             Self::Misplaced => (
-                "volumes.misplaced",
+                FindingCode::VolumesMisplaced,
                 Severity::Warning,
                 "copies that must not share a rack or data center, but do",
                 "add capacity in another one, and check each server's `-rack`; `volume.move` in `weed shell` moves a copy",

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap, label};
-use quorate_model::{Finding, Moment, Severity};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
 
 use super::volumes_have;
 
@@ -176,7 +176,7 @@ impl VolumeInventory {
         let ids: Vec<String> = lost.iter().take(NAMED_MAX).map(|(id, _)| id.to_string()).collect();
         (!lost.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
-"volumes.lost",
+FindingCode::VolumesLost,
 Severity::Critical,
 format!(
                 "{} no copy left, for example {}: objects in {} cannot be read",

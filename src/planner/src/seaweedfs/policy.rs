@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_model::seaweedfs::{
     Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer, label,
 };
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 use super::irregular::Irregular;
 use super::{Slots, listed, reserve, volumes_have};
@@ -154,7 +154,7 @@ fn degraded(
     if !unwritable.is_empty() {
         findings.push(StorageFinding {
 finding: Finding::new(
-"bucket.unwritable",
+FindingCode::BucketUnwritable,
 Severity::Critical,
 format!(
                 "nothing can be written to {}: too few volume servers have free slots for the minimum number of copies",
@@ -170,7 +170,7 @@ steps: Vec::new(),
     if !lowered.is_empty() {
         findings.push(StorageFinding {
             finding: Finding::new(
-                "bucket.fewer_copies",
+                FindingCode::BucketFewerCopies,
                 Severity::Warning,
                 format!("new data gets fewer copies than wanted: {}", listed(&lowered)),
                 "start the missing volume servers or add capacity; the data is then topped up".to_owned(),
@@ -213,7 +213,7 @@ fn below_policy<'a>(
         .collect();
     (!lacking.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
-"volumes.below_policy",
+FindingCode::VolumesBelowPolicy,
 Severity::Warning,
 format!(
                 "{} fewer copies than the policy's target",

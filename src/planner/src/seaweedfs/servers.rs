@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Disk, StorageFinding, Topology};
-use quorate_model::{Bytes, Finding, Severity};
+use quorate_model::{Bytes, Finding, FindingCode, Severity};
 
 pub(super) fn none_registered() -> StorageFinding {
     StorageFinding {
         finding: Finding::new(
-            "servers.unheard",
+            FindingCode::ServersUnheard,
             Severity::Critical,
             "no volume server is registered with the leading master".to_owned(),
             "they register within a minute of an election; otherwise start them".to_owned(),
@@ -24,7 +24,7 @@ pub fn hangs(silent: &BTreeSet<String>) -> Option<StorageFinding> {
     let names: Vec<&str> = silent.iter().map(String::as_str).collect();
     (!silent.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
-            "servers.hang",
+            FindingCode::ServersHang,
             Severity::Warning,
             format!("volume servers that do not answer: {}", names.join(", ")),
             "check their hosts and disks; `quorate storage serve` restarts a frozen server".to_owned(),
@@ -40,7 +40,7 @@ pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<StorageFinding> 
     (!silent.is_empty()).then(|| {
         StorageFinding {
 finding: Finding::new(
-"masters.hang",
+FindingCode::MastersHang,
 Severity::Warning,
 format!("{} of {all} masters do not answer: {}", names.len(), names.join(", ")),
 "check their hosts and restart them. Servers that do not run under `quorate storage serve` stay with a hung master for \
@@ -73,7 +73,7 @@ pub fn scripts(text: &str, servers: usize) -> Option<StorageFinding> {
     (!found.is_empty()).then(|| {
         StorageFinding {
 finding: Finding::new(
-"masters.scripts",
+FindingCode::MastersScripts,
 Severity::Warning,
 format!(
             "the masters' maintenance scripts move or delete copies without a grace period or quarantine: {}",
@@ -93,7 +93,7 @@ pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<StorageFind
     let names: Vec<&str> = gone.iter().map(String::as_str).collect();
     (!gone.is_empty()).then(|| StorageFinding {
 finding: Finding::new(
-"servers.gone",
+FindingCode::ServersGone,
 Severity::Warning,
 format!("volume servers that are gone: {}", names.join(", ")),
 format!(
@@ -112,7 +112,7 @@ pub fn unregistered_finding(running: &BTreeSet<String>) -> StorageFinding {
     let names: Vec<&str> = running.iter().map(String::as_str).collect();
     StorageFinding {
         finding: Finding::new(
-            "servers.unheard",
+            FindingCode::ServersUnheard,
             Severity::Warning,
             format!(
                 "running volume servers have not registered with the leading master: {}",
@@ -129,7 +129,7 @@ pub fn unregistered_finding(running: &BTreeSet<String>) -> StorageFinding {
 pub fn new_leader() -> StorageFinding {
     StorageFinding {
         finding: Finding::new(
-            "masters.new",
+            FindingCode::MastersNew,
             Severity::Notice,
             "the leading master was just elected, and may not list all volume servers".to_owned(),
             "if copies seem to be missing, check again in 15 seconds".to_owned(),
@@ -179,7 +179,7 @@ pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) 
     }
     (!named.is_empty()).then(|| StorageFinding {
         finding: Finding::new(
-            "servers.disk",
+            FindingCode::ServersDisk,
             Severity::Warning,
             format!("volume servers without room for another volume: {}", named.join(", ")),
             "free space there or enlarge the file system; no copies are made there until then".to_owned(),
@@ -206,18 +206,23 @@ pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerRead
     let machines = "check their hosts and logs, and restart them";
     let (code, severity, problem, remedy) = if responsive.is_empty() {
         let problem = "no filer is running: all S3 requests fail";
-        ("filers.none", Severity::Critical, problem.to_owned(), machines)
+        (
+            FindingCode::FilersNone,
+            Severity::Critical,
+            problem.to_owned(),
+            machines,
+        )
     } else if silent.len() == responsive.len() {
         let problem = format!("no filer answers, and so no S3 gateway: {} hang", silent.join(", "));
-        ("filers.hang", Severity::Critical, problem, machines)
+        (FindingCode::FilersHang, Severity::Critical, problem, machines)
     } else if let Some(FilerReadError::Names(why)) = read_error {
         let problem = format!("the filers cannot query their metadata store: {why}");
         let remedy = "check that database and the filers' logs";
-        ("filers.names", Severity::Critical, problem, remedy)
+        (FindingCode::FilersNames, Severity::Critical, problem, remedy)
     } else if let Some(FilerReadError::Rules(why)) = read_error {
         let problem = format!("the replication settings in the filers are unreadable: {why}");
         (
-            "filers.rules",
+            FindingCode::FilersRules,
             Severity::Warning,
             problem,
             "correct or delete that file; policies cannot be edited until then",
@@ -226,7 +231,7 @@ pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerRead
         return None;
     } else {
         let problem = format!("filers that do not answer: {}", silent.join(", "));
-        ("filers.hang", Severity::Warning, problem, machines)
+        (FindingCode::FilersHang, Severity::Warning, problem, machines)
     };
     Some(StorageFinding {
         finding: Finding::new(code, severity, problem, remedy.to_owned()),
@@ -243,16 +248,16 @@ pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Op
     let (code, severity, problem) = match (responsive.len(), silent.len()) {
         (0, _) if existed_before => {
             let problem = "no S3 gateway is running".to_owned();
-            ("gateways.none", Severity::Critical, problem)
+            (FindingCode::GatewaysNone, Severity::Critical, problem)
         }
         (_, 0) => return None,
         (all, hang) if all == hang => {
             let problem = format!("no S3 gateway answers: {} hang", silent.join(", "));
-            ("gateways.hang", Severity::Critical, problem)
+            (FindingCode::GatewaysHang, Severity::Critical, problem)
         }
         _ => {
             let problem = format!("S3 gateways that do not answer: {}", silent.join(", "));
-            ("gateways.hang", Severity::Warning, problem)
+            (FindingCode::GatewaysHang, Severity::Warning, problem)
         }
     };
     Some(StorageFinding {
@@ -292,8 +297,8 @@ pub fn single_frontend(
         .map(String::as_str)
         .collect();
     let (code, what) = match front {
-        FrontendKind::Filers => ("filers.one", "filers"),
-        FrontendKind::Gateways => ("gateways.one", "S3 gateways"),
+        FrontendKind::Filers => (FindingCode::FilersOne, "filers"),
+        FrontendKind::Gateways => (FindingCode::GatewaysOne, "S3 gateways"),
     };
     Some(StorageFinding {
         finding: Finding::new(

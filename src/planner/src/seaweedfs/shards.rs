@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
@@ -29,7 +29,7 @@ pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     if let Some((example, holders)) = unreadable.first() {
         return Some(StorageFinding {
             finding: Finding::new(
-                "shards.lost",
+                FindingCode::ShardsLost,
                 Severity::Critical,
                 format!(
                     "{} erasure-coded volumes lack shards and cannot be read: {example}, for example, has {} and needs {NEEDED}",
@@ -49,7 +49,7 @@ pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     let (example, lost) = at_risk.first()?;
     Some(StorageFinding {
         finding: Finding::new(
-            "shards.risk",
+            FindingCode::ShardsRisk,
             Severity::Warning,
             format!(
                 "{} erasure-coded volumes would be lost with one server: {example}, for example, with {lost}",

@@ -122,7 +122,7 @@ fn an_observer_that_was_frozen_does_not_overrule_the_record() {
         scene.dies(1);
         offsets.compare(&mut scene.observations, Moment::from_micros(second * 1_000_000));
         offsets.exclude(&mut scene.observations, &record.eligibility());
-        assert_eq!(assess(&record, &scene.observations).findings[0].code, code);
+        assert_eq!(assess(&record, &scene.observations).findings[0].code.as_str(), code);
     }
 }
 

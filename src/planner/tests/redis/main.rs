@@ -26,7 +26,11 @@ use scene::{Scene, id};
 /// The codes of everything that is found.
 fn codes(scene: &Scene) -> Vec<String> {
     let found = quorate_planner::redis::examine(&scene.observations);
-    found.findings.into_iter().map(|finding| finding.finding.code).collect()
+    found
+        .findings
+        .into_iter()
+        .map(|finding| finding.finding.code.to_string())
+        .collect()
 }
 
 fn steps(scene: &Scene) -> Vec<String> {
@@ -337,7 +341,7 @@ fn due_with(grace: Grace, scene: &Scene, millis: u64) -> Vec<String> {
     due.update(&found, begin);
     due.update(&found, end);
     let due = quorate_planner::redis::due(&found, &due, grace, end);
-    due.map(|finding| finding.code.clone()).collect()
+    due.map(|finding| finding.code.to_string()).collect()
 }
 
 #[test]

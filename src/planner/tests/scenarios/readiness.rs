@@ -51,7 +51,7 @@ fn lacks(scene: &mut Scene, names: &[&str]) {
     for name in names {
         scene.again(name, |report| {
             report.findings = vec![Finding {
-                code: "privilege.replication_master_admin".to_owned(),
+                code: "privilege.replication_master_admin".to_owned().into(),
                 severity: Severity::Critical,
                 problem: "the agent's account lacks REPLICATION MASTER ADMIN".to_owned(),
                 lost_guarantee: String::new(),
@@ -266,7 +266,7 @@ fn a_lock_that_holds_up_the_applier_is_named_in_the_forecast_and_in_a_refusal() 
     for name in ["m2", "m3"] {
         scene.again(name, |report| {
             report.findings = vec![Finding {
-                code: Finding::APPLIER_LOCKED.to_owned(),
+                code: quorate_model::FindingCode::ApplierLocked,
                 severity: Severity::Warning,
                 problem: "connection 7 has locked app.t".to_owned(),
                 lost_guarantee: String::new(),

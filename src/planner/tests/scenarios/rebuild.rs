@@ -357,7 +357,7 @@ fn a_replica_that_is_stuck_on_a_full_disk_is_not_rebuilt() {
 fn a_server_that_cannot_start_on_a_full_disk_is_not_rebuilt() {
     let mut scene = Scene::open();
     let full = Finding {
-        code: "disk.full".to_owned(),
+        code: "disk.full".to_owned().into(),
         severity: Severity::Critical,
         problem: "disk full".to_owned(),
         lost_guarantee: String::new(),

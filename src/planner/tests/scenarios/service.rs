@@ -691,7 +691,7 @@ fn a_primary_that_sleeps_after_a_full_disk_is_stuck() {
     scene.again("m1", |report| {
         report.probes.commit_stuck = Duration::from_secs(12);
         report.findings.push(quorate_model::Finding {
-            code: "commits.asleep".to_owned(),
+            code: "commits.asleep".to_owned().into(),
             severity: quorate_model::Severity::Warning,
             problem: "its disk was full".to_owned(),
             lost_guarantee: String::new(),

@@ -331,7 +331,7 @@ fn full_disks_everywhere_begin_no_epoch_and_the_verdict_says_why() {
         scene.again(node, |report| {
             report.probes.disk_stalled = Duration::from_secs(2);
             report.findings.push(quorate_model::Finding {
-                code: "disk.full".to_owned(),
+                code: "disk.full".to_owned().into(),
                 severity: quorate_model::Severity::Critical,
                 problem: "disk full: /srv".to_owned(),
                 lost_guarantee: String::new(),

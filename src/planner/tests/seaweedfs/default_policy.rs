@@ -129,12 +129,15 @@ fn lifecycle_rules_inherit_and_other_overrides_are_findings() {
     assert_eq!(Vec::from_iter(inherit), ["/buckets/b/tmp/", "/buckets/c/"]);
     let gaps = policy_gaps(&policies, &config);
     assert_eq!(
-        gaps.iter().map(|it| &it.code).collect::<Vec<_>>(),
+        gaps.iter().map(|it| it.code.as_str()).collect::<Vec<_>>(),
         ["policy.overridden", "policy.bypassed"]
     );
     assert!(
         gaps[0].problem.contains("under /buckets/b/own/, /buckets/d/:"),
         "{gaps:?}"
     );
-    assert_eq!(policy_gaps(&Policies::new(), &config)[0].code, "policy.no_default");
+    assert_eq!(
+        policy_gaps(&Policies::new(), &config)[0].code.as_str(),
+        "policy.no_default"
+    );
 }

@@ -17,7 +17,10 @@ fn two_buckets_volumes_of_one_number_are_neither_mixed_nor_put_aside_nor_copied(
         put(&mut topology, 1, placement, &["1", "2"]);
         let foreign = copy(&mut topology, 1, "2");
         (foreign.collection, foreign.size) = ("other".to_owned(), 7);
-        assert_eq!(look(&topology, &Policies::new()).findings[0].code, "volumes.duplicate");
+        assert_eq!(
+            look(&topology, &Policies::new()).findings[0].code.as_str(),
+            "volumes.duplicate"
+        );
         assert_eq!(steps(&topology), [""; 0]);
         let (mut compared, later) = (AntiEntropyState::default(), Moment::ZERO.after(Duration::from_hours(2)));
         assert_eq!(compared.due(&topology, Moment::ZERO), []);
@@ -45,7 +48,10 @@ fn a_replication_that_has_no_place_is_not_passed_on() {
     let mut topology = servers(&[1, 2, 3], 5);
     put(&mut topology, 1, 10, &["1"]);
     put(&mut topology, 1, 2, &["2"]);
-    assert_eq!(look(&topology, &Policies::new()).findings[0].code, "volumes.unsettled");
+    assert_eq!(
+        look(&topology, &Policies::new()).findings[0].code.as_str(),
+        "volumes.unsettled"
+    );
     assert_eq!(steps(&topology), [""; 0]);
 }
 

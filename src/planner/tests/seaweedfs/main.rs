@@ -106,7 +106,7 @@ fn without_room_in_the_right_place_nothing_is_copied_and_it_is_said() {
     let lacking = found
         .findings
         .iter()
-        .find(|trouble| trouble.code == "volumes.copies")
+        .find(|trouble| trouble.code.as_str() == "volumes.copies")
         .unwrap();
     assert!(
         lacking.steps.is_empty() && lacking.remedy.contains("no server has room"),
@@ -135,10 +135,13 @@ fn a_loss_that_would_stop_writes_is_told_before() {
     put(&mut topology, 1, 10, &["1", "2"]);
     let found = look(&topology, &Policies::new());
     assert_eq!(found.findings.len(), 1);
-    assert_eq!(found.findings[0].code, "servers.room");
+    assert_eq!(found.findings[0].code.as_str(), "servers.room");
     put(&mut topology, 2, 10, &["1", "3"]);
     put(&mut topology, 3, 10, &["2", "3"]);
-    assert_eq!(look(&topology, &Policies::new()).findings[0].code, "servers.slots");
+    assert_eq!(
+        look(&topology, &Policies::new()).findings[0].code.as_str(),
+        "servers.slots"
+    );
     topology.servers.get_mut("3").unwrap().free = 1;
     assert!(look(&topology, &Policies::new()).findings.is_empty());
 }
@@ -147,7 +150,7 @@ fn a_loss_that_would_stop_writes_is_told_before() {
 fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
     let found = |answer: &[(&str, bool)], unread: Option<FilerReadError>| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.clone(), trouble.severity))
+        filers(&answer.collect(), unread.as_ref()).map(|trouble| (trouble.code.to_string(), trouble.severity))
     };
     assert_eq!(found(&[("f1", true), ("f2", true)], None), None);
     assert_eq!(found(&[], None), Some(("filers.none".to_owned(), Severity::Critical)));
@@ -170,7 +173,7 @@ fn filers_that_hang_are_told_and_without_any_there_is_no_s3() {
 fn gateways_that_hang_or_are_gone_are_told() {
     let found = |answer: &[(&str, bool)], were| {
         let answer = answer.iter().map(|(name, answers)| ((*name).to_owned(), *answers));
-        gateways(&answer.collect(), were).map(|trouble| (trouble.code.clone(), trouble.severity))
+        gateways(&answer.collect(), were).map(|trouble| (trouble.code.to_string(), trouble.severity))
     };
     assert_eq!(found(&[], false), None, "there are clusters without S3");
     assert_eq!(found(&[], true), Some(("gateways.none".to_owned(), Severity::Critical)));
@@ -212,11 +215,11 @@ fn new_data_gets_as_many_copies_as_there_are_servers_for() {
     topology.servers.remove("3");
     assert_eq!(rule(&topology, &wanted), "010");
     let found = look(&topology, &wanted);
-    assert_eq!(found.findings[0].code, "bucket.fewer_copies");
+    assert_eq!(found.findings[0].code.as_str(), "bucket.fewer_copies");
     // With one server alone nothing is written, rather than with one copy.
     topology.servers.remove("2");
     assert_eq!(rule(&topology, &wanted), "010");
-    assert_eq!(look(&topology, &wanted).findings[0].code, "bucket.unwritable");
+    assert_eq!(look(&topology, &wanted).findings[0].code.as_str(), "bucket.unwritable");
     assert_eq!(rule(&topology, &policy(3, 1)), "000");
 }
 
@@ -297,7 +300,7 @@ fn a_silent_server_gets_no_new_data_as_long_as_others_can_take_it() {
 fn a_leader_without_servers_has_not_heard_of_them_yet() {
     let found = look(&Topology::default(), &policy(2, 1));
     assert_eq!(found.findings.len(), 1);
-    assert_eq!(found.findings[0].code, "servers.unheard");
+    assert_eq!(found.findings[0].code.as_str(), "servers.unheard");
 }
 
 fn any_topology() -> impl Strategy<Value = Topology> {
@@ -362,7 +365,10 @@ fn further_copies_are_spread_over_the_slots_that_there_are() {
     let mut topology = servers(&[1, 2, 3, 4], 1);
     (1..=3).for_each(|id| put(&mut topology, id, 10, &["1", "2"]));
     let found = look(&topology, &policy(3, 2)).findings;
-    let below = found.iter().find(|it| it.code == "volumes.below_policy").unwrap();
+    let below = found
+        .iter()
+        .find(|it| it.code.as_str() == "volumes.below_policy")
+        .unwrap();
     let targets: Vec<&str> = below.steps.iter().map(|step| step.servers()[2]).collect();
     assert_eq!(targets, ["3", "4"]);
     assert!(below.remedy.contains("no server with room"));
@@ -393,7 +399,7 @@ fn a_full_cluster_is_told_before_somebody_makes_a_bucket() {
     put(&mut topology, 1, 10, &["1", "2"]);
     let codes = |topology: &Topology| -> Vec<String> {
         let found = look(topology, &Policies::new());
-        found.findings.iter().map(|trouble| trouble.code.clone()).collect()
+        found.findings.iter().map(|trouble| trouble.code.to_string()).collect()
     };
     assert_eq!(codes(&topology), ["servers.full"]);
     topology.servers.get_mut("1").unwrap().free = 1;

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_api::rest::{BackupClusterView, BackupRunView, BackupStatus, EngineView, FindingView, PauseView};
 use quorate_model::backup::{Backup, Change, Coverage, History, Report, Routine};
 use quorate_model::cluster::{EngineKind, Note, RecordChange};
-use quorate_model::{Finding, Moment, Severity};
-use quorate_planner::backup::{Problem, WORKER_DOWN, findings, is_restoring, next_backup};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
+use quorate_planner::backup::{Problem, findings, is_restoring, next_backup};
 
 use super::Context;
 use super::worker::active;
@@ -18,7 +18,7 @@ pub(super) struct Findings {
     /// Worst first.
     current: Vec<Finding>,
     /// When each code appeared.
-    since: BTreeMap<String, Moment>,
+    since: BTreeMap<FindingCode, Moment>,
 }
 
 impl Findings {
@@ -29,7 +29,7 @@ impl Findings {
             let problem = "backups have not started: their settings are not committed".to_owned();
             let remedy =
                 "give all supervisors the same `backup` section; after an upgrade, wait for the rollback window to end";
-            vec![Problem::warning("backup.undeclared", 900, problem, remedy)]
+            vec![Problem::warning(FindingCode::BackupUndeclared, 900, problem, remedy)]
         };
         self.since
             .retain(|code, _| problems.iter().any(|it| it.finding.code == *code));
@@ -46,7 +46,7 @@ impl Findings {
 
     /// The event for one warning that has begun or ended.
     pub(super) fn event(&self, cx: &Context<'_>) -> Option<RecordChange<Backup>> {
-        let mut codes: BTreeSet<String> = cx.record.state.incidents.clone();
+        let mut codes: BTreeSet<FindingCode> = cx.record.state.incidents.clone();
         let begun = self
             .current
             .iter()
@@ -59,7 +59,9 @@ impl Findings {
             let is_informed = !active(cx)?.clusters.is_empty();
             let ended = codes
                 .iter()
-                .find(|code| !self.since.contains_key(*code) && (is_informed || *code == WORKER_DOWN))?
+                .find(|code| {
+                    !self.since.contains_key(*code) && (is_informed || **code == FindingCode::BackupWorkerDown)
+                })?
                 .clone();
             codes.remove(&ended);
             Note::new("incident_ended", format!("{ended} is resolved"))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_api::rest::{FindingView, Health, InferencePod, InferencePodState, SeverityView};
-use quorate_model::RouterId;
+use quorate_model::{FindingCode, RouterId};
 
 /// Ordered from worst to least bad.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,35 +79,39 @@ impl Problem {
             "see `quorate model status` and Triton's log",
         );
         let (code, problem, remedy) = match self {
-            Self::NoPod => ("inference.unavailable", "no Triton server responds".to_owned(), runbook),
+            Self::NoPod => (
+                FindingCode::InferenceUnavailable,
+                "no Triton server responds".to_owned(),
+                runbook,
+            ),
             Self::ModelUnavailable(model) => (
-                "inference.model_unavailable",
+                FindingCode::InferenceModelUnavailable,
                 format!("no pod serves model {model}"),
                 status,
             ),
             Self::NoRouter => (
-                "inference.unobserved",
+                FindingCode::InferenceUnobserved,
                 "no router of the inference route reports".to_owned(),
                 "check the routers. If the route was removed, this ends after 15 minutes",
             ),
             Self::RouterIsolated(router) => (
-                "inference.router_isolated",
+                FindingCode::InferenceRouterIsolated,
                 format!("router {router} reaches no Triton server"),
                 "check the network and DNS of its machine",
             ),
-            Self::PodDown(pod) => ("inference.pod_down", format!("Triton {pod} is down"), runbook),
+            Self::PodDown(pod) => (FindingCode::InferencePodDown, format!("Triton {pod} is down"), runbook),
             Self::ModelMissing { pod, model } => (
-                "inference.model_missing",
+                FindingCode::InferenceModelMissing,
                 format!("Triton {pod} does not serve model {model}"),
                 status,
             ),
             Self::RegistryDown => (
-                "inference.registry_down",
+                FindingCode::InferenceRegistryDown,
                 "no syncer reaches the model registry".to_owned(),
                 "see the logs of the registry and the syncers",
             ),
             Self::SyncerDown(pod) => (
-                "inference.syncer_down",
+                FindingCode::InferenceSyncerDown,
                 format!("the syncer of Triton {pod} does not respond"),
                 "see its log, and restart it",
             ),
@@ -120,7 +124,7 @@ impl Problem {
             ),
         };
         FindingView {
-            code: code.to_owned(),
+            code,
             severity,
             problem,
             lost_guarantee: impact.to_owned(),

@@ -35,14 +35,14 @@ pub(super) async fn repair(
                 Err(Failure::NoQuorum)
             };
             if let Err(why) = executed {
-                warn!(cluster, code = finding.code, %step, %why, "a step of a repair failed");
+                warn!(cluster, code = finding.code.as_str(), %step, %why, "a step of a repair failed");
                 result.failed.get_or_insert_with(|| (step.clone(), why));
                 continue;
             }
             if let Step::Forget { on, node } = step {
                 forgot.insert((on, node));
             }
-            info!(cluster, code = finding.code, %step, "repaired a Redis Cluster");
+            info!(cluster, code = finding.code.as_str(), %step, "repaired a Redis Cluster");
             result.done.push(step.clone());
         }
         result.conflicts = client.take_conflicts().map(|conflicts| {

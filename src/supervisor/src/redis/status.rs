@@ -7,11 +7,11 @@ use quorate_api::rest::{
     HeldBackView, NodeStateView, RedisShardView, RedisStatus, RepairView, ServerRole, ServerView, SeverityView,
     TroubleView, VitalsView,
 };
-use quorate_model::Moment;
 use quorate_model::redis::{
     AgentReport, HealthReport, Incident, Member, Members, NodeId, Observation, Policy, RedisFinding, Role, SLOTS,
     Shard, View, name_of,
 };
+use quorate_model::{FindingCode, Moment};
 use quorate_planner::redis::{Hold, reachable_views};
 
 use super::controller::{Cx, Polled, committed_map};
@@ -39,7 +39,7 @@ impl Availability {
 }
 
 fn is_blocked(found: &HealthReport) -> bool {
-    found.served < usize::from(SLOTS) || found.findings.iter().any(|it| it.code == "master.refuses")
+    found.served < usize::from(SLOTS) || found.findings.iter().any(|it| it.code == FindingCode::MasterRefuses)
 }
 
 pub(super) fn status(
@@ -113,7 +113,7 @@ fn unprotected(cx: &Cx<'_>, shard: &Shard, members: &Members) -> Option<TroubleV
         .iter()
         .all(|(id, _)| cx.record.maintenance.contains_key(id.as_str()));
     is_withheld.then(|| TroubleView {
-        code: "shard.unprotected".to_owned(),
+        code: FindingCode::ShardUnprotected,
         severity: SeverityView::Warning,
         problem: format!(
             "all replicas of {} are in maintenance mode: slots {} cannot fail over, and writes with `durability: replicated` fail",
@@ -128,7 +128,7 @@ fn unprotected(cx: &Cx<'_>, shard: &Shard, members: &Members) -> Option<TroubleV
 fn rewrite_space(report: &AgentReport) -> Option<TroubleView> {
     let (needed, free) = (report.rewrite_mib?, report.disk?.free >> 20);
     (free < needed).then(|| TroubleView {
-        code: "disk.rewrite".to_owned(),
+        code: FindingCode::DiskRewrite,
         severity: SeverityView::Warning,
         problem: format!(
             "AOF rewrites and full synchronizations of {} need up to {needed} MiB, and {free} MiB are free",
@@ -230,7 +230,7 @@ fn held_back(held: &Held, now: Moment) -> HeldBackView {
 
 fn refused(held: &Held) -> Option<TroubleView> {
     Some(TroubleView {
-        code: "repair.unsafe".to_owned(),
+        code: FindingCode::RepairUnsafe,
         severity: SeverityView::Critical,
         problem: format!(
             "the safety audit refused the repair \"{}\": {}",

@@ -1,7 +1,7 @@
 //! Compares the supervisors' configurations. Only a majority changes a spec, so leaders with different files cannot undo each other.
 
 use quorate_model::cluster::EngineKind;
-use quorate_model::{Finding, Severity, SupervisorId};
+use quorate_model::{Finding, FindingCode, Severity, SupervisorId};
 
 /// The declaration that more than half of `supervisors` share.
 pub(crate) fn majority<T: PartialEq>(declared: impl Iterator<Item = T>, supervisors: usize) -> Option<T> {
@@ -25,7 +25,7 @@ pub(crate) fn differs<'a>(
         EngineKind::Redis | EngineKind::Seaweedfs | EngineKind::Backup => engine.as_str(),
     };
     (!unlike.is_empty()).then(|| Finding {
-        code: "config.differs".to_owned(),
+        code: FindingCode::ConfigDiffers,
         severity: Severity::Warning,
         problem: format!(
             "cluster `{name}` is configured differently for supervisor {me} than for {}",

@@ -191,7 +191,7 @@ fn the_majoritys_configuration_overrules_the_leaders() {
         assert!(rig.runner.snapshot(rig.now).findings.is_empty());
         rig.declare("s2", "manual");
         assert_eq!(rig.runner.record().spec, spec("automatic"));
-        assert_eq!(rig.runner.snapshot(rig.now).findings[0].code, "config.differs");
+        assert_eq!(rig.runner.snapshot(rig.now).findings[0].code.as_str(), "config.differs");
         rig.declare("s3", "manual");
         assert_eq!(rig.runner.record().spec, spec("manual"));
     }

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use quorate_api::chain;
 use quorate_model::seaweedfs::{Damage, Topology};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use quorate_planner::seaweedfs::{Check, Depth};
 use quorate_seaweedfs::{Client, Error};
 
@@ -53,7 +53,7 @@ pub(super) async fn search_broken(
         Err(error) => {
             let problem = format!("the search for objects with missing chunks failed: {}", chain(&error));
             Some(Finding::new(
-                "objects.unchecked",
+                FindingCode::ObjectsUnchecked,
                 Severity::Warning,
                 problem,
                 "repeat the command".to_owned(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_model::seaweedfs::{Disk, FilerUpdate, HealthReport, Policies, PolicyEdit, Step, Topology, VolumeId};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use quorate_planner::seaweedfs::{
     AntiEntropyState, Check, Depth, Estimate, Forecast, Limits, Rejection, Restrictions, RuleAdjustment, Scrub,
     Situation, SpaceBudget, audit, differ, disks, estimate, examine_with, forecast, hangs, in_force, masters,
@@ -263,7 +263,7 @@ impl<F: Fn(String)> Direct<F> {
         }
         let problem = format!("{} copies could not be checked: {}", errors.len(), errors.first()?);
         Some(Finding::new(
-            "volumes.unchecked",
+            FindingCode::VolumesUnchecked,
             Severity::Warning,
             problem,
             "repeat the command".to_owned(),
@@ -398,7 +398,7 @@ impl<F: Fn(String)> Direct<F> {
 
 fn policies_unread(why: &str) -> Finding {
     Finding::new(
-        "filers.unheard",
+        FindingCode::FilersUnheard,
         Severity::Warning,
         format!("the policies were not checked: {why}"),
         "start a filer".to_owned(),

@@ -66,7 +66,7 @@ impl Journal {
         is_complete: bool,
         effects: &mut Effects,
     ) {
-        let found = findings.iter().map(|it| (it.code.as_str(), it.problem.as_str()));
+        let found = findings.iter().map(|it| (it.code.clone(), it.problem.as_str()));
         let changes = self.ongoing.record(&found.collect(), is_complete, cx.now);
         if cx.term.is_none() {
             return;

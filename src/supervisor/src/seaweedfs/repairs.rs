@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_api::rest::RunningView;
-use quorate_model::Moment;
 use quorate_model::cluster::Note;
 use quorate_model::seaweedfs::{Change, Removal, RepairSlots, Step, Topology, VolumeId};
+use quorate_model::{FindingCode, Moment};
 use quorate_planner::seaweedfs::{History, RETRY_AFTER};
 
 use super::effects::{Effects, Purpose, is_pending};
@@ -45,7 +45,7 @@ pub(super) struct Repairs {
     /// When a repair last changed something.
     pub(super) last_success: Moment,
     /// Results that have no event yet: the problems by code, the steps, and the first failure.
-    problems: BTreeMap<String, String>,
+    problems: BTreeMap<Option<FindingCode>, String>,
     changed: Vec<Step>,
     failure: Option<Report>,
     reported: Moment,
@@ -57,7 +57,7 @@ struct Started {
     rate: u64,
     topology: Arc<Topology>,
     /// The code and text of its finding.
-    problem: (String, String),
+    problem: (Option<FindingCode>, String),
     at: Moment,
     ended: Option<Moment>,
 }
@@ -154,8 +154,8 @@ impl Repairs {
                 .findings
                 .iter()
                 .find(|candidate| candidate.steps.contains(&step));
-            let unequal = || (String::new(), "copies differed after an outage or a move".to_owned());
-            let problem = finding.map_or_else(unequal, |it| (it.code.clone(), it.problem.clone()));
+            let unequal = || (None, "copies differed after an outage or a move".to_owned());
+            let problem = finding.map_or_else(unequal, |it| (Some(it.code.clone()), it.problem.clone()));
             let topology = view.usable.clone();
             effects.execute(
                 Purpose::Repair(step.volume()),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_api::rest::{HeldBackView, SeaweedfsStatus, ServerView, SeverityView, TroubleView, VolumeServerView};
-use quorate_model::Finding;
 use quorate_model::seaweedfs::{FilerConfig, Roster, Step, StorageFinding};
+use quorate_model::{Finding, FindingCode};
 use quorate_model::{Moment, Severity};
 use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
 
@@ -21,15 +21,15 @@ use super::{Context, RepairError, jobs, policy_view, versions};
 /// Steps shown per finding.
 const STEPS_SHOWN: usize = 8;
 /// Findings that mean failing uploads when they are critical.
-const BLOCKING: [&str; 8] = [
-    "masters.unheard",
-    "servers.unheard",
-    "filers.none",
-    "filers.hang",
-    "filers.names",
-    "gateways.none",
-    "gateways.hang",
-    "bucket.unwritable",
+const BLOCKING: [FindingCode; 8] = [
+    FindingCode::MastersUnheard,
+    FindingCode::ServersUnheard,
+    FindingCode::FilersNone,
+    FindingCode::FilersHang,
+    FindingCode::FilersNames,
+    FindingCode::GatewaysNone,
+    FindingCode::GatewaysHang,
+    FindingCode::BucketUnwritable,
 ];
 
 type Waiting = (Step, Wait, Option<Duration>);
@@ -70,7 +70,7 @@ impl StatusCache {
 
     pub(super) fn without_masters(&mut self, cx: &Context<'_>, problem: String, members: Vec<ServerView>) {
         let finding = TroubleView {
-            code: "masters.unheard".to_owned(),
+            code: FindingCode::MastersUnheard,
             severity: SeverityView::Critical,
             problem,
             repair: "start the masters; two of three must reach each other. If they run, compare `tls` with their security.toml".to_owned(),
@@ -149,7 +149,7 @@ impl StatusCache {
 
     fn replace(&mut self, cx: &Context<'_>, mut status: SeaweedfsStatus) {
         let before = self.status.as_ref().map(|it| it.vitals).unwrap_or_default();
-        let blocks = |it: &TroubleView| it.severity == SeverityView::Critical && BLOCKING.contains(&it.code.as_str());
+        let blocks = |it: &TroubleView| it.severity == SeverityView::Critical && BLOCKING.contains(&it.code);
         status.vitals.writes_blocked = status.troubles.iter().any(blocks);
         status.vitals.write_gap_ms = before.write_gap_ms
             + if before.writes_blocked {
@@ -263,7 +263,7 @@ fn failing(waiting: &[Waiting]) -> Option<TroubleView> {
     });
     let (step, why) = repeated.next()?;
     Some(TroubleView {
-        code: "repairs.failing".to_owned(),
+        code: FindingCode::RepairsFailing,
         severity: SeverityView::Warning,
         problem: format!(
             "{} repairs fail repeatedly, for example `{step}`: {why}",
@@ -300,7 +300,7 @@ fn unsynced(cx: &Context<'_>) -> Option<Finding> {
     );
     let remedy = "use ext4 or XFS, or mount the directory with `sync`, and restart the agent. `--fsync-interval 1` accepts the risk";
     Some(Finding::new(
-        "servers.unsynced",
+        FindingCode::ServersUnsynced,
         Severity::Critical,
         problem,
         remedy.to_owned(),

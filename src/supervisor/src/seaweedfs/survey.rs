@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quorate_model::cluster::Shared;
 use quorate_model::seaweedfs::{Disk, Policies, PolicyFile, StorageFinding, Topology};
-use quorate_model::{Finding, Moment, Severity};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
 use quorate_planner::seaweedfs::{
     History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unregistered_finding,
 };
@@ -86,7 +86,7 @@ impl ClusterView {
         let found = &mut self.plan.found;
         (found.volumes, found.complete) = (before.volumes, before.complete);
         found.findings = critical
-            .map(|it| Finding::new(&it.code, it.severity, it.problem.clone(), remedy.to_owned()).into())
+            .map(|it| Finding::new(it.code.clone(), it.severity, it.problem.clone(), remedy.to_owned()).into())
             .collect();
     }
 }
@@ -104,7 +104,7 @@ pub(super) fn audited_plan(history: &mut History, situation: &Situation<'_>) -> 
         let remedy = "this is a defect in Quorate; report it with the output of `quorate explain`".to_owned();
         plan.found
             .findings
-            .push(Finding::new("repairs.refused", Severity::Warning, problem, remedy).into());
+            .push(Finding::new(FindingCode::RepairsRefused, Severity::Warning, problem, remedy).into());
     }
     plan
 }

@@ -1,7 +1,7 @@
 //! Known bugs and limits of the running SeaweedFS release, for `doctor`.
 
 use quorate_api::rest::{SeverityView, TroubleView};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use quorate_seaweedfs::Client;
 
 /// The release that fixes each bug, in ascending order. The router's `s3::hazard` refuses the same requests.
@@ -42,7 +42,7 @@ pub(super) fn finding(version: (u32, u32)) -> Option<Finding> {
     );
     let remedy = "restart the gateways after such a repair, and avoid 4.21 to 4.37; see docs/seaweedfs.md#versions";
     Some(Finding::new(
-        "version.unsafe",
+        FindingCode::VersionUnsafe,
         Severity::Warning,
         problem,
         remedy.to_owned(),
@@ -61,7 +61,12 @@ fn outdated(version: (u32, u32)) -> Option<Finding> {
                 .map(|(_, limit)| (*limit).to_owned()),
         );
         let remedy = format!("upgrade SeaweedFS to {tested}; see docs/seaweedfs.md#upgrade-from-355");
-        Finding::new("version.outdated", Severity::Notice, problem.join("; "), remedy)
+        Finding::new(
+            FindingCode::VersionOutdated,
+            Severity::Notice,
+            problem.join("; "),
+            remedy,
+        )
     })
 }
 
@@ -72,7 +77,7 @@ pub(super) fn advisory(version: (u32, u32)) -> Option<TroubleView> {
         .map(|(fixed, bug)| format!("{bug} (fixed in {})", name(*fixed)))
         .collect();
     Some(TroubleView {
-        code: "gateways.version".to_owned(),
+        code: FindingCode::GatewaysVersion,
         severity: SeverityView::Notice,
         problem: format!("in version {}, {}", name(version), bugs.join(", and ")),
         repair: format!(

@@ -169,7 +169,10 @@ async fn a_scheduled_backup_survives_the_loss_of_the_leader_and_the_worker() {
     worker.complete("prune", JobState::Succeeded, json!({})).await;
     worker.complete("drill", JobState::Failed, json!({})).await;
     until(&group, "the failed drill", |doctor| {
-        doctor.cluster.iter().any(|it| it.code == "backup.drill_failed")
+        doctor
+            .cluster
+            .iter()
+            .any(|it| it.code.as_str() == "backup.drill_failed")
     })
     .await;
     let status = client.clone().of_cluster("backup".to_owned()).status().await.unwrap();
@@ -222,7 +225,7 @@ async fn a_restore_needs_a_valid_request_the_right_role_and_a_worker() {
     use ErrorCode::{Forbidden, Invalid, Unfit};
     let group = tier(1);
     until(&group, "no worker", |doctor| {
-        doctor.cluster.iter().any(|it| it.code == "backup.worker_down")
+        doctor.cluster.iter().any(|it| it.code.as_str() == "backup.worker_down")
     })
     .await;
     for (token, field, value, code) in [
@@ -287,7 +290,7 @@ async fn migration_steps_are_audited_in_a_tier_without_backups() {
 async fn the_archive_lag_grows_while_a_frozen_worker_is_still_connected() {
     let group = tier(1);
     until(&group, "no worker", |doctor| {
-        doctor.cluster.iter().any(|it| it.code == "backup.worker_down")
+        doctor.cluster.iter().any(|it| it.code.as_str() == "backup.worker_down")
     })
     .await;
     let (tls, peer) = (

@@ -17,7 +17,10 @@ fn router(id: &str) -> Peer {
 
 /// The holders of expired certificates, according to the doctor.
 fn ended(doctor: &DoctorView) -> Vec<&str> {
-    let found = doctor.cluster.iter().filter(|it| it.code == "certificate.ended");
+    let found = doctor
+        .cluster
+        .iter()
+        .filter(|it| it.code.as_str() == "certificate.ended");
     found.filter_map(|it| it.problem.split(' ').nth(3)).collect()
 }
 
@@ -68,7 +71,7 @@ async fn replaced_certificates_are_in_use_and_shown_without_a_restart() {
     let renewed = authority.renew(false).unwrap();
     assert_eq!(renewed.len(), 2);
     let doctor = until(&group, "both are new", |doctor| ended(doctor).is_empty()).await;
-    let other = |it: &&quorate_api::rest::FindingView| it.code.starts_with("certificate.");
+    let other = |it: &&quorate_api::rest::FindingView| it.code.as_str().starts_with("certificate.");
     assert!(doctor.cluster.iter().find(other).is_none(), "{doctor:#?}");
     group.stop().await;
 }

@@ -14,7 +14,7 @@ fn names(status: &StatusView) -> Vec<&str> {
 }
 
 fn finds(doctor: &DoctorView, code: &str) -> bool {
-    doctor.cluster.iter().any(|it| it.code == code)
+    doctor.cluster.iter().any(|it| it.code.as_str() == code)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

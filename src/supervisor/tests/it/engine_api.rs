@@ -52,7 +52,7 @@ async fn a_token_for_one_redis_cluster_reads_and_changes_only_that_one() {
     assert_eq!((overview.state, overview.supervisors.len()), (Health::Unavailable, 3));
     assert!(overview.clusters.len() == 1 && overview.clusters[0].paused.is_some());
     let findings = limited.doctor().await.unwrap().cluster;
-    assert!(findings.iter().any(|it| it.code == "paused"), "{findings:?}");
+    assert!(findings.iter().any(|it| it.code.as_str() == "paused"), "{findings:?}");
     assert!(
         !findings.iter().any(|it| it.problem.contains("SeaweedFS")),
         "{findings:?}"

@@ -39,7 +39,7 @@ fn about_cache<T: DeserializeOwned>() -> T {
 }
 
 fn finds(doctor: &DoctorView, code: &str) -> bool {
-    doctor.cluster.iter().any(|finding| finding.code == code)
+    doctor.cluster.iter().any(|finding| finding.code.as_str() == code)
 }
 
 fn redis_agent(cluster: Option<&str>, node: &str) -> Peer {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::PathBuf;
 
 use quorate_mariadb::Layout;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
@@ -60,16 +60,16 @@ impl UnloggedWrites {
                 self.datadir.join(MARKER).display()
             );
             let problem = "a client disabled replication for its session (sql_log_bin=0) on this node";
-            ("binlog.bypassed", Severity::Critical, problem, remedy)
+            (FindingCode::BinlogBypassed, Severity::Critical, problem, remedy)
         } else if self.allowed {
             let problem = "door.allow_unlogged_writes lets clients set sql_log_bin=0";
             let remedy = "remove the setting and restart the agent".to_owned();
-            ("binlog.bypass_allowed", Severity::Notice, problem, remedy)
+            (FindingCode::BinlogBypassAllowed, Severity::Notice, problem, remedy)
         } else {
             return None;
         };
         Some(Finding {
-            code: code.to_owned(),
+            code,
             severity,
             problem: problem.to_owned(),
             lost_guarantee: "writes of such a session exist on one node only and are lost at a change of primary"

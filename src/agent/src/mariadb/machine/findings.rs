@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use quorate_model::mariadb::{ServerFacts, recommended_free_space, space_for_copy};
-use quorate_model::{Bytes, Finding, Moment, Severity};
+use quorate_model::{Bytes, Finding, FindingCode, Moment, Severity};
 
 use super::server::Role;
 use super::{Disk, Machine};
@@ -31,7 +31,7 @@ impl UnknownAckers {
     fn finding(&self, now: Moment) -> Option<Finding> {
         self.since.filter(|since| now.since(*since) >= STALE_MAX)?;
         Some(Finding {
-            code: "semi_sync.stranger".to_owned(),
+            code: FindingCode::SemiSyncStranger,
             severity: Severity::Critical,
             problem: "a client that is not a replica of this cluster bypasses the agent's proxy and acknowledges commits".to_owned(),
             lost_guarantee: "writes are confirmed to clients although no other node holds them".to_owned(),
@@ -51,7 +51,7 @@ impl Machine {
         let doctors = self
             .findings
             .iter()
-            .filter(|finding| !(deposed && finding.code.starts_with("variable.")));
+            .filter(|finding| !(deposed && matches!(finding.code, FindingCode::Variable(_))));
         let own = [
             self.disk_finding(),
             self.rebuild_space(),
@@ -71,21 +71,25 @@ impl Machine {
     fn disk_finding(&self) -> Option<Finding> {
         let stalled = self.probes.facts(self.now).disk_stalled;
         let (code, problem, remedy) = match self.probes.disk_fault() {
-            Some(Disk::Full(why)) => ("disk.full", why.clone(), "free space there, or enlarge the file system"),
+            Some(Disk::Full(why)) => (
+                FindingCode::DiskFull,
+                why.clone(),
+                "free space there, or enlarge the file system",
+            ),
             Some(Disk::Failing(why)) => (
-                "disk.refuses",
+                FindingCode::DiskRefuses,
                 why.clone(),
                 "see the kernel's log; repair or replace the disk",
             ),
             Some(Disk::Writable) | None if stalled >= STALLED_AFTER => (
-                "disk.stalled",
+                FindingCode::DiskStalled,
                 "the disk's write probe timed out".to_owned(),
                 "see the kernel's log and what else writes to the disk",
             ),
             Some(Disk::Writable) | None => return self.filling(),
         };
         Some(Finding {
-            code: code.to_owned(),
+            code,
             severity: Severity::Critical,
             problem,
             lost_guarantee: "this node cannot reliably accept or replicate writes".to_owned(),
@@ -96,7 +100,7 @@ impl Machine {
     fn rebuild_space(&self) -> Option<Finding> {
         let free = self.probes.space?.free.saturating_add(self.reclaimable_bytes);
         (self.data_bytes > 0 && free < recommended_free_space(self.data_bytes)).then(|| Finding {
-            code: "disk.rebuild".to_owned(),
+            code: FindingCode::DiskRebuild,
             severity: Severity::Warning,
             problem: format!(
                 "a rebuild of this node needs {}, and {} is free",
@@ -111,7 +115,7 @@ impl Machine {
     fn filling(&self) -> Option<Finding> {
         let space = self.probes.space.filter(|space| space.is_filling())?;
         Some(Finding {
-            code: "disk.filling".to_owned(),
+            code: FindingCode::DiskFilling,
             severity: Severity::Warning,
             problem: format!("the disk with data and binlogs is {} % full", space.used_percent()),
             lost_guarantee: "none yet; once it is full, this node can neither accept nor replicate writes".to_owned(),
@@ -124,7 +128,7 @@ impl Machine {
 
 fn disk_wait_finding() -> Finding {
     Finding {
-        code: Finding::COMMITS_ASLEEP.to_owned(),
+        code: FindingCode::CommitsAsleep,
         severity: Severity::Warning,
         problem: "its disk was full, and the server checks for free space only once a minute".to_owned(),
         lost_guarantee: "no write is confirmed until then; nothing is lost".to_owned(),

@@ -9,13 +9,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::mariadb::{GtidSet, LOCAL_DOMAIN, StuckCode, StuckReason, Task};
-use quorate_model::{Epoch, Finding, NodeId, OperationId, Severity};
+use quorate_model::{Epoch, Finding, FindingCode, NodeId, OperationId, Severity};
 
 use super::server::{Primary, Role};
 use super::{Effect, Machine, Step};
 
-/// The code of the doctor's finding that the replication account is missing or unusable.
-const REPLICAS_ACCOUNT: &str = "account.replication";
 /// How long a new primary waits before it acts on that finding.
 const REFUSED_MAX: Duration = Duration::from_secs(1);
 
@@ -50,13 +48,14 @@ impl Machine {
     /// Whether the replication account is missing, so that no replica can acknowledge the epoch row. An operator cannot
     /// recreate it, because every server is read-only until there is a primary.
     fn replication_account_missing(&self) -> bool {
-        let is_gone = |finding: &Finding| finding.code == REPLICAS_ACCOUNT;
+        let is_gone = |finding: &Finding| finding.code == FindingCode::AccountReplication;
         self.now >= self.order_at.after(REFUSED_MAX) && self.findings.iter().any(is_gone)
     }
 
     /// Kills the server, which recreates Quorate's accounts when it starts. The next epoch can then open.
     fn restart_for_accounts(&mut self, epoch: Epoch) {
-        self.findings.retain(|finding| finding.code != REPLICAS_ACCOUNT);
+        self.findings
+            .retain(|finding| finding.code != FindingCode::AccountReplication);
         self.kill("a restart recreates the replication account");
         self.stuck_reason = Some(format!(
             "the replicas' account is missing, so no replica could acknowledge epoch {epoch}; the server recreates it at startup"
@@ -119,7 +118,7 @@ impl Machine {
             primary.epoch, up.facts.local
         );
         self.alarm = Some(Finding {
-            code: "primary.local_write".to_owned(),
+            code: FindingCode::PrimaryLocalWrite,
             severity: Severity::Critical,
             problem,
             lost_guarantee: "those writes were acknowledged and exist only on this node".to_owned(),

@@ -351,7 +351,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_router_that_reads_password_hashes_is_reported_as_outdated() {
         let finding = finding_after_login(None, "quorate_router").await.unwrap();
-        assert_eq!(finding.code, "router.outdated");
+        assert_eq!(finding.code.as_str(), "router.outdated");
         assert_eq!(finding.severity, Severity::Critical);
         assert!(finding.problem.contains("router r1"), "{finding:?}");
         assert!(finding.remedy.contains("upgrade"), "{finding:?}");

@@ -16,7 +16,7 @@ use quorate_api::dials::DialFailures;
 use quorate_api::link::{FailsafeRequest, RefusalCode};
 use quorate_api::log_limit::LogLimit;
 use quorate_model::mariadb::ProxyState;
-use quorate_model::{Epoch, Finding, Moment, NodeId, RouterId, Severity};
+use quorate_model::{Epoch, Finding, FindingCode, Moment, NodeId, RouterId, Severity};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -264,7 +264,7 @@ impl Gate {
             count => format!(", and {count} more"),
         };
         Some(Finding {
-            code: "router.refused".to_owned(),
+            code: FindingCode::RouterRefused,
             severity: Severity::Critical,
             problem: format!("router {router} is refused repeatedly ({why}){others}"),
             lost_guarantee: "its clients cannot use this node".to_owned(),

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
-use quorate_model::{Finding, Moment, RouterId, Severity};
+use quorate_model::{Finding, FindingCode, Moment, RouterId, Severity};
 
 /// How long a router is reported after its last connection closed. It reconnects within two seconds.
 const LINGER: Duration = Duration::from_secs(3);
@@ -56,7 +56,7 @@ impl OutdatedRouters {
             count => format!("routers {names} and {} more are", count - NAMES_MAX),
         };
         Some(Finding {
-            code: "router.outdated".to_owned(),
+            code: FindingCode::RouterOutdated,
             severity: Severity::Critical,
             problem: format!("{who} too old to check passwords with this agent and must be upgraded"),
             lost_guarantee: "while this node is the primary, such a router misses password changes, and after a restart it refuses \

@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_mariadb::backup::tree_bytes;
 use quorate_model::mariadb::GtidSet;
-use quorate_model::{Finding, Incarnation, NodeId, OperationId, Severity, UnixMillis};
+use quorate_model::{Finding, FindingCode, Incarnation, NodeId, OperationId, Severity, UnixMillis};
 use serde::{Deserialize, Serialize};
 
 /// Folder in the node's home.
@@ -165,7 +165,7 @@ pub(crate) fn lost_transactions_finding(home: &Path) -> Option<Finding> {
         more => format!("; older ones of the kind lie beside it ({more})"),
     };
     Some(Finding {
-        code: "quarantine.lost".to_owned(),
+        code: FindingCode::QuarantineLost,
         severity: Severity::Notice,
         problem: format!("the data directory that was replaced at {} {what}{more}", note.when),
         lost_guarantee:

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_mariadb::Session;
 use quorate_mariadb::applier::{ApplierWork, Obstacle, current_work as applier_work};
 use quorate_mariadb::locks::Culprit;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -98,7 +98,7 @@ fn finding(work: &ApplierWork) -> Finding {
     let since = clock_time(work.busy);
     let (code, problem, remedy) = match &work.obstacle {
         Some(Obstacle::Lock(culprit)) => (
-            Finding::APPLIER_LOCKED,
+            FindingCode::ApplierLocked,
             format!(
                 "its applier waits for a lock with {statement}: connection {} ({}) {}, since {}",
                 culprit.connection,
@@ -109,31 +109,31 @@ fn finding(work: &ApplierWork) -> Finding {
             format!("let it finish, or end it on this server: KILL {}", culprit.connection),
         ),
         Some(Obstacle::Suspects(all)) => (
-            Finding::APPLIER_LOCKED,
+            FindingCode::ApplierLocked,
             format!("its applier waits for a lock with {statement}: {}", one_of(all)),
             "let these transactions finish, or KILL them one by one on this server until replication continues"
                 .to_owned(),
         ),
         Some(Obstacle::NoKey(table)) => (
-            "applier.no_key",
+            FindingCode::ApplierNoKey,
             format!("for each row of {statement} its applier searches {table}, which has no unique key, since {since}"),
             format!(
                 "wait, or copy the result from another node: `quorate rebuild` with this node's name. Then give {table} a primary key"
             ),
         ),
         Some(Obstacle::Delay) => (
-            Finding::APPLIER_DELAYED,
+            FindingCode::ApplierDelayed,
             format!("MASTER_DELAY is set: its applier has delayed all transactions since {since}"),
             "restart its agent to clear the delay".to_owned(),
         ),
         None => (
-            "applier.long",
+            FindingCode::ApplierLong,
             format!("its applier has been busy with {statement} since {since}"),
             "wait; use smaller transactions, which can be applied in parallel".to_owned(),
         ),
     };
     Finding {
-        code: code.to_owned(),
+        code,
         severity: Severity::Warning,
         problem,
         lost_guarantee: "speed: reads go to other nodes, and if it took over it would first have to apply its backlog"

@@ -10,7 +10,7 @@ use quorate_api::chain;
 use quorate_api::clock::Clock;
 use quorate_mariadb::Session;
 use quorate_mariadb::doctor::Connections;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -114,7 +114,7 @@ pub(super) fn classify(now: Connections, configured: u32) -> ConnectionExhaustio
         return ConnectionExhaustion::Lowered;
     }
     ConnectionExhaustion::Full(Finding {
-        code: "connections.full".to_owned(),
+        code: FindingCode::ConnectionsFull,
         severity: Severity::Critical,
         problem: format!("all {max} connections are in use"),
         lost_guarantee: "new clients wait until others leave, and then get an error".to_owned(),

@@ -5,13 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_mariadb::Session;
-use quorate_mariadb::doctor::{
-    Connections, PREPARED, Role, binlog_filter, examine, restore, restore_system_objects, settings,
-};
+use quorate_mariadb::doctor::{Connections, Role, binlog_filter, examine, restore, restore_system_objects, settings};
 use quorate_mariadb::identity::Identity;
 use quorate_mariadb::locks::Culprit;
 use quorate_mariadb::metadata_locks::blocker;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -69,9 +67,12 @@ pub(super) async fn work(context: Arc<ServerContext>) {
                 found.extend(quarantine_finding(&context).await);
                 // Transactions are normally prepared for a short time, so report only those seen in two consecutive
                 // checks.
-                let now = found.iter().find(|finding| finding.code == PREPARED).cloned();
+                let now = found
+                    .iter()
+                    .find(|finding| finding.code == FindingCode::TransactionPrepared)
+                    .cloned();
                 if now != prepared {
-                    found.retain(|finding| finding.code != PREPARED);
+                    found.retain(|finding| finding.code != FindingCode::TransactionPrepared);
                     prepared = now;
                 }
                 let connections = Connections::read(open, LIMIT).await;
@@ -131,7 +132,7 @@ async fn repair_system_objects(context: &ServerContext, session: &mut Session, r
 fn socket_finding(context: &ServerContext) -> Option<Finding> {
     let socket = context.config.layout.socket();
     (!socket.exists()).then(|| Finding {
-        code: "server.socket".to_owned(),
+        code: FindingCode::ServerSocket,
         severity: Severity::Critical,
         problem: format!("its socket was deleted: {}", socket.display()),
         lost_guarantee: "availability: this server accepts no logins and cannot become primary".to_owned(),
@@ -157,7 +158,7 @@ async fn lock_finding(session: &mut Session, own: &str) -> Option<Finding> {
         connection, who, what, ..
     } = found.ok()??;
     Some(Finding {
-        code: Finding::STATEMENTS_LOCKED.to_owned(),
+        code: FindingCode::StatementsLocked,
         severity: Severity::Warning,
         problem: format!("statements wait for a lock: connection {connection} ({who}) {what}"),
         lost_guarantee: "speed: statements on that table wait. Nothing is lost, and no failover would help".to_owned(),
@@ -181,7 +182,7 @@ async fn wait_for_next_check(context: &ServerContext, role: Role, span: Duration
 
 fn log(finding: &Finding) {
     tracing::warn!(
-        code = finding.code,
+        code = finding.code.as_str(),
         problem = finding.problem,
         lost = finding.lost_guarantee,
         "a health check failed"

@@ -7,7 +7,7 @@ use quorate_api::clock::Clock;
 use quorate_mariadb::Session;
 use quorate_mariadb::applier::{Obstacle, current_work as applier_work};
 use quorate_mariadb::locks::{Culprit, culprit, kill};
-use quorate_model::{Finding, Moment, Severity};
+use quorate_model::{Finding, FindingCode, Moment, Severity};
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -123,7 +123,7 @@ fn finding(culprit: &Culprit) -> Finding {
     } = culprit;
     let since = clock_time(*held);
     Finding {
-        code: Finding::COMMITS_LOCKED.to_owned(),
+        code: FindingCode::CommitsLocked,
         severity: Severity::Warning,
         problem: format!("writes wait for a lock: connection {connection} ({who}) {what}, since {since}"),
         lost_guarantee: "no write is confirmed until the lock is released; nothing is lost, and no failover would help"

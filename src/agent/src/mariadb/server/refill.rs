@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_api::chain;
 use quorate_mariadb::memory_tables::{empty_everywhere, is_idempotent, listed, set_idempotent};
 use quorate_mariadb::{Session, SqlError};
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 use tokio::time::sleep;
 
 use super::ServerContext;
@@ -41,7 +41,7 @@ pub(super) async fn begin(context: &ServerContext, session: &mut Session) {
         return;
     };
     let finding = finding(
-        "table.lacks_rows",
+        FindingCode::TableLacksRows,
         format!("it has started, and has no rows yet in {lost}"),
         "reads on this node miss these rows; promoting it would delete them everywhere",
         "wait: it gets them from the primary once it has caught up",
@@ -93,7 +93,7 @@ pub(super) async fn empty_before_open(context: &ServerContext, session: &mut Ses
         "this server became primary after a restart: its MEMORY tables are empty"
     );
     let finding = finding(
-        "table.emptied",
+        FindingCode::TableEmptied,
         format!("it became primary just after a restart, so these were emptied: {lost}"),
         "their rows: they live in memory only, and no server that could become primary had them",
         "let the application fill them again; then ALTER TABLE ... ENGINE=InnoDB. This finding remains until the server restarts",
@@ -137,7 +137,7 @@ pub(super) async fn work(context: Arc<ServerContext>) {
 fn without_rows(left_out: &[String]) -> Option<Finding> {
     (!left_out.is_empty()).then(|| {
         finding(
-            "table.lacks_rows",
+            FindingCode::TableLacksRows,
             format!(
                 "some MEMORY tables are still empty after a restart: {}",
                 left_out.join(", ")
@@ -148,9 +148,9 @@ fn without_rows(left_out: &[String]) -> Option<Finding> {
     })
 }
 
-fn finding(code: &str, problem: String, lost_guarantee: &str, remedy: &str) -> Finding {
+fn finding(code: FindingCode, problem: String, lost_guarantee: &str, remedy: &str) -> Finding {
     Finding {
-        code: code.to_owned(),
+        code,
         severity: Severity::Warning,
         problem,
         lost_guarantee: lost_guarantee.to_owned(),

@@ -3,7 +3,7 @@
 use std::fs;
 
 use quorate_mariadb::config::Tuning;
-use quorate_model::{Finding, Severity};
+use quorate_model::{Finding, FindingCode, Severity};
 
 /// Where a container finds its memory limit: cgroup v2, then v1.
 const LIMITS: [&str; 2] = [
@@ -23,7 +23,7 @@ pub(super) fn sizes_finding(tuning: &Tuning, memory_mib: u64) -> Option<Finding>
     }
     let redo = tuning.redo_log_mib;
     Some(Finding {
-        code: "sizes.laboratory".to_owned(),
+        code: FindingCode::SizesLaboratory,
         severity: Severity::Warning,
         problem: format!("the buffer pool has {pool} MiB and the redo log {redo} MiB, of {memory_mib} MiB of memory"),
         lost_guarantee:

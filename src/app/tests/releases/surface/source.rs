@@ -2,11 +2,12 @@
 //!
 //! If a refactoring moves an item out of reach of its pattern, the item is reported as missing: adjust the pattern.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use regex::Regex;
+use regex::{Captures, Regex};
 
 use super::Surface;
 
@@ -35,7 +36,11 @@ const PATTERNS: &[(&str, &str, &str)] = &[
     (FINDING_SOURCES, CODE, "finding {}"),
     // Codes that are assembled at run time.
     ("mariadb/src/contract", r#"\brule\(\s*"(\w+)""#, "finding variable.{}"),
-    ("^src/model/src/.*(alike|config_drift)", r#"\b(?:alike|setting)\(\s*"(\w+)""#, "finding differs.{}"),
+    (
+        "^src/model/src/.*(alike|config_drift)",
+        r#"\b(?:alike|setting)\(\s*"(\w+)""#,
+        "finding differs.{}",
+    ),
     (
         "supervisor/src/certificates",
         r#"\bfind\(\s*"(\w+)""#,
@@ -82,6 +87,7 @@ pub(super) fn collect(root: &Path, surface: &mut Surface) -> Result<()> {
     for folder in ["src", "adapters"] {
         read_tree(root, &root.join(folder), &mut files)?;
     }
+    spell_out_codes(&mut files)?;
     // Describing a metric does not export it, and comparing with a code does not report it.
     let mentions = Regex::new(r#"describe_\w+!\(\s*"\w+"|code == "[\w.]+""#)?;
     for file in &mut files {
@@ -99,6 +105,30 @@ pub(super) fn collect(root: &Path, surface: &mut Surface) -> Result<()> {
     }
     collect_privileges(&files, surface)?;
     collect_cli_json(&files, surface)
+}
+
+/// Replaces each use of a `FindingCode` by its name, as the releases wrote it. The list of codes itself reports none.
+fn spell_out_codes(files: &mut Vec<File>) -> Result<()> {
+    let Some(at) = files
+        .iter()
+        .position(|file| file.path.ends_with("tier/finding_code.rs"))
+    else {
+        return Ok(());
+    };
+    let list = files.remove(at).code;
+    let (entry, usage) = (
+        Regex::new(r#"(\w+) = ("[\w.]+"),"#)?,
+        Regex::new(r#"FindingCode::(?:variable\("(\w+)"\)|(\w+))"#)?,
+    );
+    let names: BTreeMap<&str, &str> = entry.captures_iter(&list).map(|it| it.extract().1.into()).collect();
+    for file in files.iter_mut().filter(|file| file.code.contains("FindingCode::")) {
+        let spelt = usage.replace_all(&file.code, |found: &Captures<'_>| match found.get(1) {
+            Some(variable) => format!("\"variable.{}\"", variable.as_str()),
+            None => names.get(&found[2]).copied().unwrap_or_default().to_owned(),
+        });
+        file.code = spelt.into_owned();
+    }
+    Ok(())
 }
 
 fn collect_privileges(files: &[File], surface: &mut Surface) -> Result<()> {

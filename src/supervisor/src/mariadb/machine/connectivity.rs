@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_model::mariadb::{Progress, RouterReport, Timestamped, VoterView};
-use quorate_model::{Moment, NodeId, SupervisorId};
+use quorate_model::{FindingCode, Moment, NodeId, SupervisorId};
 
 use super::Machine;
 use crate::runner::{SILENT_AFTER, Voter as _};
@@ -53,7 +53,13 @@ impl Machine {
         let agents = self.observations().agents.values();
         let received = agents.filter(|received| now.since(received.at) < SILENT_AFTER);
         received
-            .filter(|received| received.value.findings.iter().any(|it| it.code == "router.refused"))
+            .filter(|received| {
+                received
+                    .value
+                    .findings
+                    .iter()
+                    .any(|it| it.code == FindingCode::RouterRefused)
+            })
             .count()
     }
 

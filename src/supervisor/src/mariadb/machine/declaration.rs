@@ -4,7 +4,7 @@
 //! primary and every ack set member.
 
 use quorate_model::cluster::EngineKind;
-use quorate_model::{Finding, NodeId, Severity};
+use quorate_model::{Finding, FindingCode, NodeId, Severity};
 
 use super::Machine;
 use crate::runner::{differs, majority};
@@ -19,8 +19,8 @@ impl Machine {
     #[must_use]
     pub fn declaration_finding(&self) -> Option<Finding> {
         let me = &self.settings.me;
-        let finding = |code: &str, problem, remedy| Finding {
-            code: code.to_owned(),
+        let finding = |code: FindingCode, problem, remedy| Finding {
+            code,
             severity: Severity::Warning,
             problem,
             lost_guarantee: "none: the agreed nodes and policy stay in force".to_owned(),
@@ -28,7 +28,7 @@ impl Machine {
         };
         if let Some(node) = self.omitted_node().filter(|_| self.differs_from_committed()) {
             return Some(finding(
-                "config.refused",
+                FindingCode::ConfigRefused,
                 format!(
                     "the configuration of supervisor {me} is not applied: it leaves out {node}, which holds acknowledged writes"
                 ),

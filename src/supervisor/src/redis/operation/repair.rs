@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_api::chain;
+use quorate_model::FindingCode;
 use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Step};
 
 use super::session::{ROUNDS_MAX, SETTLING};
@@ -99,7 +100,7 @@ fn open_slots(found: &HealthReport) -> BTreeSet<u16> {
     let steps = found
         .findings
         .iter()
-        .filter(|it| it.code == "slot.open")
+        .filter(|it| it.code == FindingCode::SlotOpen)
         .flat_map(RedisFinding::steps);
     let slot = |step: &Step| match step {
         Step::Finish { slot, .. } | Step::ReturnKeys { slot, .. } | Step::SetStable { slot, .. } => Some(*slot),

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, PauseView, SeverityView};
 use quorate_model::mariadb::{Plan, drift_findings};
-use quorate_model::{ClusterId, Finding, Moment, NodeId, SupervisorId};
+use quorate_model::{ClusterId, CodeGroup, Finding, FindingCode, Moment, NodeId, SupervisorId};
 
 use super::{forecast, millis, overview, status};
 use crate::group::{Group, SILENT_AFTER};
@@ -50,7 +50,11 @@ pub(in crate::rest) fn doctor(
 /// Adds one of several MariaDB clusters. Each of them reports the same findings about the supervisors.
 fn merge(all: &mut DoctorView, name: &str, mut view: DoctorView) {
     view.cluster.retain(|finding| !all.cluster.contains(finding));
-    for finding in view.cluster.iter_mut().filter(|it| !it.code.starts_with("supervisor")) {
+    for finding in view
+        .cluster
+        .iter_mut()
+        .filter(|it| !it.code.is_in(CodeGroup::Supervisor))
+    {
         finding.problem = format!("MariaDB {name}: {}", finding.problem);
     }
     for node in &mut view.nodes {
@@ -99,12 +103,12 @@ fn of_mariadb(machine: &mut Machine, now: Moment, group: Group) -> DoctorView {
 fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     let mut findings = Vec::new();
     findings.extend(machine.unreachable_proxies(now).into_iter().map(|problem| {
-        found("door.unreachable", SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
+        found(FindingCode::DoorUnreachable, SeverityView::Critical, problem, "availability: their clients cannot use this node, also when it is the primary",
             "compare its `door` in the supervisors' configuration with the agent's, and check `door.routers` and the firewalls; if it is the primary and some routers still reach it, `quorate switchover --to` a node that all reach")
     }));
     findings.extend(status::cuts(machine, now).into_iter().map(|problem| {
         found(
-            "supervisor.cut_off",
+            FindingCode::SupervisorCutOff,
             SeverityView::Warning,
             problem,
             "failover: it cannot tell whether these nodes are up",
@@ -113,7 +117,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     }));
     findings.extend(status::all_silent(machine, now).map(|problem| {
         found(
-            "routers.silent",
+            FindingCode::RoutersSilent,
             SeverityView::Critical,
             problem,
             "availability: no application follows a failover",
@@ -122,7 +126,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     }));
     findings.extend(machine.router_logins(now).map(|problem| {
         found(
-            "router.login",
+            FindingCode::RouterLogin,
             SeverityView::Critical,
             problem,
             "availability: it refuses every client whose password it does not know yet",
@@ -131,7 +135,7 @@ fn of_links(machine: &Machine, now: Moment) -> Vec<FindingView> {
     }));
     findings.extend(machine.router_disks(now).map(|problem| {
         found(
-            "router.disk",
+            FindingCode::RouterDisk,
             SeverityView::Warning,
             problem,
             "availability: failovers wait for the old primary's lease, and after a restart without supervisors it may serve no clients",
@@ -148,7 +152,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
 ) {
     let findings = clusters.map(|(cluster, voter)| {
         found(
-            "config.differs",
+            FindingCode::ConfigDiffers,
             SeverityView::Warning,
             format!("cluster `{cluster}` is configured for supervisor {voter}, and not for the leader"),
             "availability: that cluster is not supervised yet",
@@ -162,7 +166,7 @@ pub(in crate::rest) fn add_undeclared<'a>(
 pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Iterator<Item = ClusterId>) {
     let findings = clusters.map(|cluster| {
         found(
-            "config.removed",
+            FindingCode::ConfigRemoved,
             SeverityView::Notice,
             format!("cluster `{cluster}` was removed, and is still configured"),
             "none, unless it is meant to run: it is not supervised",
@@ -174,7 +178,7 @@ pub(in crate::rest) fn add_removed(doctor: &mut DoctorView, clusters: impl Itera
 
 pub(super) fn of_maintenance(node: &str, hold: &PauseView) -> FindingView {
     found(
-        "node.maintenance",
+        FindingCode::NodeMaintenance,
         SeverityView::Notice,
         format!("{node} is in maintenance mode, started by {}: {}", hold.by, hold.why),
         "availability: the cluster has one node less to fall back on",
@@ -198,7 +202,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &N
     findings.extend(shown.maintenance.as_ref().map(|hold| of_maintenance(&shown.id, hold)));
     if report.is_none() && !machine.state().is_out_of_service(node) {
         findings.push(found(
-            "agent.unheard",
+            FindingCode::AgentUnheard,
             SeverityView::Warning,
             format!("the agent of {node} has never reported to this supervisor"),
             "availability: the node can neither acknowledge writes nor be promoted",
@@ -218,7 +222,7 @@ fn of_node(machine: &Machine, plan: &Plan, now: Moment, node: &NodeId, shown: &N
 fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     let no_quorum = group.no_quorum_reason().into_iter().map(|why| {
         found(
-            "supervisors.no_quorum",
+            FindingCode::SupervisorsNoQuorum,
             SeverityView::Critical,
             why,
             if group.is_left_out() {
@@ -232,7 +236,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     let filling = machine.disks().filter(|(_, disk)| disk.is_filling()).map(|(id, disk)| {
         let full = disk.used_percent() >= 100;
         found(
-            "supervisor.disk",
+            FindingCode::SupervisorDisk,
             if full {
                 SeverityView::Critical
             } else {
@@ -248,7 +252,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     });
     let unwritable = group.bad_disks.iter().map(|problem| {
         found(
-            "supervisor.no_vote",
+            FindingCode::SupervisorNoVote,
             SeverityView::Critical,
             problem.clone(),
             "failover: a supervisor that cannot write its log has no vote",
@@ -257,7 +261,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     });
     let outdated = machine.outdated().map(|(id, why)| {
         found(
-            "supervisor.outdated",
+            FindingCode::SupervisorOutdated,
             SeverityView::Critical,
             status::outdated(id, why),
             "failover: it votes, but it cannot lead",
@@ -266,7 +270,7 @@ fn of_supervisors(machine: &impl Voter, group: &Group) -> Vec<FindingView> {
     });
     let unfinished = machine.behind().map(|(id, format)| {
         found(
-            "supervisor.older",
+            FindingCode::SupervisorOlder,
             SeverityView::Notice,
             format!("supervisor {id} runs an older version than others: it understands format {format} of the log"),
             "none: the others write nothing that it does not understand",
@@ -285,7 +289,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     let mut findings = Vec::new();
     for violation in machine.violations() {
         findings.push(found(
-            "audit",
+            FindingCode::Audit,
             SeverityView::Critical,
             format!("{}: {}", violation.invariant, violation.what),
             "failover: nothing is done while the audit stops the plan",
@@ -303,7 +307,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
             "; see docs/runbooks/blocked-failover.md"
         };
         findings.push(found(
-            "writes.blocked",
+            FindingCode::WritesBlocked,
             SeverityView::Critical,
             blocked.why.clone(),
             if blocked.unknown {
@@ -316,7 +320,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     }
     findings.extend(status::unprotected_alarm(machine.state(), group).map(|problem| {
         found(
-            "writes.unprotected",
+            FindingCode::WritesUnprotected,
             SeverityView::Critical,
             problem,
             "durability: unreplicated writes are lost if its disk or machine is lost",
@@ -325,7 +329,7 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     }));
     for peer in machine.duplicate_peers(now) {
         findings.push(found(
-            "peer.twice",
+            FindingCode::PeerTwice,
             SeverityView::Critical,
             status::duplicate_id(peer),
             "fenced reads: an epoch confirmed by one process counts for both",
@@ -342,9 +346,15 @@ fn of_plan(machine: &Machine, plan: &Plan, now: Moment, group: &Group) -> Vec<Fi
     findings
 }
 
-pub(super) fn found(code: &str, severity: SeverityView, problem: String, lost: &str, remedy: &str) -> FindingView {
+pub(super) fn found(
+    code: FindingCode,
+    severity: SeverityView,
+    problem: String,
+    lost: &str,
+    remedy: &str,
+) -> FindingView {
     FindingView {
-        code: code.to_owned(),
+        code,
         severity,
         problem,
         lost_guarantee: lost.to_owned(),

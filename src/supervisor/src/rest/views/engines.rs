@@ -4,6 +4,7 @@ use quorate_api::rest::{
     BackupStatus, ClusterSummary, EngineView, FindingView, Health, RedisStatus, SeaweedfsStatus, ServerView,
     SeverityView, TroubleView,
 };
+use quorate_model::FindingCode;
 use quorate_model::redis::SLOTS;
 
 use super::doctor::{finding, found, of_maintenance};
@@ -67,7 +68,7 @@ impl EngineClusters {
         if let Some(pause) = &status.paused {
             summary.worsen(Health::Degraded, "the schedule is paused");
             self.findings.push(found(
-                "paused",
+                FindingCode::Paused,
                 SeverityView::Warning,
                 format!("the backup schedule is paused by {}: {}", pause.by, pause.why),
                 "recovery: no new backups are taken",
@@ -101,7 +102,7 @@ impl EngineClusters {
         if let Some(pause) = &snapshot.record.paused {
             summary.worsen(Health::Degraded, "automatic actions are paused");
             findings.push(found(
-                "paused",
+                FindingCode::Paused,
                 SeverityView::Warning,
                 format!("automatic actions are paused by {}: {}", pause.by, pause.why),
                 "availability: failures are not repaired",
@@ -133,7 +134,7 @@ fn unobserved(cluster: &ClusterRef) -> (ClusterSummary, Vec<FindingView>) {
     let mut summary = ClusterSummary::new(cluster.engine, &cluster.name, String::new());
     summary.worsen(Health::Degraded, problem);
     let finding = found(
-        "cluster.unobserved",
+        FindingCode::ClusterUnobserved,
         SeverityView::Warning,
         problem.to_owned(),
         "unknown until the cluster has been polled",
@@ -154,7 +155,11 @@ fn redis_findings(cluster: &RedisStatus) -> Vec<FindingView> {
 fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
     let impact = if cluster.volumes.is_none() || cluster.vitals.writes_blocked {
         "availability: writes fail"
-    } else if cluster.troubles.iter().any(|trouble| trouble.code == "volumes.lost") {
+    } else if cluster
+        .troubles
+        .iter()
+        .any(|trouble| trouble.code == FindingCode::VolumesLost)
+    {
         "durability: some objects cannot be read"
     } else {
         "availability: the next failure may lose objects or stop writes"
@@ -169,5 +174,5 @@ fn seaweedfs_findings(cluster: &SeaweedfsStatus) -> Vec<FindingView> {
 fn with_impact(troubles: &[TroubleView], impact: &str) -> impl Iterator<Item = FindingView> {
     troubles
         .iter()
-        .map(move |it| found(&it.code, it.severity, it.problem.clone(), impact, &it.repair))
+        .map(move |it| found(it.code.clone(), it.severity, it.problem.clone(), impact, &it.repair))
 }

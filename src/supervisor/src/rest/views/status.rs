@@ -10,7 +10,7 @@ use quorate_model::mariadb::{
     Admission, Blocked, ClusterSpec, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild, RebuildProgress,
     RebuildStep, State,
 };
-use quorate_model::{Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
+use quorate_model::{FindingCode, Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
 
 use super::overview::supervisors;
 use super::{forecast, held_back, millis, pause};
@@ -319,7 +319,7 @@ fn alarms(machine: &Machine, now: Moment, group: &Group) -> Vec<String> {
     let alone = unprotected_alarm(machine.state(), group);
     let refused = machine
         .declaration_finding()
-        .filter(|found| found.code == "config.refused");
+        .filter(|found| found.code == FindingCode::ConfigRefused);
     violations
         .chain(refused.map(|found| found.problem))
         .chain(machine.unreachable_proxies(now))

@@ -288,7 +288,7 @@ impl Harness {
             .unwrap()
             .troubles
             .iter()
-            .any(|it| it.code == code)
+            .any(|it| it.code.as_str() == code)
     }
 
     pub(super) fn events(&self, kind: &str) -> usize {

@@ -90,7 +90,7 @@ fn without_supervisors_a_primary_that_sleeps_is_left_to_wake_up() {
     rig.tick(600);
     let findings = &rig.report.findings;
     assert!(
-        findings.iter().any(|found| found.code == "commits.asleep"),
+        findings.iter().any(|found| found.code.as_str() == "commits.asleep"),
         "{findings:?}"
     );
 }

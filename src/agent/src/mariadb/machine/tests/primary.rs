@@ -413,7 +413,7 @@ fn a_primary_that_logs_for_itself_is_killed_and_says_why() {
     }
     let (steps, findings) = look("1000000000-1-4");
     assert_eq!(steps, ["KILL"]);
-    assert_eq!(findings[0].code, "primary.local_write");
+    assert_eq!(findings[0].code.as_str(), "primary.local_write");
 }
 
 /// An epoch row that is written without waiting for an acknowledgement proves nothing.
@@ -477,7 +477,7 @@ fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
         facts: rig.facts.clone(),
     });
     rig.event(Event::Findings(vec![quorate_model::Finding {
-        code: "variable.read_only".to_owned(),
+        code: "variable.read_only".to_owned().into(),
         severity: quorate_model::Severity::Critical,
         problem: String::new(),
         lost_guarantee: String::new(),
@@ -487,7 +487,7 @@ fn a_deposed_primary_that_still_runs_raises_no_false_alarm() {
         rig.report
             .findings
             .iter()
-            .filter(|it| !it.code.starts_with("disk"))
+            .filter(|it| !it.code.as_str().starts_with("disk"))
             .count()
     };
     rig.tick(1100);

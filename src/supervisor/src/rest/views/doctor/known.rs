@@ -6,8 +6,8 @@ use quorate_api::rest::{
     ClusterStatus, FindingView, HeldBackView, MemberRole, NodeRoleView, NodeStateView, NodeStatus, PauseView,
     PhaseView, RebuildStepView, RouterStatus, SeverityView, SupervisorStatus,
 };
-use quorate_model::Epoch;
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN, StuckCode};
+use quorate_model::{Epoch, FindingCode};
 
 use super::found;
 use crate::group::{RAFT_PORT_ADVICE, SILENT_AFTER};
@@ -39,7 +39,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     findings.extend(paused.as_ref().map(of_pause));
     if matches!(phase, PhaseView::Forming | PhaseView::Revoking | PhaseView::Elected) {
         findings.push(found(
-            "epoch.changing",
+            FindingCode::EpochChanging,
             SeverityView::Warning,
             format!("epoch {epoch} is not open yet"),
             "availability: clients that write wait",
@@ -48,7 +48,7 @@ pub(super) fn of_cluster(status: &ClusterStatus) -> Vec<FindingView> {
     }
     if *quorum && primary.is_some() && forecast.successor.is_none() && !forecast.uncertain && paused.is_none() {
         findings.push(found(
-            "no_successor",
+            FindingCode::NoSuccessor,
             SeverityView::Warning,
             forecast.note.clone(),
             "availability: no replica could take over if the primary's machine were lost; a crashed server is still restarted",
@@ -79,7 +79,7 @@ fn foreign_numbers(status: &ClusterStatus) -> Option<FindingView> {
     let last = position.seq(HISTORY_DOMAIN)?;
     (last >= Epoch(status.epoch).next().first_seq()).then(|| {
         found(
-            "numbers.foreign",
+            FindingCode::NumbersForeign,
             SeverityView::Notice,
             format!(
                 "sequence numbers of epoch {} in epoch {}: another cluster's binlog was imported",
@@ -111,13 +111,14 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let last_error = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
-    let (word, remedy) = condition(*state, stuck, note, last_error.is_some())?;
+    let (code, remedy) = condition(*state, stuck, note, last_error.is_some())?;
+    let word = code.as_str().trim_start_matches("node.");
     let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
     let last_error = last_error
         .filter(|last_error| !note.contains(last_error))
         .map_or_else(String::new, |last_error| format!("; the last attempt: {last_error}"));
     Some(found(
-        &format!("node.{word}"),
+        code.clone(),
         if is_expected {
             SeverityView::Notice
         } else {
@@ -129,49 +130,49 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
     ))
 }
 
-/// The name and the remedy of an unhealthy state.
+/// The code and the remedy of an unhealthy state.
 fn condition(
     state: NodeStateView,
     stuck: Option<StuckCode>,
     note: &str,
     rebuild_failed: bool,
-) -> Option<(&'static str, &'static str)> {
+) -> Option<(FindingCode, &'static str)> {
     Some(match state {
         NodeStateView::Healthy => return None,
-        NodeStateView::Silent => ("silent", "check its machine, its agent and the network"),
+        NodeStateView::Silent => (FindingCode::NodeSilent, "check its machine, its agent and the network"),
         NodeStateView::Down => (
-            "down",
+            FindingCode::NodeDown,
             "its agent restarts it; if it does not come up, see the server's log",
         ),
         // MariaDB's own error text.
         NodeStateView::Stuck if note.contains("Access denied") => (
-            "stuck",
+            FindingCode::NodeStuck,
             "the primary refuses the replicas' account: `quorate doctor` lists the missing privileges for that node, and the statement that fixes it",
         ),
         NodeStateView::Stuck if stuck == Some(StuckCode::NotPromoted) => (
-            "stuck",
+            FindingCode::NodeStuck,
             "its server was restarted, and waits for the next epoch; `quorate explain` shows what that waits for",
         ),
         NodeStateView::Stuck if stuck == Some(StuckCode::SourceUnreachable) => {
-            ("stuck", "check the network between the two nodes")
+            (FindingCode::NodeStuck, "check the network between the two nodes")
         }
         NodeStateView::Stuck => (
-            "stuck",
+            FindingCode::NodeStuck,
             "see the server's log and its disk; while a primary is open, `quorate explain` shows whether it will be rebuilt",
         ),
         NodeStateView::Lagging => (
-            "lagging",
+            FindingCode::NodeLagging,
             "let it catch up; see docs/runbooks/reads-on-primary.md for the usual reasons",
         ),
-        NodeStateView::Diverged => ("diverged", "see docs/runbooks/node-diverged.md"),
+        NodeStateView::Diverged => (FindingCode::NodeDiverged, "see docs/runbooks/node-diverged.md"),
         NodeStateView::Rebuilding if rebuild_failed => (
-            "rebuilding",
+            FindingCode::NodeRebuilding,
             "fix the cause, and the rebuild is retried; `quorate rebuild --cancel` with its name lets it go on with the data that it has",
         ),
-        NodeStateView::Rebuilding => ("rebuilding", "wait; `quorate status` shows the progress"),
-        NodeStateView::Unknown => ("unknown", "ask the leader, once there is one"),
+        NodeStateView::Rebuilding => (FindingCode::NodeRebuilding, "wait; `quorate status` shows the progress"),
+        NodeStateView::Unknown => (FindingCode::NodeUnknown, "ask the leader, once there is one"),
         NodeStateView::Joining => (
-            "joining",
+            FindingCode::NodeJoining,
             "wait a moment; if it lasts, `quorate explain` shows what it waits for",
         ),
     })
@@ -208,7 +209,7 @@ pub(super) fn unexplained_alarms(alarms: &[String], reported: &[&FindingView]) -
     unexplained_alarms
         .map(|alarm| {
             found(
-                "alarm",
+                FindingCode::Alarm,
                 SeverityView::Critical,
                 alarm.clone(),
                 "see the problem",
@@ -245,7 +246,7 @@ fn of_supervisor(supervisor: &SupervisorStatus, quorum: bool) -> Option<FindingV
         (MemberRole::Leader | MemberRole::Follower, _) => return None,
     };
     Some(found(
-        "supervisor.missing",
+        FindingCode::SupervisorMissing,
         SeverityView::Warning,
         what,
         if quorum {
@@ -269,7 +270,7 @@ fn of_pause(pause: &PauseView) -> FindingView {
         until_unix_ms: _,
     } = pause;
     found(
-        "paused",
+        FindingCode::Paused,
         SeverityView::Warning,
         format!("automatic action is paused by {by}: {why}"),
         "failover: a failed primary is not replaced",
@@ -289,7 +290,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
     } = router;
     if let Some(problem) = stale(router, epoch) {
         return Some(found(
-            "router.stale",
+            FindingCode::RouterStale,
             SeverityView::Warning,
             problem,
             "availability: if it still runs and has missed it, its clients can neither read nor write",
@@ -301,7 +302,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         (Some(ms), _, _) if *ms > ROUTER_SILENT_AFTER_MS => format!("router {id} has not reported for {} s", ms / 1000),
         (_, Some(confirmed), _) if phase == PhaseView::Open && *confirmed < epoch => {
             return Some(found(
-                "router.unconfirmed",
+                FindingCode::RouterUnconfirmed,
                 if settled {
                     SeverityView::Warning
                 } else {
@@ -315,7 +316,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         // Routers hold clients briefly in normal operation, so report it only while the epoch is not open.
         (_, _, Some(held)) if *held > 0 && phase != PhaseView::Open => {
             return Some(found(
-                "router.holds",
+                FindingCode::RouterHolds,
                 SeverityView::Notice,
                 format!("clients of router {id} wait for a server: {held}"),
                 "none: they continue as soon as there is a primary",
@@ -325,7 +326,7 @@ fn of_router(router: &RouterStatus, epoch: u64, phase: PhaseView, settled: bool)
         _ => return None,
     };
     Some(found(
-        "router.away",
+        FindingCode::RouterAway,
         SeverityView::Notice,
         problem,
         "none for the data. Its clients go on with the last route table if it runs and reaches the nodes; otherwise they wait",
@@ -350,7 +351,7 @@ fn of_held_back(held: &HeldBackView, phase: PhaseView, paused: bool) -> FindingV
         (false, None) => "if it lasts, fix what it waits for",
     };
     let problem = format!("held back: {what}; waits for {waiting_for}");
-    found("held_back", SeverityView::Notice, problem, lost, remedy)
+    found(FindingCode::HeldBack, SeverityView::Notice, problem, lost, remedy)
 }
 
 #[cfg(test)]
