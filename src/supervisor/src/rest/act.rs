@@ -3,12 +3,9 @@
 
 use std::sync::Arc;
 
-use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use quorate_api::rest::{
-    ActionReply, AdoptEventRequest, ErrorBody, ErrorCode, RebuildPlan, RebuildRequest, SwitchoverPlan,
-    SwitchoverRequest, TransferRequest,
+    ActionReply, AdoptEventRequest, ErrorBody, ErrorCode, RebuildRequest, SwitchoverRequest, TransferRequest,
 };
 use quorate_model::{Epoch, NodeId};
 use quorate_raft::MemberError;
@@ -17,19 +14,13 @@ use super::api::Api;
 use super::auth::{Admin, Operator};
 use super::error::ApiError;
 use super::extract::Body;
-use super::operation::{reason, status};
-use crate::mariadb::machine::{Done, Request};
+use super::operation::{Envelope, commit};
+use super::reply::{ActionAnswer, Outcome};
+use crate::mariadb::machine::Request;
 use crate::tier::TierRequest;
-
-/// Bytes per second for estimating a rebuild before it begins: the agents' default for `bandwidth_mib`.
-const COPY_RATE: u64 = 64 * 1024 * 1024;
-/// The fixed cost of a rebuild: preparing the copy and starting two servers.
-const COPY_MIN_MS: u64 = 10_000;
 
 /// The longest description of an adoption step.
 const STEP_CHARS_MAX: usize = 500;
-
-pub(super) type Answer = Result<(StatusCode, Json<ActionReply>), ApiError>;
 
 /// Switch over to another primary.
 ///
@@ -43,7 +34,7 @@ pub(super) async fn switchover(
     caller: Operator,
     State(api): State<Arc<Api>>,
     Body(body): Body<SwitchoverRequest>,
-) -> Answer {
+) -> ActionAnswer {
     let cluster = api.cluster(&caller, body.cluster.as_deref())?;
     // Refuse if full disks threaten the quorum: a supervisor could stop halfway, after the old primary has been given
     // up.
@@ -60,13 +51,14 @@ pub(super) async fn switchover(
             hint,
         ));
     }
+    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
     let request = Request::Switchover {
         to: body.to.map(NodeId::new),
-        why: reason(body.why)?,
+        why,
         epoch: body.epoch.map(Epoch),
-        dry_run: body.dry_run,
+        dry_run,
     };
-    answer(api.request_change(cluster, caller.name, request).await?)
+    Ok(commit(&api, &cluster, by, request).await?.action_reply(None))
 }
 
 /// Replace a node's data directory with a copy of another node's, or cancel such a rebuild.
@@ -78,12 +70,17 @@ pub(super) async fn switchover(
     (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody),
     (status = 409, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn rebuild(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RebuildRequest>) -> Answer {
+pub(super) async fn rebuild(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RebuildRequest>,
+) -> ActionAnswer {
     let cluster = api.cluster(&caller, body.cluster.as_deref())?;
-    let (node, why) = (NodeId::new(body.node), reason(body.why)?);
+    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
+    let node = NodeId::new(body.node);
     let request = match (
         body.cancel,
-        body.dry_run || body.unprotected || body.accept_loss || body.from.is_some(),
+        dry_run || body.unprotected || body.accept_loss || body.from.is_some(),
     ) {
         (true, true) => {
             return Err(ApiError::new(
@@ -99,10 +96,10 @@ pub(super) async fn rebuild(caller: Operator, State(api): State<Arc<Api>>, Body(
             unprotected: body.unprotected,
             accept_loss: body.accept_loss,
             why,
-            dry_run: body.dry_run,
+            dry_run,
         },
     };
-    answer(api.request_change(cluster, caller.name, request).await?)
+    Ok(commit(&api, &cluster, by, request).await?.action_reply(None))
 }
 
 /// Record a step of `quorate adopt --from` as an audit event.
@@ -114,18 +111,19 @@ pub(super) async fn adopt_event(
     caller: Operator,
     State(api): State<Arc<Api>>,
     Body(event): Body<AdoptEventRequest>,
-) -> Answer {
+) -> ActionAnswer {
     let cluster = api.cluster(&caller, event.cluster.as_deref())?;
     let step = event.what.trim();
     if !(1..=STEP_CHARS_MAX).contains(&step.chars().count()) || step.contains(char::is_control) {
         let message = format!("`what` must be one line of 1 to {STEP_CHARS_MAX} characters");
         return Err(ApiError::new(ErrorCode::Invalid, message, "describe the step briefly"));
     }
+    let Envelope { by, why, .. } = Envelope::new(&caller, event.why, false)?;
     let request = Request::Note {
         what: format!("adopt: {step}"),
-        why: reason(event.why)?,
+        why,
     };
-    answer(api.request_change(cluster, caller.name, request).await?)
+    Ok(commit(&api, &cluster, by, request).await?.action_reply(None))
 }
 
 /// Hand Raft leadership to another supervisor.
@@ -133,7 +131,11 @@ pub(super) async fn adopt_event(
     (status = 202, body = ActionReply), (status = 400, body = ErrorBody), (status = 401, body = ErrorBody), (status = 403, body = ErrorBody),
     (status = 404, body = ErrorBody), (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<TransferRequest>) -> Answer {
+pub(super) async fn transfer(
+    caller: Admin,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<TransferRequest>,
+) -> ActionAnswer {
     api.must_lead()?;
     let clusters = api.clusters.load().len() + api.engines.redis.len() + api.engines.seaweedfs.len();
     if api.visible(&caller).len() < clusters {
@@ -149,61 +151,11 @@ pub(super) async fn transfer(caller: Admin, State(api): State<Arc<Api>>, Body(bo
         .find(|(_, member, votes)| member.name == body.to && *votes);
     let (id, _, _) = target.ok_or_else(|| ApiError::unknown("voting supervisor", &body.to))?;
     let what = format!("Raft leadership handed to {}", body.to);
-    let why = reason(body.why)?;
-    let noted = api
-        .request_tier_change(caller.name, TierRequest::Note { what, why })
-        .await?;
+    let Envelope { by, why, .. } = Envelope::new(&caller, body.why, false)?;
+    let noted = api.request_tier_change(by, TierRequest::Note { what, why }).await?;
     api.node.transfer_leadership(*id).await.map_err(|error| match error {
         MemberError::Timeout(_) => ApiError::new(ErrorCode::Uncertain, error.to_string(), "check /v1/raft"),
         _ => ApiError::new(ErrorCode::Refused, error.to_string(), "check /v1/raft"),
     })?;
-    answer(noted)
-}
-
-fn answer(done: Done) -> Answer {
-    let reply = action_reply(done);
-    Ok((status(reply.committed), Json(reply)))
-}
-
-pub(super) fn action_reply(done: Done) -> ActionReply {
-    match done {
-        Done::Committed {
-            operation,
-            epoch,
-            index,
-        } => ActionReply {
-            committed: true,
-            operation: Some(operation.to_string()),
-            epoch: epoch.0,
-            index: Some(index),
-            ..ActionReply::default()
-        },
-        Done::Preview(preview) => ActionReply {
-            epoch: preview.epoch.0,
-            plan: Some(SwitchoverPlan {
-                from: preview.from.to_string(),
-                to: preview.to.to_string(),
-                backlog: preview.backlog,
-                freeze_limit_ms: u64::try_from(preview.freeze_limit.as_millis()).unwrap_or(u64::MAX),
-            }),
-            ..ActionReply::default()
-        },
-        Done::RebuildPreview(preview) => ActionReply {
-            epoch: preview.epoch.0,
-            rebuild: Some(RebuildPlan {
-                node: preview.node.to_string(),
-                from: preview.from.to_string(),
-                bytes: preview.bytes,
-                lost: preview.lost,
-                copying_ms: preview
-                    .bytes
-                    .map(|bytes| COPY_MIN_MS + bytes.saturating_mul(1000) / COPY_RATE),
-            }),
-            ..ActionReply::default()
-        },
-        Done::Plan(steps) => ActionReply {
-            effect: Some(steps.join("; ")),
-            ..ActionReply::default()
-        },
-    }
+    Ok(Outcome::from(noted).action_reply(None))
 }

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::error::ApiError;
 use super::history::History;
 use super::keys::TokenStore;
+use crate::backup::BackupController;
 use crate::builds::Builds;
 use crate::certificates::Certificates;
 use crate::config::{Config, PeerConfig};
@@ -26,6 +27,7 @@ use crate::mariadb::controllers::{ClusterControllers, Directory, EncodedRouteTab
 use crate::mariadb::core::Input;
 use crate::mariadb::machine::{Denied, Done, Machine, Request};
 use crate::metric;
+use crate::runner::Handle;
 use crate::tier::TierRequest;
 
 /// How long a request waits for its change to be committed.
@@ -156,7 +158,21 @@ impl Api {
                 "check `quorate events` before you repeat it",
             )
         })?;
-        result.map_err(|denied| ApiError::denied(denied, self.leader()))
+        result.map_err(|denied| self.refusal(denied))
+    }
+
+    /// The error response for a request that an engine or the tier has denied.
+    pub(super) fn refusal(&self, denied: Denied) -> ApiError {
+        ApiError::denied(denied, self.leader())
+    }
+
+    /// The runner of the backups.
+    pub(super) fn backups(&self) -> Result<&Handle<BackupController>, ApiError> {
+        self.engines.backup.as_ref().ok_or_else(|| {
+            let hint =
+                "add `backup: {}` to the supervisors' configuration and start a backup worker; see docs/backup.md";
+            ApiError::new(ErrorCode::Unknown, "backups are not configured", hint)
+        })
     }
 
     /// The name and base URL of the leader, if it is another supervisor.

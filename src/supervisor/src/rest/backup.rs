@@ -14,11 +14,12 @@ use utoipa_axum::routes;
 
 use super::api::Api;
 use super::auth::{Operator, Viewer};
-use super::clusters::ClusterRef;
+use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::Body;
 use super::keys::Access;
-use super::operation::{Answer, Envelope, OperationResponses, reply, submission};
+use super::operation::{Envelope, submit_to_runner};
+use super::reply::{OperationAnswer, OperationResponses};
 use crate::backup::BackupController;
 use crate::runner::{Handle, Operation};
 
@@ -50,7 +51,7 @@ async fn status(caller: Viewer, State(api): State<Arc<Api>>) -> Result<Json<Back
 /// Start a job that takes a backup.
 #[utoipa::path(post, path = "/v1/backup/create", operation_id = "backup_create", tag = "act", security(("bearer" = [])),
     request_body = BackupRequest, responses(OperationResponses))]
-async fn create(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupRequest>) -> Answer {
+async fn create(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupRequest>) -> OperationAnswer {
     start(
         &api,
         caller,
@@ -64,21 +65,25 @@ async fn create(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<
 /// Start a job that lists the backups in its `result`.
 #[utoipa::path(post, path = "/v1/backup/list", operation_id = "backup_list", tag = "act", security(("bearer" = [])),
     request_body = BackupListRequest, responses(OperationResponses))]
-async fn list(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupListRequest>) -> Answer {
+async fn list(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupListRequest>) -> OperationAnswer {
     start(&api, caller, Task::List, body.why, body.dry_run).await
 }
 
 /// Start a job that verifies the repository's checksums and binlog chain.
 #[utoipa::path(post, path = "/v1/backup/verify", operation_id = "backup_verify", tag = "act", security(("bearer" = [])),
     request_body = BackupVerifyRequest, responses(OperationResponses))]
-async fn verify(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupVerifyRequest>) -> Answer {
+async fn verify(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<BackupVerifyRequest>,
+) -> OperationAnswer {
     start(&api, caller, Task::Verify, body.why, body.dry_run).await
 }
 
 /// Start a job that restores into a scratch server and checks it.
 #[utoipa::path(post, path = "/v1/backup/drill", operation_id = "backup_drill", tag = "act", security(("bearer" = [])),
     request_body = BackupRequest, responses(OperationResponses))]
-async fn drill(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupRequest>) -> Answer {
+async fn drill(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupRequest>) -> OperationAnswer {
     start(
         &api,
         caller,
@@ -92,14 +97,14 @@ async fn drill(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<B
 /// Start a job that deletes expired backups.
 #[utoipa::path(post, path = "/v1/backup/prune", operation_id = "backup_prune", tag = "act", security(("bearer" = [])),
     request_body = BackupPruneRequest, responses(OperationResponses))]
-async fn prune(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupPruneRequest>) -> Answer {
+async fn prune(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupPruneRequest>) -> OperationAnswer {
     start(&api, caller, Task::Prune { dry_run: body.dry_run }, body.why, false).await
 }
 
 /// Start a job that lists DROP, TRUNCATE and large deletes in its `result`.
 #[utoipa::path(post, path = "/v1/backup/find", operation_id = "backup_find", tag = "act", security(("bearer" = [])),
     request_body = BackupFindRequest, responses(OperationResponses))]
-async fn find(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupFindRequest>) -> Answer {
+async fn find(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<BackupFindRequest>) -> OperationAnswer {
     let task = tasks::find(&body)?;
     start(&api, caller, task, body.why, body.dry_run).await
 }
@@ -109,7 +114,7 @@ async fn find(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<Ba
 /// Needs the role operator. `overwrite` needs admin, and so do the scopes `redis` and `new_tier`, which restore Redis users.
 #[utoipa::path(post, path = "/v1/restore", operation_id = "backup_restore", tag = "act", security(("bearer" = [])),
     request_body = RestoreRequest, responses(OperationResponses))]
-async fn restore(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RestoreRequest>) -> Answer {
+async fn restore(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RestoreRequest>) -> OperationAnswer {
     let task = tasks::restore(&body)?;
     if !body.dry_run && (body.overwrite || matches!(body.scope, RestoreScope::Redis | RestoreScope::NewTier)) {
         caller.require(AccessRole::Admin)?;
@@ -117,23 +122,15 @@ async fn restore(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body
     start(&api, caller, task, body.why, false).await
 }
 
-async fn start(api: &Api, caller: Operator, task: Task, why: String, dry_run: bool) -> Answer {
+async fn start(api: &Api, caller: Operator, task: Task, why: String, dry_run: bool) -> OperationAnswer {
     api.must_lead()?;
     let handle = handle(api, &caller)?;
-    let submission = submission(
-        caller,
-        Envelope {
-            cluster: None,
-            why,
-            dry_run,
-        },
-        Operation::Engine(task),
-    )?;
-    let accepted = api.outcome(handle.submit(submission)).await?;
-    reply(api, ClusterRef::named(EngineView::Backup, NAME), accepted)
+    let envelope = Envelope::new(&caller, why, dry_run)?;
+    let outcome = submit_to_runner(api, handle, envelope, Operation::Engine(task)).await?;
+    Ok(outcome.operation_reply(api, ClusterRef::named(EngineView::Backup, NAME)))
 }
 
-pub(super) fn handle<'a>(api: &'a Api, caller: &impl Access) -> Result<&'a Handle<BackupController>, ApiError> {
+fn handle<'a>(api: &'a Api, caller: &impl Access) -> Result<&'a Handle<BackupController>, ApiError> {
     if caller.is_restricted() {
         let message = "the token is limited to some clusters, but backups cover all of them";
         return Err(ApiError::new(
@@ -142,8 +139,5 @@ pub(super) fn handle<'a>(api: &'a Api, caller: &impl Access) -> Result<&'a Handl
             "use a token without `clusters`",
         ));
     }
-    api.engines.backup.as_ref().ok_or_else(|| {
-        let hint = "add `backup: {}` to the supervisors' configuration and start a backup worker; see docs/backup.md";
-        ApiError::new(ErrorCode::Unknown, "backups are not configured", hint)
-    })
+    api.backups()
 }

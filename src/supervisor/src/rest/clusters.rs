@@ -4,31 +4,9 @@ use quorate_api::rest::{EngineView, ErrorCode};
 use quorate_model::{ClusterId, backup};
 
 use super::api::Api;
+use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::keys::Access;
-
-/// A cluster of any engine.
-#[derive(Debug, Clone)]
-pub(super) struct ClusterRef {
-    pub(super) engine: EngineView,
-    pub(super) name: String,
-    /// Its key in the replicated state.
-    pub(super) id: ClusterId,
-}
-
-impl ClusterRef {
-    pub(super) fn named(engine: EngineView, name: &str) -> Self {
-        Self {
-            engine,
-            name: name.to_owned(),
-            id: name.into(),
-        }
-    }
-
-    pub(super) fn is_mariadb(&self) -> bool {
-        self.engine == EngineView::Mariadb
-    }
-}
 
 impl Api {
     /// Every cluster that the caller may use.

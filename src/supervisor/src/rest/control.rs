@@ -3,25 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::State;
 use quorate_api::rest::{
     ActionReply, EngineView, ErrorBody, ErrorCode, MaintenanceRequest, PauseRequest, ReasonRequest,
 };
 use quorate_model::cluster::EngineKind;
-use quorate_model::{ClusterId, NodeId};
 
-use super::act::{Answer, action_reply};
 use super::api::Api;
 use super::auth::{Admin, Operator};
-use super::clusters::{ClusterRef, only};
+use super::cluster_ref::ClusterRef;
+use super::clusters::only;
 use super::error::ApiError;
 use super::extract::Body;
 use super::keys::Access as _;
-use super::operation::{self, Envelope, OperationResponses, reason, submit_shared};
+use super::operation::{Envelope, SharedOperation, check_or_commit, submit};
+use super::reply::{ActionAnswer, OperationAnswer, OperationResponses, Outcome};
 use super::views::EngineClusters;
-use crate::mariadb::machine::{Denied, Done, OperatorRequest, Request};
-use crate::runner::{Accepted, Operation};
+use crate::mariadb::machine::Request;
 use crate::tier::TierRequest;
 
 /// The longest duration of a timed pause.
@@ -33,15 +31,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<PauseRequest>) -> Answer {
-    let PauseRequest {
-        cluster,
-        why,
-        for_ms,
-        dry_run,
-    } = body;
-    let target = api.any_cluster(&caller, cluster.as_deref())?;
-    let duration = for_ms.map(Duration::from_millis);
+pub(super) async fn pause(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<PauseRequest>,
+) -> ActionAnswer {
+    let target = api.any_cluster(&caller, body.cluster.as_deref())?;
+    let duration = body.for_ms.map(Duration::from_millis);
     if duration.is_some_and(|duration| duration.is_zero() || duration > PAUSE_MAX) {
         return Err(ApiError::new(
             ErrorCode::Invalid,
@@ -49,20 +45,15 @@ pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(bo
             "omit it for a pause that only `resume` ends",
         ));
     }
-    let why = reason(why)?;
-    let reply = if target.is_mariadb() {
-        request_mariadb(&api, &target.id, caller.name, Request::Pause { why, duration }, dry_run).await?
-    } else {
-        let envelope = Envelope { cluster, why, dry_run };
-        from_runner(submit_shared(&api, caller, &target, envelope, Operation::Pause { lasts: duration }).await)?
-    };
+    let envelope = Envelope::new(&caller, body.why, body.dry_run)?;
+    let outcome = submit(&api, &target, envelope, SharedOperation::Pause { lasts: duration }).await;
     let effect = match target.engine {
         EngineView::Mariadb => "while paused, a failed primary is not replaced and no node is rebuilt",
         EngineView::Redis => "while paused, Quorate does not fail over or repair; Redis's own elections continue",
         EngineView::Seaweedfs => "while paused, repairs and jobs wait, and frozen servers are not restarted",
         EngineView::Backup => "while paused, no scheduled job starts; running jobs and binlog archiving continue",
     };
-    respond(reply, &target, effect)
+    respond(outcome, &target, effect)
 }
 
 /// Resume automatic actions.
@@ -71,22 +62,20 @@ pub(super) async fn pause(caller: Operator, State(api): State<Arc<Api>>, Body(bo
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<ReasonRequest>) -> Answer {
-    let ReasonRequest { cluster, why, dry_run } = body;
-    let target = api.any_cluster(&caller, cluster.as_deref())?;
-    let why = reason(why)?;
-    let reply = if target.is_mariadb() {
-        request_mariadb(&api, &target.id, caller.name, Request::Resume { why }, dry_run).await?
-    } else {
-        let envelope = Envelope { cluster, why, dry_run };
-        from_runner(submit_shared(&api, caller, &target, envelope, Operation::Resume).await)?
-    };
+pub(super) async fn resume(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<ReasonRequest>,
+) -> ActionAnswer {
+    let target = api.any_cluster(&caller, body.cluster.as_deref())?;
+    let envelope = Envelope::new(&caller, body.why, body.dry_run)?;
+    let outcome = submit(&api, &target, envelope, SharedOperation::Resume).await;
     let effect = if target.engine == EngineView::Backup {
         "jobs that are due start at once"
     } else {
         "failovers and repairs that are due start at once"
     };
-    respond(reply, &target, effect)
+    respond(outcome, &target, effect)
 }
 
 /// Stop supervising a cluster. Its data is kept.
@@ -97,13 +86,17 @@ pub(super) async fn resume(caller: Operator, State(api): State<Arc<Api>>, Body(b
     (status = 401, body = ErrorBody), (status = 403, body = ErrorBody), (status = 404, body = ErrorBody), (status = 409, body = ErrorBody),
     (status = 413, body = ErrorBody), (status = 415, body = ErrorBody), (status = 421, body = ErrorBody), (status = 422, body = ErrorBody),
     (status = 503, body = ErrorBody)))]
-pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<ReasonRequest>) -> Answer {
+pub(super) async fn remove(
+    caller: Admin,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<ReasonRequest>,
+) -> ActionAnswer {
     let wanted = body.cluster.as_deref();
     let target = api.any_cluster(&caller, wanted).or_else(|unknown| {
         let recorded = wanted.and_then(|wanted| recorded(&api, wanted));
         recorded.filter(|it| caller.may_see(&it.name)).ok_or(unknown)
     })?;
-    let (why, name) = (reason(body.why)?, target.name.clone());
+    let Envelope { by, why, dry_run, .. } = Envelope::new(&caller, body.why, body.dry_run)?;
     let engine = match target.engine {
         EngineView::Redis => EngineKind::Redis,
         EngineView::Seaweedfs => EngineKind::Seaweedfs,
@@ -116,25 +109,24 @@ pub(super) async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body
             ));
         }
         EngineView::Mariadb => {
-            let reply = request_mariadb(&api, &target.id, caller.name, Request::Remove { why }, body.dry_run).await?;
+            let outcome = check_or_commit(&api, &target.id, by, Request::Remove { why }, dry_run).await;
             let effect =
                 "its data is kept and its id cannot be reused; also delete it from the supervisors' configuration";
-            return respond(reply, &target, effect);
+            return respond(outcome, &target, effect);
         }
     };
-    let reply = if body.dry_run {
+    let name = target.name.clone();
+    let outcome = if dry_run {
         api.must_lead()?;
         let checked = api.inspect_all(move |controllers, _| controllers.tier().check_removal(engine, &name));
-        checked
-            .await?
-            .map_err(|denied| ApiError::denied(denied, api.leader()))?;
-        ActionReply::default()
+        checked.await?.map_err(|denied| api.refusal(denied))?;
+        Ok(Outcome::default())
     } else {
-        let done = api.request_tier_change(caller.name, TierRequest::Remove { engine, name, why });
-        action_reply(done.await.map_err(ApiError::for_older_clients)?)
+        let done = api.request_tier_change(by, TierRequest::Remove { engine, name, why });
+        done.await.map(Outcome::from)
     };
     respond(
-        reply,
+        outcome,
         &target,
         "its data is kept; the supervisors delete its policies, jobs and events",
     )
@@ -149,7 +141,7 @@ pub(super) async fn maintenance(
     caller: Operator,
     State(api): State<Arc<Api>>,
     Body(body): Body<MaintenanceRequest>,
-) -> operation::Answer {
+) -> OperationAnswer {
     let MaintenanceRequest {
         cluster,
         node,
@@ -157,7 +149,7 @@ pub(super) async fn maintenance(
         why,
         dry_run,
     } = body;
-    let why = reason(why)?;
+    let envelope = Envelope::new(&caller, why, dry_run)?;
     let mut candidates = api.select(&caller, cluster.as_deref())?;
     api.must_lead()?;
     candidates.retain(|it| it.engine != EngineView::Backup || cluster.is_some());
@@ -165,27 +157,8 @@ pub(super) async fn maintenance(
         candidates.retain(|it| has_node(&api, it, &node));
     }
     let target = only(&candidates, &format!("node `{node}`"))?;
-    if !target.is_mariadb() {
-        let request = Operation::Maintenance { node, on, lasts: None };
-        let accepted = submit_shared(&api, caller, &target, Envelope { cluster, why, dry_run }, request).await?;
-        return operation::reply(&api, target, accepted);
-    }
-    let submit = |dry_run| {
-        let (node, why) = (NodeId::new(&node), why.clone());
-        api.request_change(
-            target.id.clone(),
-            caller.name.clone(),
-            Request::Maintenance { node, on, why, dry_run },
-        )
-    };
-    let mut accepted = Accepted::default();
-    if let Done::Plan(plan) = submit(true).await? {
-        accepted.plan = plan;
-    }
-    if !dry_run {
-        accepted.index = action_reply(submit(false).await?).index;
-    }
-    operation::reply(&api, target, accepted)
+    let outcome = submit(&api, &target, envelope, SharedOperation::Maintenance { node, on }).await?;
+    Ok(outcome.operation_reply(&api, target))
 }
 
 fn has_node(api: &Api, cluster: &ClusterRef, node: &str) -> bool {
@@ -206,51 +179,12 @@ fn recorded(api: &Api, wanted: &str) -> Option<ClusterRef> {
         .find(|it| it.engine.selects(&it.name, wanted))
 }
 
-async fn request_mariadb(
-    api: &Api,
-    cluster: &ClusterId,
-    by: String,
-    request: Request,
-    dry_run: bool,
-) -> Result<ActionReply, ApiError> {
-    if !dry_run {
-        return api.request_change(cluster.clone(), by, request).await.map(action_reply);
-    }
-    api.must_lead()?;
-    let checked = api.inspect(cluster.clone(), move |machine, now| {
-        if !machine.may_act(now) {
-            return Err(Denied::NoQuorum);
-        }
-        if matches!(request, Request::Resume { .. }) && machine.state().paused.is_none() {
-            let why = "the cluster is not paused".to_owned();
-            return Err(Denied::Refused { why });
-        }
-        machine.change_for(now, &OperatorRequest { id: 0, by, request })?;
-        Ok(machine.state().epoch.0)
-    });
-    Ok(ActionReply {
-        epoch: checked
-            .await?
-            .map_err(|denied| ApiError::denied(denied, api.leader()))?,
-        ..ActionReply::default()
-    })
-}
-
-fn from_runner(result: Result<Accepted, ApiError>) -> Result<ActionReply, ApiError> {
-    let accepted = result.map_err(ApiError::for_older_clients)?;
-    Ok(ActionReply {
-        committed: accepted.index.is_some(),
-        operation: accepted.operation.map(|key| key.to_string()),
-        index: accepted.index,
-        ..ActionReply::default()
-    })
-}
-
-fn respond(mut reply: ActionReply, cluster: &ClusterRef, effect: &str) -> Answer {
-    reply.effect = Some(if cluster.engine == EngineView::Backup {
+/// Responds to a pause, resume or removal. Clients of every release use these routes.
+fn respond(outcome: Result<Outcome, ApiError>, cluster: &ClusterRef, effect: &str) -> ActionAnswer {
+    let effect = if cluster.engine == EngineView::Backup {
         format!("backups: {effect}")
     } else {
         format!("{} cluster `{}`: {effect}", cluster.engine, cluster.name)
-    });
-    Ok((operation::status(reply.committed), Json(reply)))
+    };
+    Ok(outcome.map_err(ApiError::for_older_clients)?.action_reply(Some(effect)))
 }

@@ -10,7 +10,7 @@ use quorate_model::{Epoch, Moment, UnixMillis};
 use tokio::sync::Mutex;
 
 use super::api::Api;
-use super::clusters::ClusterRef;
+use super::cluster_ref::ClusterRef;
 use super::views::millis;
 use crate::mariadb::machine::Machine;
 

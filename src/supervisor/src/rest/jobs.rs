@@ -8,12 +8,12 @@ use quorate_api::rest::{ClusterQuery, ErrorBody, ErrorCode, JobList, JobView, Re
 
 use super::api::Api;
 use super::auth::{Operator, Viewer};
-use super::clusters::ClusterRef;
+use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::{Body, Path, Query};
-use super::operation::{Answer, Envelope, OperationResponses, reply, submit_shared};
+use super::operation::{Envelope, SharedOperation, submit};
+use super::reply::{OperationAnswer, OperationResponses};
 use super::views;
-use crate::runner::Operation;
 
 /// Running and recent jobs of one cluster or of all.
 #[utoipa::path(get, path = "/v1/jobs", tag = "read", security(("bearer" = [])), params(ClusterQuery), responses(
@@ -55,14 +55,14 @@ pub(super) async fn cancel_job(
     State(api): State<Arc<Api>>,
     Path(id): Path<u64>,
     Body(ReasonRequest { cluster, why, dry_run }): Body<ReasonRequest>,
-) -> Answer {
+) -> OperationAnswer {
     api.must_lead()?;
     let job = find(&api, &api.select(&caller, cluster.as_deref())?, id).await?;
     let target = ClusterRef::named(job.engine, &job.cluster);
-    let envelope = Envelope { cluster, why, dry_run };
-    let mut accepted = submit_shared(&api, caller, &target, envelope, Operation::CancelJob(id)).await?;
-    accepted.job = Some(id);
-    reply(&api, target, accepted)
+    let envelope = Envelope::new(&caller, why, dry_run)?;
+    let mut outcome = submit(&api, &target, envelope, SharedOperation::CancelJob(id)).await?;
+    outcome.accepted.job = Some(id);
+    Ok(outcome.operation_reply(&api, target))
 }
 
 async fn find(api: &Api, clusters: &[ClusterRef], id: u64) -> Result<JobView, ApiError> {

@@ -1,165 +1,181 @@
-//! The handler behind every Redis and SeaweedFS operation: validation, idempotency, submission and reply.
+//! The path that an operator's request takes in every engine.
+//!
+//! A handler resolves the cluster, validates the reason with [`Envelope::new`], submits, and responds with the
+//! [`Outcome`]. Only the submission differs: MariaDB's machine has its own requests and log entries, and the other
+//! engines have a runner.
 
-use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::time::Duration;
 
-use axum::Json;
-use axum::http::StatusCode;
-use quorate_api::rest::{EngineView, ErrorCode, OperationReply};
-use utoipa::IntoResponses;
-use utoipa::openapi::{Content, Ref, RefOr, Response, ResponseBuilder};
+use quorate_api::rest::{EngineView, ErrorCode};
+use quorate_model::cluster::JobId;
+use quorate_model::{ClusterId, NodeId, OperationId};
 
 use super::api::Api;
 use super::auth::Caller;
-use super::clusters::ClusterRef;
+use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
-use super::{backup, views};
-use crate::redis::RedisController;
-use crate::runner::{Accepted, Controller, Handle, Operation, Submission};
-use crate::seaweedfs::SeaweedfsController;
+use super::reply::Outcome;
+use crate::mariadb::machine::{Denied, OperatorRequest, Request};
+use crate::runner::{Controller, Handle, Operation, Submission};
 
 /// Longest reason that is kept.
 const WHY_MAX: usize = 500;
 
-pub(super) type Answer = Result<(StatusCode, Json<OperationReply>), ApiError>;
-
-/// The fields that the bodies of all operations have.
-#[derive(Debug, Clone)]
+/// The fields that all requests have.
+#[derive(Debug)]
 pub(super) struct Envelope {
-    pub(super) cluster: Option<String>,
+    pub(super) by: String,
     pub(super) why: String,
     pub(super) dry_run: bool,
+    /// The idempotency key. MariaDB ignores it.
+    key: Option<OperationId>,
 }
 
-/// The responses of an operation, for the OpenAPI document.
+/// An operation that is not specific to one engine.
 #[derive(Debug)]
-pub(super) struct OperationResponses;
+pub(super) enum SharedOperation {
+    Pause { lasts: Option<Duration> },
+    Resume,
+    Maintenance { node: String, on: bool },
+    CancelJob(JobId),
+}
 
-impl IntoResponses for OperationResponses {
-    fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let results = [(200, "A dry run, or nothing to do"), (202, "Committed")];
-        let results = results.map(|(status, description)| (status, description, "OperationReply"));
-        let errors = [400, 401, 403, 404, 408, 409, 413, 415, 421, 422, 429, 502, 503, 504];
-        let all = results
-            .into_iter()
-            .chain(errors.map(|status| (status, "", "ErrorBody")));
-        all.map(|(status, description, schema): (u16, &str, &str)| {
-            let response = ResponseBuilder::new()
-                .description(description)
-                .content("application/json", Content::new(Some(Ref::from_schema_name(schema))));
-            (status.to_string(), RefOr::T(response.build()))
+impl Envelope {
+    /// Fails if the reason is blank or too long.
+    pub(super) fn new<const ROLE: u8>(caller: &Caller<ROLE>, why: String, dry_run: bool) -> Result<Self, ApiError> {
+        Ok(Self {
+            by: caller.name.clone(),
+            why: reason(why)?,
+            dry_run,
+            key: caller.key.clone().filter(|_| !dry_run),
         })
-        .collect()
     }
 }
 
-/// Plans a Redis operation and, unless it is a dry run, commits it.
-pub(super) async fn submit_redis<const ROLE: u8>(
-    api: &Api,
-    caller: Caller<ROLE>,
-    envelope: Envelope,
-    request: <RedisController as Controller>::Request,
-) -> Answer {
-    let cluster = api.cluster_of(&caller, EngineView::Redis, envelope.cluster.as_deref())?;
-    let submission = submission(caller, envelope, Operation::Engine(request))?;
-    let accepted = submit(api, &api.engines.redis, &cluster, submission).await?;
-    reply(api, cluster, accepted)
+impl<R> From<SharedOperation> for Operation<R> {
+    fn from(operation: SharedOperation) -> Self {
+        match operation {
+            SharedOperation::Pause { lasts } => Self::Pause { lasts },
+            SharedOperation::Resume => Self::Resume,
+            SharedOperation::Maintenance { node, on } => Self::Maintenance { node, on, lasts: None },
+            SharedOperation::CancelJob(id) => Self::CancelJob(id),
+        }
+    }
 }
 
-/// Plans a SeaweedFS operation and, unless it is a dry run, commits it.
-pub(super) async fn submit_seaweedfs<const ROLE: u8>(
+/// Plans an operation in a cluster of any engine and, unless it is a dry run, commits it.
+pub(super) async fn submit(
     api: &Api,
-    caller: Caller<ROLE>,
-    envelope: Envelope,
-    request: <SeaweedfsController as Controller>::Request,
-) -> Answer {
-    let cluster = api.cluster_of(&caller, EngineView::Seaweedfs, envelope.cluster.as_deref())?;
-    let submission = submission(caller, envelope, Operation::Engine(request))?;
-    let accepted = submit(api, &api.engines.seaweedfs, &cluster, submission).await?;
-    reply(api, cluster, accepted)
-}
-
-/// Submits an operation that is the same for Redis, SeaweedFS and backups.
-pub(super) async fn submit_shared<const ROLE: u8>(
-    api: &Api,
-    caller: Caller<ROLE>,
     cluster: &ClusterRef,
     envelope: Envelope,
-    operation: Operation<Infallible>,
-) -> Result<Accepted, ApiError> {
-    if cluster.engine == EngineView::Redis {
-        let submission = submission(caller, envelope, for_engine(operation))?;
-        submit(api, &api.engines.redis, cluster, submission).await
-    } else if cluster.engine == EngineView::Backup {
-        let handle = backup::handle(api, &caller)?;
-        let submission = submission(caller, envelope, for_engine(operation))?;
-        api.outcome(handle.submit(submission)).await
-    } else {
-        let submission = submission(caller, envelope, for_engine(operation))?;
-        submit(api, &api.engines.seaweedfs, cluster, submission).await
+    operation: SharedOperation,
+) -> Result<Outcome, ApiError> {
+    match cluster.engine {
+        EngineView::Mariadb => submit_to_machine(api, &cluster.id, envelope, operation).await,
+        EngineView::Redis => {
+            let handle = cluster.find_in(&api.engines.redis)?;
+            submit_to_runner(api, handle, envelope, operation.into()).await
+        }
+        EngineView::Seaweedfs => {
+            let handle = cluster.find_in(&api.engines.seaweedfs)?;
+            submit_to_runner(api, handle, envelope, operation.into()).await
+        }
+        EngineView::Backup => submit_to_runner(api, api.backups()?, envelope, operation.into()).await,
     }
 }
 
-fn for_engine<R>(operation: Operation<Infallible>) -> Operation<R> {
-    match operation {
-        Operation::Pause { lasts } => Operation::Pause { lasts },
-        Operation::Resume => Operation::Resume,
-        Operation::Maintenance { node, on, lasts } => Operation::Maintenance { node, on, lasts },
-        Operation::CancelJob(id) => Operation::CancelJob(id),
-        Operation::Engine(never) => match never {},
-    }
-}
-
-pub(super) fn submission<R, const ROLE: u8>(
-    caller: Caller<ROLE>,
+/// Submits an operation to the runner of a Redis or SeaweedFS cluster, or of the backups.
+pub(super) async fn submit_to_runner<C: Controller>(
+    api: &Api,
+    handle: &Handle<C>,
     envelope: Envelope,
-    operation: Operation<R>,
-) -> Result<Submission<R>, ApiError> {
-    Ok(Submission {
-        by: caller.name,
-        key: caller.key.filter(|_| !envelope.dry_run),
-        why: reason(envelope.why)?,
-        dry_run: envelope.dry_run,
+    operation: Operation<C::Request>,
+) -> Result<Outcome, ApiError> {
+    let Envelope { by, why, dry_run, key } = envelope;
+    let submission = Submission {
+        by,
+        why,
+        key,
+        dry_run,
         operation,
+    };
+    api.outcome(handle.submit(submission)).await.map(Outcome::from)
+}
+
+/// Translates an operation into the requests of a MariaDB cluster's machine.
+async fn submit_to_machine(
+    api: &Api,
+    cluster: &ClusterId,
+    envelope: Envelope,
+    operation: SharedOperation,
+) -> Result<Outcome, ApiError> {
+    let Envelope { by, why, dry_run, .. } = envelope;
+    match operation {
+        SharedOperation::Pause { lasts } => {
+            check_or_commit(api, cluster, by, Request::Pause { why, duration: lasts }, dry_run).await
+        }
+        SharedOperation::Resume => check_or_commit(api, cluster, by, Request::Resume { why }, dry_run).await,
+        SharedOperation::Maintenance { node, on } => {
+            let request = |dry_run| {
+                let (node, why) = (NodeId::new(&node), why.clone());
+                commit(
+                    api,
+                    cluster,
+                    by.clone(),
+                    Request::Maintenance { node, on, why, dry_run },
+                )
+            };
+            // The machine returns the plan only for a dry run.
+            let planned = request(true).await?;
+            if dry_run {
+                return Ok(planned);
+            }
+            let mut committed = request(false).await?;
+            committed.accepted.plan = planned.accepted.plan;
+            Ok(committed)
+        }
+        SharedOperation::CancelJob(id) => Err(ApiError::unknown("job", &id.to_string())),
+    }
+}
+
+/// Passes a request to a MariaDB cluster's machine, which commits it unless the request itself is a dry run.
+pub(super) async fn commit(api: &Api, cluster: &ClusterId, by: String, request: Request) -> Result<Outcome, ApiError> {
+    api.request_change(cluster.clone(), by, request)
+        .await
+        .map(Outcome::from)
+}
+
+/// As [`commit`], with a dry run for requests that have none of their own.
+pub(super) async fn check_or_commit(
+    api: &Api,
+    cluster: &ClusterId,
+    by: String,
+    request: Request,
+    dry_run: bool,
+) -> Result<Outcome, ApiError> {
+    if !dry_run {
+        return commit(api, cluster, by, request).await;
+    }
+    api.must_lead()?;
+    let checked = api.inspect(cluster.clone(), move |machine, now| {
+        if !machine.may_act(now) {
+            return Err(Denied::NoQuorum);
+        }
+        if matches!(request, Request::Resume { .. }) && machine.state().paused.is_none() {
+            let why = "the cluster is not paused".to_owned();
+            return Err(Denied::Refused { why });
+        }
+        machine.change_for(now, &OperatorRequest { id: 0, by, request })?;
+        Ok(machine.state().epoch)
+    });
+    Ok(Outcome {
+        epoch: checked.await?.map_err(|denied| api.refusal(denied))?,
+        ..Outcome::default()
     })
 }
 
-async fn submit<C: Controller>(
-    api: &Api,
-    handles: &BTreeMap<String, Handle<C>>,
-    cluster: &ClusterRef,
-    submission: Submission<C::Request>,
-) -> Result<Accepted, ApiError> {
-    let handle = handles.get(&cluster.name);
-    let handle = handle.ok_or_else(|| ApiError::unknown("cluster", &cluster.name))?;
-    api.outcome(handle.submit(submission)).await
-}
-
-pub(super) fn reply(api: &Api, cluster: ClusterRef, accepted: Accepted) -> Answer {
-    let reply = OperationReply {
-        job: accepted
-            .job
-            .and_then(|id| views::jobs(&api.node.state(), &cluster, id..=id).pop()),
-        engine: cluster.engine,
-        cluster: cluster.name,
-        committed: accepted.index.is_some(),
-        plan: accepted.plan,
-        details: accepted.details,
-        index: accepted.index,
-    };
-    Ok((status(reply.committed), Json(reply)))
-}
-
-pub(super) const fn status(committed: bool) -> StatusCode {
-    if committed {
-        StatusCode::ACCEPTED
-    } else {
-        StatusCode::OK
-    }
-}
-
 /// Validates an operator's reason.
-pub(super) fn reason(why: String) -> Result<String, ApiError> {
+fn reason(why: String) -> Result<String, ApiError> {
     let problem = if why.trim().is_empty() {
         "`why` is empty".to_owned()
     } else if why.len() > WHY_MAX {

@@ -14,7 +14,7 @@ use quorate_api::rest::{
 
 use super::api::Api;
 use super::auth::Viewer;
-use super::clusters::ClusterRef;
+use super::cluster_ref::ClusterRef;
 use super::error::ApiError;
 use super::extract::{Path, Query};
 use super::keys::Access as _;

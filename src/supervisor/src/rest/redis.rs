@@ -13,11 +13,12 @@ use utoipa_axum::routes;
 
 use super::api::Api;
 use super::auth::{Admin, Caller, Operator};
-use super::error::ApiError;
 use super::extract::Body;
-use super::operation::{Answer, Envelope, OperationResponses, reason, submit_redis};
+use super::operation::{Envelope, submit_to_runner};
+use super::reply::{OperationAnswer, OperationResponses};
 use crate::redis::operation::{Operation, OperationError, Session, Supervision, prepare};
 use crate::redis::{Request, client};
+use crate::runner;
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
     OpenApiRouter::new()
@@ -33,119 +34,88 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 /// Promote a Redis master's replica without losing writes.
 #[utoipa::path(post, path = "/v1/redis/switchover", operation_id = "redis_switchover", tag = "act", security(("bearer" = [])),
     request_body = RedisSwitchoverRequest, responses(OperationResponses))]
-async fn switchover(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisSwitchoverRequest>) -> Answer {
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Switchover(body),
-    )
-    .await
+async fn switchover(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RedisSwitchoverRequest>,
+) -> OperationAnswer {
+    submit(&api, &caller, Operation::Switchover(body)).await
 }
 
 /// Make all possible repairs of a Redis Cluster. `policy: cache` gives up data and needs the admin role.
 #[utoipa::path(post, path = "/v1/redis/fix", operation_id = "redis_fix", tag = "act", security(("bearer" = [])),
     request_body = RedisFixRequest, responses(OperationResponses))]
-async fn fix(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisFixRequest>) -> Answer {
+async fn fix(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisFixRequest>) -> OperationAnswer {
     if body.policy == Policy::Cache && !body.dry_run {
         caller.require(AccessRole::Admin)?;
     }
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Fix(body),
-    )
-    .await
+    submit(&api, &caller, Operation::Fix(body)).await
 }
 
 /// Migrate slots to one Redis master.
 #[utoipa::path(post, path = "/v1/redis/reshard", operation_id = "redis_reshard", tag = "act", security(("bearer" = [])),
     request_body = RedisReshardRequest, responses(OperationResponses))]
-async fn reshard(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisReshardRequest>) -> Answer {
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Reshard(body),
-    )
-    .await
+async fn reshard(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RedisReshardRequest>,
+) -> OperationAnswer {
+    submit(&api, &caller, Operation::Reshard(body)).await
 }
 
 /// Give every Redis master its share of the slots.
 #[utoipa::path(post, path = "/v1/redis/rebalance", operation_id = "redis_rebalance", tag = "act", security(("bearer" = [])),
     request_body = RedisRebalanceRequest, responses(OperationResponses))]
-async fn rebalance(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisRebalanceRequest>) -> Answer {
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Rebalance(body),
-    )
-    .await
+async fn rebalance(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RedisRebalanceRequest>,
+) -> OperationAnswer {
+    submit(&api, &caller, Operation::Rebalance(body)).await
 }
 
 /// Add a server to a Redis Cluster. It needs the admin role, because the server receives credentials and data.
 #[utoipa::path(post, path = "/v1/redis/add", operation_id = "redis_add", tag = "act", security(("bearer" = [])),
     request_body = RedisAddRequest, responses(OperationResponses))]
-async fn add(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisAddRequest>) -> Answer {
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Add(body),
-    )
-    .await
+async fn add(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisAddRequest>) -> OperationAnswer {
+    submit(&api, &caller, Operation::Add(body)).await
 }
 
 /// Remove a node from a Redis Cluster and empty it. It needs the admin role.
 #[utoipa::path(post, path = "/v1/redis/remove", operation_id = "redis_remove", tag = "act", security(("bearer" = [])),
     request_body = RedisRemoveRequest, responses(OperationResponses))]
-async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisRemoveRequest>) -> Answer {
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Remove(body),
-    )
-    .await
+async fn remove(caller: Admin, State(api): State<Arc<Api>>, Body(body): Body<RedisRemoveRequest>) -> OperationAnswer {
+    submit(&api, &caller, Operation::Remove(body)).await
 }
 
 /// Revert open slot migrations. `offline` needs the admin role.
 #[utoipa::path(post, path = "/v1/redis/rollback", operation_id = "redis_rollback", tag = "act", security(("bearer" = [])),
     request_body = RedisRollbackRequest, responses(OperationResponses))]
-async fn rollback(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<RedisRollbackRequest>) -> Answer {
+async fn rollback(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<RedisRollbackRequest>,
+) -> OperationAnswer {
     if body.offline && !body.dry_run {
         caller.require(AccessRole::Admin)?;
     }
-    submit(
-        &api,
-        caller,
-        body.cluster.clone(),
-        body.why.clone(),
-        Operation::Rollback(body),
-    )
-    .await
+    submit(&api, &caller, Operation::Rollback(body)).await
 }
 
-async fn submit<const ROLE: u8>(
-    api: &Api,
-    caller: Caller<ROLE>,
-    cluster: Option<String>,
-    why: String,
-    operation: Operation,
-) -> Answer {
-    let name = api.cluster_of(&caller, EngineView::Redis, cluster.as_deref())?.name;
-    let (why, dry_run) = (reason(why)?, operation.is_dry_run());
+async fn submit<const ROLE: u8>(api: &Api, caller: &Caller<ROLE>, operation: Operation) -> OperationAnswer {
+    let (Operation::Switchover(RedisSwitchoverRequest { cluster, why, .. })
+    | Operation::Fix(RedisFixRequest { cluster, why, .. })
+    | Operation::Reshard(RedisReshardRequest { cluster, why, .. })
+    | Operation::Rebalance(RedisRebalanceRequest { cluster, why, .. })
+    | Operation::Add(RedisAddRequest { cluster, why, .. })
+    | Operation::Remove(RedisRemoveRequest { cluster, why, .. })
+    | Operation::Rollback(RedisRollbackRequest { cluster, why, .. })) = &operation;
+    let cluster = api.cluster_of(caller, EngineView::Redis, cluster.as_deref())?;
+    let dry_run = operation.is_dry_run();
+    let envelope = Envelope::new(caller, why.clone(), dry_run)?;
     api.must_lead()?;
-    let found = api.engines.redis.get(&name).zip(api.engines.redis_config.get(&name));
-    let (handle, config) = found.ok_or_else(|| ApiError::unknown("cluster", &name))?;
+    let handle = cluster.find_in(&api.engines.redis)?;
+    let config = cluster.find_in(&api.engines.redis_config)?;
     let snapshot = handle.snapshot();
     let mut seeds = config.nodes.clone();
     // The address of a dead member may belong to another cluster by now.
@@ -171,11 +141,7 @@ async fn submit<const ROLE: u8>(
         prepare(&mut session, &operation).await
     };
     let preview = Box::pin(planning).await;
-    submit_redis(
-        api,
-        caller,
-        Envelope { cluster, why, dry_run },
-        Request { preview, dry_run },
-    )
-    .await
+    let request = runner::Operation::Engine(Request { preview, dry_run });
+    let outcome = submit_to_runner(api, handle, envelope, request).await?;
+    Ok(outcome.operation_reply(api, cluster))
 }

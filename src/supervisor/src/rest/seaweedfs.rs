@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use quorate_api::rest::{
-    AccessRole, ErrorCode, StorageDrainRequest, StoragePolicyRequest, StorageRepairRequest, StorageScrubRequest,
+    AccessRole, EngineView, ErrorCode, StorageDrainRequest, StoragePolicyRequest, StorageRepairRequest,
+    StorageScrubRequest,
 };
 use quorate_model::seaweedfs::{Goal, Task};
 use utoipa_axum::router::OpenApiRouter;
@@ -14,7 +15,9 @@ use super::api::Api;
 use super::auth::Operator;
 use super::error::ApiError;
 use super::extract::Body;
-use super::operation::{Answer, Envelope, OperationResponses, submit_seaweedfs};
+use super::operation::{Envelope, submit_to_runner};
+use super::reply::{OperationAnswer, OperationResponses};
+use crate::runner::Operation;
 use crate::seaweedfs::{Request, requested_edit};
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
@@ -31,17 +34,24 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Api>> {
 /// status's `policy_index` has reached the reply's `index`.
 #[utoipa::path(post, path = "/v1/storage/policy", operation_id = "storage_policy", tag = "act", security(("bearer" = [])),
     request_body = StoragePolicyRequest, responses(OperationResponses))]
-async fn policy(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<StoragePolicyRequest>) -> Answer {
+async fn policy(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<StoragePolicyRequest>,
+) -> OperationAnswer {
     let edit = requested_edit(&body).map_err(|it| ApiError::new(ErrorCode::Invalid, it.why, it.hint))?;
     if body.default && body.minimum.or(body.copies) == Some(1) {
         caller.require(AccessRole::Admin)?;
     }
-    let envelope = Envelope {
-        cluster: body.cluster,
-        why: body.why,
-        dry_run: body.dry_run,
-    };
-    submit_seaweedfs(&api, caller, envelope, Request::Policy(edit)).await
+    submit(
+        &api,
+        &caller,
+        body.cluster,
+        body.why,
+        body.dry_run,
+        Request::Policy(edit),
+    )
+    .await
 }
 
 /// Start a job that runs all volume repairs without their grace periods.
@@ -49,18 +59,25 @@ async fn policy(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<
 /// Needs the role operator.
 #[utoipa::path(post, path = "/v1/storage/repair", operation_id = "storage_repair", tag = "act", security(("bearer" = [])),
     request_body = StorageRepairRequest, responses(OperationResponses))]
-async fn repair(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<StorageRepairRequest>) -> Answer {
+async fn repair(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<StorageRepairRequest>,
+) -> OperationAnswer {
     let task = Task {
         goal: Goal::Repair,
         scrub_from: body.scrub.then_some(0),
         rate_mib: body.rate_mib,
     };
-    let envelope = Envelope {
-        cluster: body.cluster,
-        why: body.why,
-        dry_run: body.dry_run,
-    };
-    submit_seaweedfs(&api, caller, envelope, Request::Start(task)).await
+    submit(
+        &api,
+        &caller,
+        body.cluster,
+        body.why,
+        body.dry_run,
+        Request::Start(task),
+    )
+    .await
 }
 
 /// Start a job that verifies the checksums of all objects.
@@ -68,18 +85,25 @@ async fn repair(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<
 /// Needs the role operator.
 #[utoipa::path(post, path = "/v1/storage/scrub", operation_id = "storage_scrub", tag = "act", security(("bearer" = [])),
     request_body = StorageScrubRequest, responses(OperationResponses))]
-async fn scrub(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<StorageScrubRequest>) -> Answer {
+async fn scrub(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<StorageScrubRequest>,
+) -> OperationAnswer {
     let task = Task {
         goal: Goal::Scrub,
         scrub_from: Some(0),
         rate_mib: body.rate_mib,
     };
-    let envelope = Envelope {
-        cluster: body.cluster,
-        why: body.why,
-        dry_run: body.dry_run,
-    };
-    submit_seaweedfs(&api, caller, envelope, Request::Start(task)).await
+    submit(
+        &api,
+        &caller,
+        body.cluster,
+        body.why,
+        body.dry_run,
+        Request::Start(task),
+    )
+    .await
 }
 
 /// Start a job that moves all volumes off a volume server, or return a drained server to service.
@@ -87,7 +111,11 @@ async fn scrub(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<S
 /// Needs the role operator.
 #[utoipa::path(post, path = "/v1/storage/drain", operation_id = "storage_drain", tag = "act", security(("bearer" = [])),
     request_body = StorageDrainRequest, responses(OperationResponses))]
-async fn drain(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<StorageDrainRequest>) -> Answer {
+async fn drain(
+    caller: Operator,
+    State(api): State<Arc<Api>>,
+    Body(body): Body<StorageDrainRequest>,
+) -> OperationAnswer {
     let request = if body.undo {
         Request::Undrain(body.server)
     } else {
@@ -97,10 +125,20 @@ async fn drain(caller: Operator, State(api): State<Arc<Api>>, Body(body): Body<S
             rate_mib: body.rate_mib,
         })
     };
-    let envelope = Envelope {
-        cluster: body.cluster,
-        why: body.why,
-        dry_run: body.dry_run,
-    };
-    submit_seaweedfs(&api, caller, envelope, request).await
+    submit(&api, &caller, body.cluster, body.why, body.dry_run, request).await
+}
+
+async fn submit(
+    api: &Api,
+    caller: &Operator,
+    cluster: Option<String>,
+    why: String,
+    dry_run: bool,
+    request: Request,
+) -> OperationAnswer {
+    let cluster = api.cluster_of(caller, EngineView::Seaweedfs, cluster.as_deref())?;
+    let envelope = Envelope::new(caller, why, dry_run)?;
+    let handle = cluster.find_in(&api.engines.seaweedfs)?;
+    let outcome = submit_to_runner(api, handle, envelope, Operation::Engine(request)).await?;
+    Ok(outcome.operation_reply(api, cluster))
 }

@@ -10,7 +10,7 @@ use super::{forecast, millis, overview, status};
 use crate::group::{Group, SILENT_AFTER};
 use crate::mariadb::controllers::ClusterControllers;
 use crate::mariadb::machine::Machine;
-use crate::rest::clusters::ClusterRef;
+use crate::rest::cluster_ref::ClusterRef;
 use crate::runner::Voter;
 
 mod known;

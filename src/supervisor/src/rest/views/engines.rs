@@ -11,7 +11,7 @@ use super::doctor::{finding, found, of_maintenance};
 use super::pause;
 use crate::backup::BackupController;
 use crate::engines::Engines;
-use crate::rest::clusters::ClusterRef;
+use crate::rest::cluster_ref::ClusterRef;
 use crate::runner::{Controller, Snapshot};
 
 /// The API's view of the selected Redis and SeaweedFS clusters and of backups.

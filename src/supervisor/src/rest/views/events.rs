@@ -6,7 +6,7 @@ use quorate_api::rest::{EngineView, EventPage, EventView};
 use quorate_model::Tier;
 use quorate_model::mariadb::{JOURNAL_MAX, JournalEntry};
 
-use crate::rest::clusters::ClusterRef;
+use crate::rest::cluster_ref::ClusterRef;
 
 /// A cluster's journal, or the supervisors' own.
 struct Journal<'a> {

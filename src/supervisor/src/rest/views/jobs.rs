@@ -6,7 +6,7 @@ use quorate_api::rest::{EngineView, JobStateView, JobView};
 use quorate_model::Tier;
 use quorate_model::cluster::{Engine, JobId, JobState, Records};
 
-use crate::rest::clusters::ClusterRef;
+use crate::rest::cluster_ref::ClusterRef;
 
 /// A cluster's jobs within a range of ids.
 pub(in crate::rest) fn jobs(tier: &Tier, cluster: &ClusterRef, ids: impl RangeBounds<JobId>) -> Vec<JobView> {
