@@ -28,6 +28,7 @@ mod page;
 mod read;
 mod redis;
 mod reply;
+mod sampler;
 mod seaweedfs;
 mod server;
 mod sign;

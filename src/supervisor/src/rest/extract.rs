@@ -8,6 +8,9 @@ use serde::de::DeserializeOwned;
 
 use super::error::ApiError;
 
+/// The limit on a request body. The largest legitimate one holds a reason of 500 bytes.
+pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
+
 /// A JSON body.
 #[derive(Debug)]
 pub(super) struct Body<T>(pub(super) T);

@@ -1,4 +1,4 @@
-//! Samples lag, request rate and write gaps of every cluster for the page's graphs. They are kept in memory only.
+//! The lag, request rate and write gaps of every cluster, for the page's graphs. They are kept in memory only.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use quorate_model::mariadb::{HISTORY_DOMAIN, NodeRole};
 use quorate_model::{Epoch, Moment, UnixMillis};
 use tokio::sync::Mutex;
 
-use super::api::Api;
 use super::cluster_ref::ClusterRef;
 use super::views::millis;
 use crate::mariadb::machine::Machine;
 
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+/// The time between two samples.
+pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Five minutes.
 const SAMPLES_MAX: usize = 150;
 
@@ -30,7 +30,7 @@ struct Series {
 
 /// A cluster's counters at one moment.
 #[derive(Debug, Default)]
-struct Reading {
+pub(super) struct Reading {
     lag: Option<u64>,
     /// Requests by source, so that a source that appears or restarts causes no spike.
     requests: BTreeMap<String, u64>,
@@ -51,46 +51,19 @@ impl History {
         });
         views.collect()
     }
-}
 
-/// Samples until the future is dropped.
-pub(super) async fn sample(api: &Api) {
-    loop {
-        let mariadb = api.inspect_all(|controllers, now| {
-            let named = controllers.machines().map(|machine| {
-                let name = machine.settings().spec.name.clone();
-                (
-                    (EngineView::Mariadb, name),
-                    Reading::of_mariadb(machine, now, Clock.unix()),
-                )
-            });
-            named.collect::<BTreeMap<_, _>>()
-        });
-        let mut readings = mariadb.await.unwrap_or_default();
-        for (name, handle) in &api.engines.redis {
-            if let Some(status) = &handle.snapshot().status {
-                let reading = Reading::of_members(&status.members, ServerRole::Master, status.vitals);
-                readings.insert((EngineView::Redis, name.clone()), reading);
-            }
-        }
-        for (name, handle) in &api.engines.seaweedfs {
-            if let Some(status) = &handle.snapshot().status {
-                let reading = Reading::of_members(&status.members, ServerRole::Volume, status.vitals);
-                readings.insert((EngineView::Seaweedfs, name.clone()), reading);
-            }
-        }
-        let mut all = api.history.0.lock().await;
+    /// Adds a sample for each cluster in `readings`, and drops the series of all others.
+    pub(super) async fn record(&self, readings: BTreeMap<(EngineView, String), Reading>) {
+        let mut all = self.0.lock().await;
         all.retain(|cluster, _| readings.contains_key(cluster));
         for (cluster, reading) in readings {
             all.entry(cluster).or_default().push(Clock.now(), Clock.unix(), reading);
         }
-        drop(all);
-        tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
 }
 
 impl Reading {
-    fn of_mariadb(machine: &mut Machine, now: Moment, unix: UnixMillis) -> Self {
+    pub(super) fn of_mariadb(machine: &mut Machine, now: Moment, unix: UnixMillis) -> Self {
         let plan = machine.cached_plan(now);
         let of = |role| plan.nodes.values().filter(move |node| node.role == role);
         // Sequence numbers jump with each epoch.
@@ -112,7 +85,7 @@ impl Reading {
         }
     }
 
-    fn of_members(members: &[ServerView], counted: ServerRole, vitals: VitalsView) -> Self {
+    pub(super) fn of_members(members: &[ServerView], counted: ServerRole, vitals: VitalsView) -> Self {
         let counted = members.iter().filter(|it| it.role == counted);
         Self {
             lag: vitals.lag,

@@ -9,7 +9,7 @@ use quorate_api::rest::{ErrorCode, IDEMPOTENCY_KEY, token_hash};
 use quorate_model::OperationId;
 
 use super::error::ApiError;
-use super::server::BODY_BYTES_MAX;
+use super::extract::BODY_BYTES_MAX;
 
 /// The hash of a request's JSON body, independent of whitespace and field order.
 #[derive(Debug, Clone)]

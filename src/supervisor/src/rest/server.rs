@@ -19,13 +19,12 @@ use tokio::time::{Instant, timeout};
 use super::acceptor::LimitedAcceptor;
 use super::api::Api;
 use super::error::ApiError;
-use super::{document, history, idempotency, page};
+use super::extract::BODY_BYTES_MAX;
+use super::{document, idempotency, page, sampler};
 use crate::error::Error;
 use crate::group::SILENT_AFTER;
 use crate::metric;
 
-/// The limit on a request body. The largest legitimate one holds a reason of 500 bytes.
-pub(super) const BODY_BYTES_MAX: usize = 64 * 1024;
 /// Timeout from the end of the TLS handshake to the first complete request.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a response. A stream responds at once and may then continue.
@@ -34,6 +33,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const REDIS_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long open requests may take when the supervisor stops.
 const GRACE: Duration = Duration::from_secs(1);
+
 /// All routes of the API, with their middleware.
 fn router(api: Arc<Api>) -> Router {
     let pages = page::cors_for_peers(&api.peers);
@@ -104,7 +104,7 @@ pub(crate) async fn serve(listener: TcpListener, tls: &Tls, api: Api) -> Result<
     };
     tokio::select! {
         served = serving => served.map_err(Error::Serve),
-        () = history::sample(&api) => Ok(()),
+        () = sampler::run(&api) => Ok(()),
         () = stopping => Ok(()),
     }
 }

@@ -6,7 +6,7 @@ use quorate_api::rest::{DoctorView, FindingView, NodeFindings, NodeStatus, Pause
 use quorate_model::mariadb::{Plan, drift_findings};
 use quorate_model::{ClusterId, CodeGroup, Finding, FindingCode, Moment, NodeId, SupervisorId};
 
-use super::{forecast, millis, overview, status};
+use super::{forecast, millis, status};
 use crate::group::{Group, SILENT_AFTER};
 use crate::mariadb::controllers::ClusterControllers;
 use crate::mariadb::machine::Machine;
@@ -35,7 +35,7 @@ pub(in crate::rest) fn doctor(
     }
     if views.is_empty() {
         let (group, _) = group.clone().with_reachability(controllers.tier(), now);
-        let missing = known::of_supervisors(&overview::supervisors(&group), group.view.quorum);
+        let missing = known::of_supervisors(&status::supervisors(&group), group.view.quorum);
         extend(
             &mut all,
             of_supervisors(controllers.tier(), &group).into_iter().chain(missing),

@@ -1,9 +1,9 @@
 //! Assembles the status of all engines and of the supervisors.
 
-use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView, SupervisorStatus};
+use quorate_api::rest::{ClusterSummary, Overview, RouterStatus, StatusView};
 use quorate_model::Moment;
 
-use super::status::{cluster, most_relevant};
+use super::status::{cluster, most_relevant, supervisors};
 use super::{EngineClusters, millis};
 use crate::builds::Component;
 use crate::group::Group;
@@ -88,16 +88,4 @@ pub(in crate::rest) fn with_overview(
         backup: engines.backup,
         ..status
     }
-}
-
-pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
-    let members = group.view.members.iter().map(|member| SupervisorStatus {
-        id: member.id.clone(),
-        role: member.role,
-        silent_ms: member.silent_ms,
-        term: group.view.term,
-        api: member.api.clone(),
-        build: None,
-    });
-    members.collect()
 }

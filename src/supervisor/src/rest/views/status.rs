@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use quorate_api::clock::Clock;
 use quorate_api::rest::{
     ClusterStatus, NodeRoleView, NodeStateView, NodeStatus, PhaseView, RebuildStepView, RebuildView, RouterStatus,
+    SupervisorStatus,
 };
 use quorate_model::mariadb::{
     Admission, Blocked, ClusterSpec, NodeRole, NodeState, NodeVerdict, Phase, Plan, Progress, Rebuild, RebuildProgress,
@@ -12,7 +13,6 @@ use quorate_model::mariadb::{
 };
 use quorate_model::{FindingCode, Moment, NodeId, RouterId, Severity, SupervisorId, UnixMillis};
 
-use super::overview::supervisors;
 use super::{forecast, held_back, millis, pause};
 use crate::group::{Group, SILENT_AFTER};
 use crate::mariadb::machine::Machine;
@@ -57,6 +57,19 @@ pub(super) fn cluster(machine: &Machine, plan: &Plan, now: Moment, group: &Group
             .chain(cut_off)
             .collect(),
     }
+}
+
+/// The supervisors, without their builds.
+pub(super) fn supervisors(group: &Group) -> Vec<SupervisorStatus> {
+    let members = group.view.members.iter().map(|member| SupervisorStatus {
+        id: member.id.clone(),
+        role: member.role,
+        silent_ms: member.silent_ms,
+        term: group.view.term,
+        api: member.api.clone(),
+        build: None,
+    });
+    members.collect()
 }
 
 /// The effective ack set. The primary cuts a replica off before its removal is committed, and without a quorum that
