@@ -13,8 +13,10 @@ mod error;
 mod event;
 mod explain;
 mod inference;
+mod mariadb;
 mod operation;
 mod overview;
+mod pause;
 mod raft;
 mod redis;
 mod redis_operation;
@@ -42,24 +44,23 @@ pub use error::{ErrorBody, ErrorCode};
 pub use event::{EventPage, EventQuery, EventView};
 pub use explain::{ExplainView, ReasonView, ViolationView};
 pub use inference::{InferencePod, InferencePodState, InferenceStatus};
+pub use mariadb::{ClusterStatus, ForecastView, NodeRoleView, NodeStatus, PhaseView, RebuildStepView, RebuildView};
 pub use operation::{IDEMPOTENCY_KEY, JobList, JobStateView, JobView, MaintenanceRequest, OperationReply};
 pub use overview::{ClusterSummary, Health, HistoryView, Overview, SampleView, SeriesView};
-pub use raft::{FROM_FOLLOWER, LEADERLESS, MemberRole, MemberView, RaftView};
+pub use pause::{HeldBackView, PauseView};
+pub use raft::{FROM_FOLLOWER, LEADERLESS, MemberRole, MemberView, RaftView, SupervisorStatus};
 pub use redis::{RedisShardView, RedisStatus, RepairView, TroubleView};
 pub use redis_operation::{
     RedisAddRequest, RedisFixRequest, RedisRebalanceRequest, RedisRemoveRequest, RedisReshardRequest,
     RedisRollbackRequest, RedisSwitchoverRequest,
 };
 pub use route::{EndpointView, RouteView};
-pub use router::{RouterCertificate, RouterCertificateRequest};
+pub use router::{RouterCertificate, RouterCertificateRequest, RouterStatus};
 pub use seaweedfs::{
     PolicyView, RunningView, SeaweedfsStatus, StorageDrainRequest, StoragePolicyRequest, StorageRepairRequest,
     StorageScrubRequest, VolumeServerView,
 };
-pub use server::{EngineView, ServerRole, ServerView, VitalsView};
+pub use server::{EngineView, NodeStateView, ServerRole, ServerView, VitalsView};
 pub use severity::SeverityView;
-pub use status::{
-    ClusterQuery, ClusterStatus, ForecastView, HeldBackView, NodeRoleView, NodeStateView, NodeStatus, PauseView,
-    PhaseView, RebuildStepView, RebuildView, RouterStatus, StatusView, SupervisorStatus,
-};
+pub use status::{ClusterQuery, StatusView};
 pub use token::{AccessRole, CallerView, TokenError, TokenRecord, Tokens, token_hash};

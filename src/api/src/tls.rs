@@ -1,8 +1,6 @@
 //! Mutual TLS whose certificates can be replaced without a restart.
 
-use std::fmt;
 use std::io;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
@@ -10,16 +8,16 @@ use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::{ClientConfig, ServerConfig};
 use rustls_pki_types::{CertificateDer, ServerName};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use thiserror::Error;
 use tokio::sync::watch;
 use tokio_rustls::client::TlsStream;
 
 mod certificate;
+mod error;
+mod files;
 mod inspect;
 mod material;
 mod operator;
+mod peer;
 mod reload;
 mod renewed;
 mod tickets;
@@ -32,135 +30,14 @@ mod trust_test;
 
 pub(crate) use certificate::renewal_name;
 pub use certificate::{Age, Certificate, Validity, cluster_name};
+pub use error::TlsError;
+pub use files::TlsFiles;
 pub use inspect::{Expected, inspect};
 use material::Material;
 pub(crate) use operator::operator;
-use reload::{CurrentClientVerifier, CurrentKey, CurrentServerVerifier};
-use tickets::{CurrentTicketCache, CurrentTicketer};
+pub use peer::{PeerName, Role};
+use reload::{CurrentClientVerifier, CurrentKey, CurrentServerVerifier, CurrentTicketCache, CurrentTicketer};
 pub use upkeep::keep_fresh;
-
-/// The certificate files of one process.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct TlsFiles {
-    /// PEM of the root that signs every peer.
-    pub ca: PathBuf,
-    /// PEM of this process's certificate chain.
-    pub cert: PathBuf,
-    /// PEM of its key.
-    pub key: PathBuf,
-    /// PEM of the authority's revocation list, as `quorate pki revoke` writes it. The default is the file beside `ca`
-    /// with the extension `.crl`, if it exists.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub crl: Option<PathBuf>,
-    /// Refuse peers whose certificate names no cluster. Enable it once all certificates name one.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub require_cluster: bool,
-}
-
-impl TlsFiles {
-    /// Uses these three files and the defaults.
-    #[must_use]
-    pub const fn new(ca: PathBuf, cert: PathBuf, key: PathBuf) -> Self {
-        Self {
-            ca,
-            cert,
-            key,
-            crl: None,
-            require_cluster: false,
-        }
-    }
-}
-
-/// The role of a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Role {
-    /// A supervisor.
-    Supervisor,
-    /// An agent.
-    Agent,
-    /// A router.
-    Router,
-    /// A Redis server. It accepts connections from Quorate's components but dials none of them.
-    Redis,
-    /// A master, volume server, filer or S3 gateway of SeaweedFS. These dial only each other.
-    Seaweedfs,
-    /// The backup worker. Agents let it read all MariaDB data.
-    Backup,
-}
-
-impl Role {
-    /// DNS name that every certificate of the role carries, for peers that dial by address.
-    #[must_use]
-    pub const fn dns_suffix(self) -> &'static str {
-        match self {
-            Self::Supervisor => "supervisor.quorate",
-            Self::Agent => "agent.quorate",
-            Self::Router => "router.quorate",
-            Self::Redis => "redis.quorate",
-            Self::Seaweedfs => "seaweedfs.quorate",
-            Self::Backup => "backup.quorate",
-        }
-    }
-
-    /// DNS name of one peer, for example `m1.agent.quorate`.
-    #[must_use]
-    pub fn dns_name(self, name: &str) -> String {
-        format!("{name}.{}", self.dns_suffix())
-    }
-}
-
-/// A peer's authenticated name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PeerName {
-    /// Its role.
-    pub role: Role,
-    /// Its id.
-    pub name: String,
-}
-
-impl fmt::Display for PeerName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.role.dns_name(&self.name))
-    }
-}
-
-/// Why TLS could not be set up, or a certificate is unusable.
-#[derive(Debug, Error)]
-pub enum TlsError {
-    /// A file is missing or not PEM.
-    #[error("cannot read `{}`: {why}; make certificates with `quorate pki init`", path.display())]
-    File {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        why: String,
-    },
-    /// Key and certificate do not belong together, or the root is unusable.
-    #[error("`{}` is unusable: {why}", path.display())]
-    Unusable {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        why: String,
-    },
-    /// A peer's certificate has no Quorate name.
-    #[error("the peer's certificate names no supervisor, agent or router of Quorate; issue it with `quorate pki`")]
-    NamelessPeer,
-    /// The operating system provided no random numbers for the session ticket keys.
-    #[error("no keys for session tickets could be made: {0}")]
-    Tickets(rustls::Error),
-    /// A host name is not a DNS name or address.
-    #[error("`{0}` is not a DNS name or address")]
-    BadName(String),
-}
-
-impl From<TlsError> for io::Error {
-    fn from(error: TlsError) -> Self {
-        Self::new(io::ErrorKind::InvalidData, error)
-    }
-}
 
 /// One process's TLS identity. Configurations made from it follow every [`Tls::reload`].
 #[derive(Debug)]
@@ -351,6 +228,8 @@ pub fn server_name(role: Role, name: Option<&str>) -> Result<ServerName<'static>
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
     use crate::pki::Authority;
 

@@ -1,7 +1,9 @@
-//! `GET /v1/raft`.
+//! `GET /v1/raft`, and the supervisors in `GET /v1/status`.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::BuildInfo;
 
 /// The supervisors as a Raft group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -70,3 +72,22 @@ pub const LEADERLESS: &str = "quorate-leaderless";
 
 /// Header of a reply that a follower read from its own copy of the log, which may lag behind the leader's.
 pub const FROM_FOLLOWER: &str = "quorate-follower";
+
+/// One supervisor.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SupervisorStatus {
+    /// Its id.
+    pub id: String,
+    /// Its role in Raft, or that it is absent or unreachable.
+    pub role: MemberRole,
+    /// Milliseconds since the responding supervisor last received a message from it; none if it never has.
+    #[serde(default)]
+    pub silent_ms: Option<u64>,
+    /// Its Raft term. Known only for the responding supervisor and, through it, for the leader.
+    pub term: u64,
+    /// Base URL of its REST API.
+    pub api: String,
+    /// Its build; none if it is older than 0.2.0, or not connected to the responding supervisor.
+    #[serde(default)]
+    pub build: Option<BuildInfo>,
+}

@@ -5,8 +5,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::NodeStateView;
-
 /// A cluster's engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -91,6 +89,31 @@ impl ServerView {
     pub fn is(&self, node: &str) -> bool {
         self.name == node || self.address == node || self.id.as_deref() == Some(node)
     }
+}
+
+/// A node's condition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeStateView {
+    /// It fulfils its role.
+    Healthy,
+    /// It is taking up its role.
+    Joining,
+    /// It is too far behind the primary.
+    Lagging,
+    /// Its server does not respond, its disk accepts no writes, or it cannot continue without intervention. See the
+    /// note.
+    Stuck,
+    /// Its server is not running.
+    Down,
+    /// Its agent is not reporting.
+    Silent,
+    /// It needs a rebuild.
+    Diverged,
+    /// Its data directory is being replaced.
+    Rebuilding,
+    /// It has not reported yet.
+    Unknown,
 }
 
 /// The role of a server.

@@ -1,14 +1,14 @@
-//! Resolvers and verifiers that use the currently loaded certificates at each handshake.
+//! Resolvers, verifiers and ticket stores that use the currently loaded certificates at each handshake.
 
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{ClientSessionStore, ResolvesClientCert, Tls12ClientSessionValue, Tls13ClientSessionValue};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::server::{ClientHello, ProducesTickets, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, NamedGroup, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::Material;
@@ -119,5 +119,58 @@ impl ClientCertVerifier for CurrentClientVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.load().trust.clients.supported_verify_schemes()
+    }
+}
+
+/// The ticket cache of the currently loaded certificates.
+#[derive(Debug)]
+pub(super) struct CurrentTicketCache(pub(super) Arc<ArcSwap<Material>>);
+
+impl ClientSessionStore for CurrentTicketCache {
+    fn set_kx_hint(&self, server_name: ServerName<'static>, group: NamedGroup) {
+        self.0.load().ticket_cache.set_group(server_name, group);
+    }
+
+    fn kx_hint(&self, server_name: &ServerName<'_>) -> Option<NamedGroup> {
+        self.0.load().ticket_cache.group(server_name)
+    }
+
+    /// Not stored, because Quorate's servers use TLS 1.3.
+    fn set_tls12_session(&self, _server_name: ServerName<'static>, _value: Tls12ClientSessionValue) {}
+
+    fn tls12_session(&self, _server_name: &ServerName<'_>) -> Option<Tls12ClientSessionValue> {
+        None
+    }
+
+    fn remove_tls12_session(&self, _server_name: &ServerName<'static>) {}
+
+    fn insert_tls13_ticket(&self, server_name: ServerName<'static>, value: Tls13ClientSessionValue) {
+        self.0.load().ticket_cache.insert(server_name, value);
+    }
+
+    fn take_tls13_ticket(&self, server_name: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
+        self.0.load().ticket_cache.take(server_name)
+    }
+}
+
+/// Encrypts and decrypts tickets, with keys that last until the certificates change and at most twelve hours.
+#[derive(Debug)]
+pub(super) struct CurrentTicketer(pub(super) Arc<ArcSwap<Material>>);
+
+impl ProducesTickets for CurrentTicketer {
+    fn enabled(&self) -> bool {
+        true
+    }
+
+    fn lifetime(&self) -> u32 {
+        self.0.load().ticketer.lifetime()
+    }
+
+    fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
+        self.0.load().ticketer.encrypt(plain)
+    }
+
+    fn decrypt(&self, cipher: &[u8]) -> Option<Vec<u8>> {
+        self.0.load().ticketer.decrypt(cipher)
     }
 }

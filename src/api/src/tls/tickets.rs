@@ -7,15 +7,11 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
-use arc_swap::ArcSwap;
 use rustls::NamedGroup;
-use rustls::client::{ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue};
-use rustls::server::ProducesTickets;
+use rustls::client::Tls13ClientSessionValue;
 use rustls_pki_types::ServerName;
-
-use super::Material;
 
 /// The tickets issued per handshake. Each dial uses one, so eight full handshakes save the following 24.
 pub(super) const PER_HANDSHAKE: usize = 4;
@@ -37,6 +33,33 @@ struct ServerTickets {
 }
 
 impl SessionTicketCache {
+    /// Remembers the key exchange group that a server chose.
+    pub(super) fn set_group(&self, server: ServerName<'static>, group: NamedGroup) {
+        self.edit(server, |kept| kept.group = Some(group));
+    }
+
+    /// The key exchange group that a server chose last.
+    pub(super) fn group(&self, server: &ServerName<'_>) -> Option<NamedGroup> {
+        let servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        servers.get(&server.to_owned()).and_then(|kept| kept.group)
+    }
+
+    /// Stores a ticket. At the limit, the server's oldest one is dropped.
+    pub(super) fn insert(&self, server: ServerName<'static>, ticket: Tls13ClientSessionValue) {
+        self.edit(server, |kept| {
+            if kept.tickets.len() >= TICKETS_MAX {
+                kept.tickets.pop_front();
+            }
+            kept.tickets.push_back(ticket);
+        });
+    }
+
+    /// Removes and returns a server's newest ticket.
+    pub(super) fn take(&self, server: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
+        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        servers.get_mut(server)?.tickets.pop_back()
+    }
+
     fn edit(&self, server: ServerName<'static>, change: impl FnOnce(&mut ServerTickets)) {
         let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if servers.len() >= SERVERS_MAX && !servers.contains_key(&server) {
@@ -53,73 +76,10 @@ impl fmt::Debug for SessionTicketCache {
     }
 }
 
-/// The ticket cache of the currently loaded certificates.
-#[derive(Debug)]
-pub(super) struct CurrentTicketCache(pub(super) Arc<ArcSwap<Material>>);
-
-impl ClientSessionStore for CurrentTicketCache {
-    fn set_kx_hint(&self, server_name: ServerName<'static>, group: NamedGroup) {
-        self.0
-            .load()
-            .ticket_cache
-            .edit(server_name, |kept| kept.group = Some(group));
-    }
-
-    fn kx_hint(&self, server_name: &ServerName<'_>) -> Option<NamedGroup> {
-        let current = self.0.load();
-        let servers = current.ticket_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
-        servers.get(&server_name.to_owned()).and_then(|kept| kept.group)
-    }
-
-    /// Not stored, because Quorate's servers use TLS 1.3.
-    fn set_tls12_session(&self, _server_name: ServerName<'static>, _value: Tls12ClientSessionValue) {}
-
-    fn tls12_session(&self, _server_name: &ServerName<'_>) -> Option<Tls12ClientSessionValue> {
-        None
-    }
-
-    fn remove_tls12_session(&self, _server_name: &ServerName<'static>) {}
-
-    fn insert_tls13_ticket(&self, server_name: ServerName<'static>, value: Tls13ClientSessionValue) {
-        self.0.load().ticket_cache.edit(server_name, |kept| {
-            if kept.tickets.len() >= TICKETS_MAX {
-                kept.tickets.pop_front();
-            }
-            kept.tickets.push_back(value);
-        });
-    }
-
-    fn take_tls13_ticket(&self, server_name: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
-        let current = self.0.load();
-        let mut servers = current.ticket_cache.0.lock().unwrap_or_else(PoisonError::into_inner);
-        servers.get_mut(server_name)?.tickets.pop_back()
-    }
-}
-
-/// Encrypts and decrypts tickets, with keys that last until the certificates change and at most twelve hours.
-#[derive(Debug)]
-pub(super) struct CurrentTicketer(pub(super) Arc<ArcSwap<Material>>);
-
-impl ProducesTickets for CurrentTicketer {
-    fn enabled(&self) -> bool {
-        true
-    }
-
-    fn lifetime(&self) -> u32 {
-        self.0.load().ticketer.lifetime()
-    }
-
-    fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
-        self.0.load().ticketer.encrypt(plain)
-    }
-
-    fn decrypt(&self, cipher: &[u8]) -> Option<Vec<u8>> {
-        self.0.load().ticketer.decrypt(cipher)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use rustls::{ClientConfig, ClientConnection, HandshakeKind, ServerConfig, ServerConnection};
 
     use super::*;
