@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::leading_marker;
+use super::marker::leading_marker;
 
 /// The event header: timestamp, type, server ID, size, end position and flags.
 const HEADER_BYTES: usize = 19;
