@@ -3,6 +3,7 @@
 pub(crate) mod admission;
 mod apply;
 pub(crate) mod config_drift;
+mod event_kind;
 pub(crate) mod evidence;
 pub(crate) mod gtid;
 pub(crate) mod observations;
@@ -20,6 +21,7 @@ pub(crate) mod version;
 
 pub use admission::Admission;
 pub use config_drift::{UNIFORM_SETTINGS, UniformSetting, drift_findings};
+pub use event_kind::EventKind;
 pub use evidence::{Evidence, EvidenceCode};
 pub use gtid::{Gtid, GtidSet, HISTORY_DOMAIN, LOCAL_DOMAIN, ParseGtidError};
 pub use observations::{FailoverBlocker, Link, Observations, PromotionFailure, Timestamped, VoterView};

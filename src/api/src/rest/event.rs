@@ -1,5 +1,7 @@
 //! `GET /v1/events` and `GET /v1/events/stream`.
 
+use quorate_model::legacy;
+use quorate_model::mariadb::EventKind;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -84,4 +86,40 @@ pub struct EventView {
     /// The node that the event is about, if it is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+}
+
+impl EventView {
+    /// Whether this is an event of `kind` about `node`.
+    #[must_use]
+    pub fn is_about(&self, kind: EventKind, node: &str) -> bool {
+        self.kind == kind.as_str()
+            && match &self.node {
+                Some(named) => named == node,
+                // Older supervisors do not send the node.
+                None => legacy::event_node(&self.kind, &self.what).is_some_and(|named| named.as_str() == node),
+            }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn cancellation(node: Option<&str>, what: &str) -> EventView {
+        let event = json!({"index": 1, "at_unix_ms": 0, "by": "", "operation": "", "epoch": 1,
+            "kind": "rebuild_cancelled", "what": what, "node": node});
+        serde_json::from_value(event).unwrap()
+    }
+
+    #[test]
+    fn the_text_is_read_only_if_the_supervisor_sent_no_node() {
+        let text = "rebuild of m1 called off: test";
+        let (current, older) = (cancellation(Some("m2"), text), cancellation(None, text));
+        assert!(current.is_about(EventKind::RebuildCancelled, "m2"));
+        assert!(!current.is_about(EventKind::RebuildCancelled, "m1"));
+        assert!(!current.is_about(EventKind::NodeRegistered, "m2"));
+        assert!(older.is_about(EventKind::RebuildCancelled, "m1"));
+    }
 }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quorate_api::client::{Client, ClientError};
 use quorate_api::rest::{
-    ActionReply, EventView, NodeStateView, NodeStatus, PhaseView, RebuildPlan, RebuildRequest, RebuildStepView,
+    ActionReply, NodeStateView, NodeStatus, PhaseView, RebuildPlan, RebuildRequest, RebuildStepView,
 };
-use quorate_model::{Bytes, legacy};
+use quorate_model::Bytes;
+use quorate_model::mariadb::EventKind;
 use quorate_output::api::problem;
 use quorate_output::default_reason;
 use quorate_output::time;
@@ -242,13 +243,9 @@ async fn poll_rebuild(
     reply: &ActionReply,
 ) -> Result<(Option<NodeStatus>, Result<bool, Problem>), ClientError> {
     let events = client.events(reply.index, Some(EVENTS_MAX)).await?.events;
-    let is_about_node = |event: &EventView| match &event.node {
-        Some(node) => node == name,
-        None => legacy::event_node(&event.kind, &event.what).is_some_and(|node| node.as_str() == name),
-    };
-    let find = |kind: &str| events.iter().find(|event| event.kind == kind && is_about_node(event));
-    let registered = match find("rebuild_cancelled") {
-        None => Ok(find("node_registered").is_some()),
+    let find = |kind| events.iter().find(|event| event.is_about(kind, name));
+    let registered = match find(EventKind::RebuildCancelled) {
+        None => Ok(find(EventKind::NodeRegistered).is_some()),
         Some(event) => Err(Problem::new(
             event.what.clone(),
             "`quorate events` shows by whom; repeat the command if it is still needed",

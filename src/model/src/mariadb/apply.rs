@@ -9,7 +9,7 @@ mod nodes;
 use std::collections::BTreeMap;
 
 use crate::mariadb::state::{EpochRecord, EventDetail, JournalEntry, Operation, Pause};
-use crate::mariadb::{Admission, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MAX, Phase, State, Term};
+use crate::mariadb::{Admission, EventKind, Evidence, Gtid, GtidSet, HISTORY_MAX, JOURNAL_MAX, Phase, State, Term};
 use crate::{Cause, Change, Command, Epoch, Incarnation, NodeId, Refusal, Reply};
 
 /// An operator's acceptance of data loss applies only to a failover that begins within this many milliseconds.
@@ -34,7 +34,7 @@ impl State {
                     by: command.by.clone(),
                     key: command.key.clone(),
                     epoch: self.epoch,
-                    kind: kind.to_owned(),
+                    kind: kind.as_str().to_owned(),
                     what,
                     detail,
                 });
@@ -47,7 +47,7 @@ impl State {
         }
     }
 
-    fn change(&mut self, index: u64, command: &Command) -> Result<(&'static str, String), Refusal> {
+    fn change(&mut self, index: u64, command: &Command) -> Result<(EventKind, String), Refusal> {
         match &command.change {
             Change::PolicyChanged { spec } => self.declare(spec),
             Change::NodeRegistered {
@@ -78,7 +78,7 @@ impl State {
                 } else {
                     format!("at {required}")
                 };
-                Ok(("elect", format!("{candidate} elected {at}")))
+                Ok((EventKind::Elect, format!("{candidate} elected {at}")))
             }
             Change::Open {
                 epoch,
@@ -90,7 +90,10 @@ impl State {
                 let record = self.record();
                 record.opened_at = Some(command.at);
                 append_evidence(record, evidence);
-                Ok(("open", format!("epoch {epoch} open, first transaction {barrier}")))
+                Ok((
+                    EventKind::Open,
+                    format!("epoch {epoch} open, first transaction {barrier}"),
+                ))
             }
             Change::AckSetChanged { epoch, ack_set, .. } => self.change_ack_set(*epoch, ack_set),
             Change::Protection { epoch, on, .. } => self.protect(*epoch, *on),
@@ -113,14 +116,14 @@ impl State {
     }
 
     /// Applies the changes that are independent of the epoch.
-    fn administer(&mut self, command: &Command) -> Result<(&'static str, String), Refusal> {
+    fn administer(&mut self, command: &Command) -> Result<(EventKind, String), Refusal> {
         match &command.change {
             Change::RoutersAdmitted { routers } => {
                 if self.routers == *routers {
                     return Err(Refusal::NoChange);
                 }
                 self.routers.clone_from(routers);
-                Ok(("routers_admitted", format!("agents admit {routers}")))
+                Ok((EventKind::RoutersAdmitted, format!("agents admit {routers}")))
             }
             Change::RouterAdmitted { router } | Change::RouterRemoved { router } => {
                 let Admission::Named(names) = &mut self.routers else {
@@ -135,7 +138,7 @@ impl State {
                 } else {
                     names.remove(router);
                 }
-                Ok(("routers_admitted", format!("agents admit {}", self.routers)))
+                Ok((EventKind::RoutersAdmitted, format!("agents admit {}", self.routers)))
             }
             Change::FormatRaised { format } => {
                 if self.format >= *format {
@@ -143,7 +146,7 @@ impl State {
                 }
                 self.format = *format;
                 Ok((
-                    "format_raised",
+                    EventKind::FormatRaised,
                     format!("all supervisors write format {format} now; a rollback is no longer possible"),
                 ))
             }
@@ -154,15 +157,15 @@ impl State {
                     at: command.at,
                     until: *until,
                 });
-                Ok(("paused", format!("paused: {why}")))
+                Ok((EventKind::Paused, format!("paused: {why}")))
             }
             Change::Resumed { why } => {
                 if self.paused.take().is_none() {
                     return Err(Refusal::NoChange);
                 }
-                Ok(("resumed", format!("resumed: {why}")))
+                Ok((EventKind::Resumed, format!("resumed: {why}")))
             }
-            Change::Noted { what, why } => Ok(("noted", format!("{what}: {why}"))),
+            Change::Noted { what, why } => Ok((EventKind::Noted, format!("{what}: {why}"))),
             // `Tier` and `change` handle these.
             Change::Removed { .. }
             | Change::RedisMapped { .. }
@@ -200,7 +203,7 @@ impl State {
         epoch: Epoch,
         cause: &Cause,
         evidence: &[Evidence],
-    ) -> Result<(&'static str, String), Refusal> {
+    ) -> Result<(EventKind, String), Refusal> {
         if epoch != self.epoch.next() {
             return Err(Refusal::StaleEpoch { current: self.epoch });
         }
@@ -248,7 +251,7 @@ impl State {
         while self.history.len() > HISTORY_MAX {
             self.history.pop_front();
         }
-        Ok(("begin", format!("epoch {epoch} begins: {cause}")))
+        Ok((EventKind::Begin, format!("epoch {epoch} begins: {cause}")))
     }
 
     fn elect(
@@ -313,7 +316,7 @@ impl State {
         &mut self,
         epoch: Epoch,
         ack_set: &BTreeMap<NodeId, Incarnation>,
-    ) -> Result<(&'static str, String), Refusal> {
+    ) -> Result<(EventKind, String), Refusal> {
         if epoch != self.epoch {
             return Err(Refusal::StaleEpoch { current: self.epoch });
         }
@@ -346,10 +349,13 @@ impl State {
         self.ack_set = ack_set.clone();
         self.unprotected = ack_set.is_empty() && self.allows_unprotected();
         let names: Vec<&str> = ack_set.keys().map(NodeId::as_str).collect();
-        Ok(("ack_set_changed", format!("ack set is now {{{}}}", names.join(", "))))
+        Ok((
+            EventKind::AckSetChanged,
+            format!("ack set is now {{{}}}", names.join(", ")),
+        ))
     }
 
-    fn protect(&mut self, epoch: Epoch, on: bool) -> Result<(&'static str, String), Refusal> {
+    fn protect(&mut self, epoch: Epoch, on: bool) -> Result<(EventKind, String), Refusal> {
         self.require(epoch, Phase::Open)?;
         if !self.ack_set.is_empty() || self.unprotected != on {
             return Err(Refusal::NoChange);
@@ -361,7 +367,7 @@ impl State {
         } else {
             "commits go on without protection"
         };
-        Ok(("protection", what.to_owned()))
+        Ok((EventKind::Protection, what.to_owned()))
     }
 
     fn record(&mut self) -> &mut EpochRecord {

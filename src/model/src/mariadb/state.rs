@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::mariadb::{Admission, ClusterSpec, EmptyAckSet, Evidence, GtidSet, Rebuild, Timeline};
+use crate::mariadb::{Admission, ClusterSpec, EmptyAckSet, EventKind, Evidence, GtidSet, Rebuild, Timeline};
 use crate::{Cause, Epoch, Incarnation, NodeId, OperationId, UnixMillis, legacy};
 
 /// Epochs kept with their evidence; older ones are in the journal only.
@@ -220,6 +220,12 @@ pub struct EventDetail {
 }
 
 impl JournalEntry {
+    /// Whether the event is of this kind.
+    #[must_use]
+    pub fn is(&self, kind: EventKind) -> bool {
+        self.kind == kind.as_str()
+    }
+
     /// The node that the event is about, if known.
     #[must_use]
     pub fn node(&self) -> Option<NodeId> {

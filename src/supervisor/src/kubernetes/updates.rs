@@ -3,10 +3,16 @@
 use std::collections::BTreeMap;
 
 use quorate_kubernetes::{Event, PodView};
-use quorate_model::mariadb::JournalEntry;
+use quorate_model::mariadb::{EventKind, JournalEntry};
 
 /// Label with the role of a database pod.
 pub(super) const ROLE_LABEL: &str = "quorate.io/role";
+/// The event reasons that are not the entry's kind in `CamelCase`.
+const EPOCH_REASONS: [(EventKind, &str); 3] = [
+    (EventKind::Begin, "EpochBegan"),
+    (EventKind::Elect, "PrimaryElected"),
+    (EventKind::Open, "PrimaryOpened"),
+];
 
 /// The database pods whose label is wrong, with the right one.
 pub(super) fn roles(pods: &[&PodView], primary: &str) -> BTreeMap<String, &'static str> {
@@ -61,12 +67,12 @@ fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
         word.split_at_checked(1)
             .map(|(first, rest)| first.to_uppercase() + rest)
     };
-    let reason = match entry.kind.as_str() {
-        "routers_admitted" | "format_raised" => return None,
-        "begin" => "EpochBegan".to_owned(),
-        "elect" => "PrimaryElected".to_owned(),
-        "open" => "PrimaryOpened".to_owned(),
-        kind => kind.split('_').filter_map(capital).collect(),
+    if entry.is(EventKind::RoutersAdmitted) || entry.is(EventKind::FormatRaised) {
+        return None;
+    }
+    let reason = match EPOCH_REASONS.iter().find(|(kind, _)| entry.is(*kind)) {
+        Some((_, reason)) => (*reason).to_owned(),
+        None => entry.kind.split('_').filter_map(capital).collect(),
     };
     Some((reason, entry.is_warning()))
 }

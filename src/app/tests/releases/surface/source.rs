@@ -28,6 +28,7 @@ const PATTERNS: &[(&str, &str, &str)] = &[
     ("^src/router/", r#""(quorate_router_\w+)""#, "metric {}"),
     ("^src/supervisor/", r#""(quorate_\w*[a-z])""#, "metric {}"),
     ("^src/model/src/(mariadb/)?apply", r#"Ok\(\(\s*"(\w+)","#, "event {}"),
+    ("^src/model/src/mariadb/event_kind", r#"=> "(\w+)","#, "event {}"),
     ("^src/app/(src/)?output/", r"(?:Exit|Self)::(\w+ => \d+),", "exit {}"),
     ("^src/(planner|supervisor)/src/redis", CODE, "finding redis {}"),
     ("^src/app/(src/cli|cli/src)/redis", CODE, "finding redis {}"),

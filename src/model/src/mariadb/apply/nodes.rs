@@ -1,17 +1,17 @@
 //! Nodes: their declaration, maintenance mode, data directories and rebuilds.
 
 use crate::mariadb::state::NodeRecord;
-use crate::mariadb::{ClusterSpec, PLANNER, Pause, Phase, Rebuild, State};
+use crate::mariadb::{ClusterSpec, EventKind, PLANNER, Pause, Phase, Rebuild, State};
 use crate::{Change, Command, Incarnation, NodeId, Refusal};
 
 impl State {
-    pub(super) fn declare(&mut self, spec: &ClusterSpec) -> Result<(&'static str, String), Refusal> {
+    pub(super) fn declare(&mut self, spec: &ClusterSpec) -> Result<(EventKind, String), Refusal> {
         if self.spec.as_ref() == Some(spec) {
             return Err(Refusal::NoChange);
         }
         self.maintenance.retain(|node, _| spec.nodes.contains_key(node));
         let before = self.spec.replace(spec.clone());
-        Ok(("policy_changed", spec.describe_change(before.as_ref())))
+        Ok((EventKind::PolicyChanged, spec.describe_change(before.as_ref())))
     }
 
     pub(super) fn set_maintenance(
@@ -20,7 +20,7 @@ impl State {
         node: &NodeId,
         on: bool,
         why: &str,
-    ) -> Result<(&'static str, String), Refusal> {
+    ) -> Result<(EventKind, String), Refusal> {
         if !self.supports_maintenance() {
             return Err(Refusal::WrongPhase {
                 why: format!(
@@ -37,7 +37,7 @@ impl State {
         }
         if !on {
             self.maintenance.remove(node);
-            return Ok(("maintenance_ended", format!("{node} left maintenance: {why}")));
+            return Ok((EventKind::MaintenanceEnded, format!("{node} left maintenance: {why}")));
         }
         let request = Pause {
             by: command.by.clone(),
@@ -46,7 +46,10 @@ impl State {
             until: None,
         };
         self.maintenance.insert(node.clone(), request);
-        Ok(("maintenance_began", format!("{node} entered maintenance: {why}")))
+        Ok((
+            EventKind::MaintenanceBegan,
+            format!("{node} entered maintenance: {why}"),
+        ))
     }
 
     pub(super) fn register(
@@ -54,7 +57,7 @@ impl State {
         node: &NodeId,
         incarnation: &Incarnation,
         server_id: u32,
-    ) -> Result<(&'static str, String), Refusal> {
+    ) -> Result<(EventKind, String), Refusal> {
         if !self.spec.as_ref().is_some_and(|spec| spec.nodes.contains_key(node)) {
             return Err(Refusal::UnknownNode { node: node.clone() });
         }
@@ -80,10 +83,13 @@ impl State {
         }
         self.cancelled_rebuilds
             .retain(|spared, of| spared != node || of == incarnation);
-        Ok(("node_registered", format!("{node} has data directory {incarnation}")))
+        Ok((
+            EventKind::NodeRegistered,
+            format!("{node} has data directory {incarnation}"),
+        ))
     }
 
-    pub(super) fn begin_rebuild(&mut self, command: &Command) -> Result<(&'static str, String), Refusal> {
+    pub(super) fn begin_rebuild(&mut self, command: &Command) -> Result<(EventKind, String), Refusal> {
         let Change::RebuildBegan {
             node,
             incarnation,
@@ -135,7 +141,7 @@ impl State {
         } else {
             ""
         };
-        Ok(("rebuild_began", format!("{node} is rebuilt{from}{loss}: {why}")))
+        Ok((EventKind::RebuildBegan, format!("{node} is rebuilt{from}{loss}: {why}")))
     }
 
     pub(super) fn cancel_rebuild(
@@ -143,13 +149,16 @@ impl State {
         command: &Command,
         node: &NodeId,
         why: &str,
-    ) -> Result<(&'static str, String), Refusal> {
+    ) -> Result<(EventKind, String), Refusal> {
         let Some(rebuild) = self.rebuilds.remove(node) else {
             return Err(Refusal::NoChange);
         };
         if command.by != PLANNER {
             self.cancelled_rebuilds.insert(node.clone(), rebuild.incarnation);
         }
-        Ok(("rebuild_cancelled", format!("rebuild of {node} called off: {why}")))
+        Ok((
+            EventKind::RebuildCancelled,
+            format!("rebuild of {node} called off: {why}"),
+        ))
     }
 }
