@@ -179,6 +179,13 @@ pub fn event_node(kind: &str, text: &str) -> Option<NodeId> {
     Some(NodeId::new(node))
 }
 
+/// Whether an event's text names a node. Log format 3 stores the node only for MariaDB events that are about exactly
+/// one, and earlier formats never do.
+pub(crate) fn event_names(text: &str, node: &str) -> bool {
+    let mut words = text.split(|it: char| !it.is_alphanumeric() && it != '-');
+    words.any(|word| word == node)
+}
+
 pub(crate) fn event_is_warning(kind: &str, text: &str) -> bool {
     match kind {
         "begin" => !text.contains("begins: switchover") && !text.contains("begins: first primary"),

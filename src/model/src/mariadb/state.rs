@@ -235,6 +235,15 @@ impl JournalEntry {
         }
     }
 
+    /// Whether the event concerns the node with this name.
+    #[must_use]
+    pub fn concerns(&self, name: &str) -> bool {
+        match self.node() {
+            Some(node) => node.as_str() == name,
+            None => legacy::event_names(&self.what, name),
+        }
+    }
+
     /// Whether the event reports a fault or a weakened guarantee.
     #[must_use]
     pub fn is_warning(&self) -> bool {

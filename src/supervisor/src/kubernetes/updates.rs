@@ -37,16 +37,15 @@ pub(super) fn silent(routers: &BTreeMap<String, bool>) -> impl Iterator<Item = &
     silent.map(|(pod, _)| pod)
 }
 
-/// The Kubernetes events for a journal entry: one on the pods' owner, and one on each pod that its text names.
+/// The Kubernetes events for a journal entry: one on the pods' owner, and one on each pod that it concerns.
 pub(super) fn events(pods: &[&PodView], entry: &JournalEntry) -> Vec<Event> {
     let Some((reason, warning)) = reason(entry) else {
         return Vec::new();
     };
-    let words = || entry.what.split(|it: char| !it.is_alphanumeric() && it != '-');
     let named = pods
         .iter()
         .map(|pod| &pod.object)
-        .filter(|pod| words().any(|word| word == pod.name));
+        .filter(|pod| entry.concerns(&pod.name));
     let set = pods.iter().find_map(|pod| pod.owner.as_ref());
     set.into_iter()
         .chain(named)
@@ -79,7 +78,42 @@ fn reason(entry: &JournalEntry) -> Option<(String, bool)> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    /// The pods among `db-0` to `db-2` that get an event for this entry.
+    fn notified(kind: &str, what: &str, detail: &Value) -> Vec<String> {
+        let pods = ["db-0", "db-1", "db-2"].map(|name| {
+            let mut pod = PodView::default();
+            pod.object.name = name.to_owned();
+            pod
+        });
+        let entry =
+            json!({"index": 1, "at": 0, "by": "", "key": "", "epoch": 1, "kind": kind, "what": what, "detail": detail});
+        let events = events(&pods.each_ref(), &serde_json::from_value(entry).unwrap());
+        events.into_iter().map(|event| event.about.name).collect()
+    }
+
+    #[test]
+    fn a_pod_named_in_the_reason_does_not_get_another_pods_event() {
+        let detail = json!({"node": "db-1", "warning": true});
+        assert_eq!(
+            notified("rebuild_began", "db-1 is rebuilt: slower than db-2", &detail),
+            ["db-1"]
+        );
+        assert_eq!(notified("elect", "reworded", &detail), ["db-1"]);
+    }
+
+    #[test]
+    fn an_entry_that_stores_no_node_reaches_the_pods_that_it_names() {
+        assert_eq!(notified("elect", "db-2 elected at 0-1-7", &Value::Null), ["db-2"]);
+        let detail = json!({"node": null, "warning": false});
+        assert_eq!(
+            notified("ack_set_changed", "ack set is now {db-0, db-1}", &detail),
+            ["db-0", "db-1"]
+        );
+    }
 
     #[test]
     fn the_last_router_of_a_service_is_never_taken_out() {
