@@ -68,8 +68,8 @@ async fn attempt(client: &Client, nodes: &[String], masters: usize) -> anyhow::R
                         .iter()
                         .filter(|node| observations.get(*node).is_some_and(|it| !known(it)));
                     let invited = unjoined.map(|node| quorate_planner::redis::plan_join(&observations, node));
-                    let steps: Result<Vec<Vec<Step>>, String> = invited.collect();
-                    steps.map_err(anyhow::Error::msg)?.concat()
+                    let steps: Result<Vec<Vec<Step>>, _> = invited.collect();
+                    steps?.concat()
                 }
                 steps => steps?,
             };
@@ -96,7 +96,7 @@ pub fn plan_creation(nodes: &[String], observations: &Observations, masters: usi
     let steps = quorate_planner::redis::create(nodes, observations, masters);
     steps.map_err(|why| {
         let remedy = "name empty servers that run with `cluster-enabled yes`; a cluster that exists is repaired by `quorate redis fix`";
-        Problem::usage(why, remedy).into()
+        Problem::usage(why.to_string(), remedy).into()
     })
 }
 

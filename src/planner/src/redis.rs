@@ -7,6 +7,8 @@
 //! No conclusion rests on one node's view. An observer that reaches fewer than half of the nodes repairs nothing, because
 //! it is probably the one that is partitioned. The steps of one health report are safe to execute together. Poll again
 //! afterwards, since one repair can reveal the next.
+//!
+//! The rules return enums that carry the facts: a `Diagnosis`, a [`Refusal`] or a reason. All wording is in `text`.
 
 mod acl;
 mod addresses;
@@ -16,12 +18,13 @@ mod candidate;
 mod capacity;
 mod cluster_view;
 mod creation;
+mod diagnosis;
 mod disks;
 mod examine;
 mod fence;
-mod finding;
 mod following;
 mod gate;
+mod ineligibility;
 mod joining;
 mod layout;
 mod lost;
@@ -30,14 +33,18 @@ mod map;
 mod masters;
 mod members;
 mod migrations;
+mod named_node;
 mod observer;
 mod offsets;
 mod ownership;
 mod placement;
 mod plan;
+mod problem;
 mod recovery;
+mod refusal;
 mod replicas;
 mod stalls;
+mod text;
 mod users;
 
 pub use acl::{AclState, UserChanges, UserRules};
@@ -50,17 +57,20 @@ pub use disks::{has_room, is_nearly_full, room_for_rewrite};
 pub use examine::{examine, examine_declared};
 pub use fence::may_write_alone;
 pub use gate::{
-    FrozenAction, Gate, clear_fail_flag, frozen_action, gate, is_expendable, is_given_away, is_replaced, successor,
-    successor_of, vanished_masters,
+    FrozenAction, Gate, SafeToKill, SafeToStart, UnsafeToStart, clear_fail_flag, frozen_action, gate, is_expendable,
+    is_given_away, is_replaced, successor, successor_of, vanished_masters,
 };
+pub use ineligibility::{Ineligibility, NoCandidate};
 pub use joining::{emptied, follow, further_replica, non_member_keys, plan_join, plan_removal, replaced_by};
 pub use layout::{SlotSelection, find, rebalance, reshard, resume, resume_rebalance, vacate};
 pub use maintenance::{respect_maintenance, switchover_target};
 pub use map::is_at_address;
 pub use migrations::open_migrations;
+pub use named_node::NamedNode;
 pub use observer::PollHistory;
 pub use offsets::{Gap, Offsets, reachable_views};
 pub use plan::{Hold, Planned, assess, plan, urgent_bars};
 pub use quorate_model::redis::Grace;
 pub use recovery::{AofExtent, RestartGrace, has_stalled_replica, replicas_of};
+pub use refusal::{Refusal, Unfitness};
 pub use stalls::Stalls;

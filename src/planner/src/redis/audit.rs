@@ -3,8 +3,6 @@
 //! Inputs: only the committed record and the nodes' own replies. It shares no rule with the planner, so a defect there
 //! is refused here. Invariant: no automatic step breaks a rule listed in `Violation`.
 
-use std::fmt;
-
 use quorate_model::cluster::Record;
 use quorate_model::redis::{NodeId, Observations, Policy, Redis, Step, View};
 
@@ -32,21 +30,6 @@ pub enum Violation {
     UnapprovedLoss,
     /// It erases data that may have no other copy.
     OnlyCopy,
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Halted => "automatic repairs are switched off",
-            Self::Maintenance => "the node is in maintenance mode",
-            Self::MasterAlive => "the master still answers",
-            Self::NoCopy => "the node is not a synchronized replica of that master",
-            Self::Stale => "the replica may be more than 3 s behind",
-            Self::NotBest => "another replica has more data",
-            Self::UnapprovedLoss => "the loss of data is not committed under `policy: cache`",
-            Self::OnlyCopy => "the node may have the only copy of its data",
-        })
-    }
 }
 
 /// Checks a step that the controller is about to execute.

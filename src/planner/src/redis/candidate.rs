@@ -10,6 +10,7 @@ use std::cmp::Reverse;
 use quorate_model::redis::{Exclusion, NodeId, Observation, View};
 
 use super::cluster_view::ClusterView;
+use super::ineligibility::{Ineligibility, NoCandidate};
 use super::migrations::migrating_to;
 
 /// How long before its master's failure a replica's link may have broken. Nodes exchange pings only every few seconds,
@@ -17,37 +18,36 @@ use super::migrations::migrating_to;
 pub(super) const STALE_MAX_MS: u64 = 3_000;
 
 /// The best replica, or the reason that none can be promoted.
-pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&'a NodeId, String> {
+pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&'a NodeId, NoCandidate> {
     let replicas = cluster.views.iter().filter(|(_, view)| view.master() == Some(master));
     let mut eligible: Vec<(&'a NodeId, &'a View)> = Vec::new();
     let mut ineligible = Vec::new();
     for (id, view) in replicas {
         match ineligibility(cluster, master, view) {
             None => eligible.push((id, view)),
-            Some(why) => ineligible.push(format!("{id} {why}")),
+            Some(why) => ineligible.push(((*id).clone(), why)),
         }
     }
     // Replicas with the master's last observed replication ID are ahead of all others, regardless of offsets.
     if eligible.iter().any(|(_, view)| view.replication.behind_ms.is_some()) {
         eligible.retain(|(_, view)| view.replication.behind_ms.is_some());
     }
-    let Some((_, first)) = eligible.first() else {
+    let best = eligible
+        .iter()
+        .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
+    let Some(&(best, view)) = best else {
         return Err(if ineligible.is_empty() {
-            "it has no reachable replica".to_owned()
+            NoCandidate::NoReachableReplica
         } else {
-            ineligible.join("; ")
+            NoCandidate::AllIneligible(ineligible)
         });
     };
     if eligible
         .iter()
-        .any(|(_, view)| view.replication.replication_id != first.replication.replication_id)
+        .any(|(_, other)| other.replication.replication_id != view.replication.replication_id)
     {
-        return Err("its replicas have different replication IDs, so their offsets cannot be compared".to_owned());
+        return Err(NoCandidate::IncomparableOffsets);
     }
-    let best = eligible
-        .iter()
-        .max_by_key(|(id, view)| (view.replication.offset, Reverse(*id)));
-    let (best, view) = *best.ok_or_else(String::new)?;
     // An ineligible replica that is ahead of an eligible one loses less data, so it is preferred.
     let ahead = cluster
         .views
@@ -60,15 +60,17 @@ pub(super) fn choose<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Result<&
         .values()
         .filter(|other| is_in_maintenance(other) && supersedes(other, view, master));
     if let Some(other) = withheld.next().filter(|_| view.replication.behind_bytes != Some(0)) {
-        return Err(format!(
-            "{best} lacks writes that {} has, which is in maintenance mode",
-            other.id
-        ));
+        return Err(NoCandidate::BehindReplicaInMaintenance {
+            best: best.clone(),
+            ahead: other.id.clone(),
+        });
     }
     match view.replication.behind_bytes.zip(unresponsive_replica(cluster, master)) {
-        Some((bytes @ 1.., other)) => Err(format!(
-            "{best} lacks {bytes} bytes, and {other}, which may have them, is unreachable"
-        )),
+        Some((bytes @ 1.., other)) => Err(NoCandidate::MayBeBehindUnresponsiveReplica {
+            best: best.clone(),
+            bytes,
+            unresponsive: other.clone(),
+        }),
         _ => Ok(best),
     }
 }
@@ -133,28 +135,28 @@ fn is_foreign(cluster: &ClusterView<'_>, replica: &View) -> bool {
 
 /// The reason that a replica is ineligible, if any: it is in maintenance mode, or may lack more than the last few
 /// writes.
-fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Option<String> {
+fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Option<Ineligibility> {
     let replication = &view.replication;
     if is_in_maintenance(view) {
-        return Some("is in maintenance mode".to_owned());
+        return Some(Ineligibility::InMaintenance);
     }
     if replication.syncing {
-        return Some("has not finished its initial full sync".to_owned());
+        return Some(Ineligibility::Syncing);
     }
     // A restarted master begins at offset 0, so a replica with keys can be complete at offset 0.
     if replication.offset == 0 && view.keys == 0 {
-        return Some("has no replication offset: it was never in sync, or nothing was ever written".to_owned());
+        return Some(Ineligibility::EmptyAtOffsetZero);
     }
     if is_foreign(cluster, view) {
-        return Some("has the data of another shard".to_owned());
+        return Some(Ineligibility::ForeignData);
     }
     if !knows_slots(view, master) {
-        return Some("does not know that it serves any slots".to_owned());
+        return Some(Ineligibility::UnawareOfSlots);
     }
     // The bar was set with knowledge of the master's offset. A single poll, such as that of `quorate redis fix`, lacks
     // that knowledge.
     if replication.barred && replication.behind_bytes.is_none() {
-        return Some("is barred from elections because it may lack writes".to_owned());
+        return Some(Ineligibility::Barred);
     }
     // A slot migration or an agent has seen a later offset than any poll. A migration marks only the replica that it
     // waits for, so one mark applies to all replicas.
@@ -165,40 +167,34 @@ fn ineligibility(cluster: &ClusterView<'_>, master: &NodeId, view: &View) -> Opt
         .map(|it| &it.replication);
     let mut marked = marked.filter(|it| it.awaited_bytes > 0 && it.replication_id == replication.replication_id);
     if marked.any(|it| replication.offset < it.offset.saturating_add(it.awaited_bytes)) {
-        return Some("lacks writes or migrated keys that only its master has".to_owned());
+        return Some(Ineligibility::BelowAwaitedOffset);
     }
-    let lacks = |ms: u64, why: &str| format!("lacks the last {} s: {why}", ms.div_ceil(1000));
     if let Some(behind) = replication.behind_ms.filter(|behind| *behind > STALE_MAX_MS) {
         // A server that drops its replication link while it is paused forgets its offset.
         return Some(match replication.offset {
-            0 => "has an unknown replication offset".to_owned(),
-            _ => lacks(behind, "it was lagging"),
+            0 => Ineligibility::ForgotOffset,
+            _ => Ineligibility::Lagging { ms: behind },
         });
     }
     if replication.excluded == Some(Exclusion::Lagging) {
-        return Some("is recorded as lagging and was not seen to catch up".to_owned());
+        return Some(Ineligibility::RecordedAsLagging);
     }
     // The gap may hold migrated keys of any age, which their source has already deleted.
     if let Some(bytes @ 1..) = replication.behind_bytes
         && migrating_to(cluster, master).next().is_some()
     {
-        return Some(format!(
-            "lacks {bytes} bytes, which may be keys that were migrating to its master"
-        ));
+        return Some(Ineligibility::MayLackMigratedKeys { bytes });
     }
     // The link is up, so another server has the master's address. If that server is empty, it may already have wiped
     // this replica.
     if replication.link_up {
-        return (view.keys == 0).then(|| "now replicates from another master, and is empty".to_owned());
+        return (view.keys == 0).then_some(Ineligibility::WipedByAnotherServer);
     }
     let Some(down) = replication.down_ms else {
-        return Some(format!(
-            "has {} keys, but was not in sync since it was started",
-            view.keys
-        ));
+        return Some(Ineligibility::NotSyncedSinceStart { keys: view.keys });
     };
     let link_broke_at = view.at_unix_ms.saturating_sub(down);
     let last_pong = cluster.others(master).map(|(_, line)| line.pong_unix_ms).max();
     let stale = last_pong.unwrap_or(0).saturating_sub(link_broke_at);
-    (stale > STALE_MAX_MS).then(|| lacks(stale, "its replication link was down for that long"))
+    (stale > STALE_MAX_MS).then_some(Ineligibility::LinkDown { ms: stale })
 }

@@ -11,6 +11,8 @@ use quorate_model::redis::{
     Exclusion, Failing, NodeId, NodeLine, Observation, Observations, Role, SLOTS, Shard, SlotSet, View,
 };
 
+use super::named_node::NamedNode;
+
 /// After a machine loses power, the other nodes' connections to it stay open. It counts as dead once none of them has
 /// received a pong for this long.
 const NO_PONG_MIN_MS: u64 = 3000;
@@ -117,6 +119,14 @@ impl<'a> ClusterView<'a> {
         }
         let reported_addresses = self.others(node).filter_map(|(_, line)| line.address.as_deref());
         most_frequent(reported_addresses)
+    }
+
+    /// A node with its address, for a finding or refusal.
+    pub(super) fn named(&self, node: &NodeId) -> NamedNode {
+        NamedNode {
+            id: node.clone(),
+            address: self.address(node).map(str::to_owned),
+        }
     }
 
     /// Whether two nodes are on one machine, judging by their addresses and announced host names.

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use quorate_model::FindingCode;
 use quorate_model::redis::{
-    HealthReport, Map, Members, NodeId, NodeLine, Observation, Observations, Repair, Role, SLOTS, SlotSet, Step, View,
+    HealthReport, Map, Members, NodeId, NodeLine, Observation, Observations, Role, SLOTS, SlotSet, Step, View,
 };
+
+use super::diagnosis::{Remedy, Response};
+use super::refusal::Refusal;
 
 /// With fewer masters, no majority remains to elect a replica.
 const MASTERS_MIN: usize = 3;
@@ -14,19 +17,20 @@ const MASTERS_MIN: usize = 3;
 /// them. Once all nodes know each other, [`super::examine`] plans making the others replicas.
 ///
 /// # Errors
-/// An address cannot be used; the message gives the reason.
-pub fn create(addresses: &[String], observations: &Observations, masters: usize) -> Result<Vec<Step>, String> {
+/// The number of masters is invalid, or an address cannot be used.
+pub fn create(addresses: &[String], observations: &Observations, masters: usize) -> Result<Vec<Step>, Refusal> {
     if masters < MASTERS_MIN || masters > addresses.len() {
-        return Err(format!(
-            "cannot create a cluster of {} nodes with {masters} masters: failover needs at least {MASTERS_MIN} masters",
-            addresses.len()
-        ));
+        return Err(Refusal::InvalidMasterCount {
+            nodes: addresses.len(),
+            masters,
+            min: MASTERS_MIN,
+        });
     }
     let mut views: Vec<(&String, &View)> = Vec::new();
     for address in addresses {
         let view = keyless(address, observations.get(address))?;
         if let Some((other, _)) = views.iter().find(|(_, other)| other.id == view.id) {
-            return Err(format!("{other} and {address} are the same node"));
+            return Err(Refusal::SameNode((*other).clone(), address.clone()));
         }
         views.push((address, view));
     }
@@ -39,7 +43,7 @@ pub fn create(addresses: &[String], observations: &Observations, masters: usize)
         let is_named = |line: &NodeLine| line.handshake || views.iter().any(|(_, other)| other.id == line.id);
         let has = view.own().map(|own| own.slots.clone()).unwrap_or_default();
         if !view.nodes.values().all(is_named) || view.master().is_some() || !(has.is_empty() || has == share) {
-            return Err(format!("{address} belongs to a cluster already"));
+            return Err(Refusal::FounderInCluster((*address).clone()));
         }
         if has != share {
             steps.push(Step::Claim {
@@ -79,9 +83,7 @@ pub fn await_creation(found: &mut HealthReport, observations: &Observations, com
         .iter_mut()
         .filter(|it| it.code == FindingCode::SlotsUnowned || !it.steps().is_empty())
     {
-        finding.repair = Repair::Operator {
-            remedy: "form the cluster with `quorate redis create`".to_owned(),
-        };
+        finding.repair = Response::Operator(Remedy::CreateCluster).into();
     }
 }
 
@@ -102,14 +104,11 @@ fn spread_over_machines(views: &mut [(&String, &View)]) {
 }
 
 /// The view of the node at `address`, provided that it has no keys and belongs to no cluster.
-pub(super) fn empty<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, String> {
+pub(super) fn empty<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
     if let Some(Observation::Reachable(view)) = observation
         && is_in_cluster(view)
     {
-        return Err(format!(
-            "{address} belongs to a cluster already. If it is this one, resume with `quorate redis rebalance` or `fix`; \
-             otherwise `--delete-its-data` empties the node"
-        ));
+        return Err(Refusal::JoinerInCluster(address.to_owned()));
     }
     keyless(address, observation)
 }
@@ -118,24 +117,25 @@ fn is_in_cluster(view: &View) -> bool {
     view.nodes.len() > 1 || view.own().is_some_and(|own| !own.slots.is_empty())
 }
 
-fn keyless<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, String> {
+fn keyless<'a>(address: &str, observation: Option<&'a Observation>) -> Result<&'a View, Refusal> {
     let view = match observation {
         Some(Observation::Reachable(view)) => view,
-        Some(other) => return Err(format!("{address}: {other}")),
-        None => {
-            return Err(format!(
-                "{address} is a second address of a server that is already listed"
-            ));
+        Some(other) => {
+            return Err(Refusal::ServerUnavailable {
+                address: address.to_owned(),
+                observation: other.clone(),
+            });
         }
+        None => return Err(Refusal::AliasAddress(address.to_owned())),
     };
     if view.keys > 0 && is_in_cluster(view) {
-        return Err(format!("{address} belongs to a cluster already"));
+        return Err(Refusal::FounderInCluster(address.to_owned()));
     }
     if view.keys > 0 {
-        return Err(format!(
-            "{address} holds {} keys, which a new cluster would delete",
-            view.keys
-        ));
+        return Err(Refusal::ServerHasKeys {
+            address: address.to_owned(),
+            keys: view.keys,
+        });
     }
     Ok(view)
 }

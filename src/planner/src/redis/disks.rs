@@ -1,29 +1,25 @@
 //! Rules for disks that are filling. A server with a full disk refuses writes, and exits when its `nodes.conf` grows.
 
-use quorate_model::redis::{RedisFinding, Repair};
-use quorate_model::{FindingCode, Severity};
-
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Diagnosis, Remedy, Response};
+use super::problem::{NodeProblem, Problem};
 
 /// The disk usage at which a master hands over to a replica.
 const FULL_PERCENT: u64 = 95;
 /// A successor must have clearly more free space, or the role would move back and forth.
 const SUCCESSOR_PERCENT_MAX: u64 = 90;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) {
     for (node, view) in &cluster.views {
         let Some(percent) = view.disk_percent else { continue };
-        let problem = format!("the disk of {} is {percent} % full", named(cluster, node));
-        let remedy = format!(
-            "free disk space, or enlarge the volume. At {FULL_PERCENT} % a master fails over to a replica with free space"
-        );
-        findings.push(new_finding(
-            FindingCode::DiskFilling,
-            Severity::Warning,
-            problem,
-            Repair::Operator { remedy },
-        ));
+        let problem = Problem::Node(NodeProblem::DiskFilling {
+            node: cluster.named(node),
+            percent,
+        });
+        let remedy = Remedy::FreeDisk {
+            handover_percent: FULL_PERCENT,
+        };
+        findings.push(Diagnosis::new(problem, Response::Operator(remedy)));
     }
 }
 

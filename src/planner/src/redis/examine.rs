@@ -4,11 +4,11 @@
 //! and findings are sorted by severity. Invariant: no repair is proposed if fewer than half of the nodes are reachable,
 //! two servers share a node ID, or the nodes form several clusters of which none has a majority.
 
-use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Repair, Shard};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::redis::{HealthReport, Observations, Policy, RedisFinding, Shard};
 
 use super::cluster_view::ClusterView;
-use super::finding::new_finding;
+use super::diagnosis::{Diagnosis, Remedy, Response};
+use super::problem::{PollProblem, Problem};
 use super::{disks, map, masters, members, migrations, ownership, placement, replicas, users};
 
 /// Examines a cluster from one poll, under the `store` policy.
@@ -53,6 +53,7 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
         migrations::examine(&cluster, &mut findings);
         masters::reporting_cluster_down(&cluster, &shards, &mut findings);
     }
+    let mut findings: Vec<RedisFinding> = findings.into_iter().map(Into::into).collect();
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     HealthReport {
         shards,
@@ -64,35 +65,27 @@ pub fn examine_declared(observations: &Observations, declared: usize, policy: Po
 
 /// The finding that forbids all repairs, if any: a duplicate node ID, more than one cluster, or fewer than half of the
 /// nodes reachable, which suggests that the observer is the one partitioned.
-fn unreliable_view(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
+fn unreliable_view(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
+    let found = |problem, remedy| Diagnosis::new(Problem::Poll(problem), Response::Operator(remedy));
     if let Some((node, address)) = cluster.duplicate_ids().next() {
-        let problem = format!("{address} and another server both report the node ID {node}");
-        let remedy = "stop the server that was started from a copy of the other's data directory, or list nodes of one cluster only";
-        let repair = Repair::Operator {
-            remedy: remedy.to_owned(),
-        };
-        return Some(new_finding(FindingCode::NodeTwice, Severity::Critical, problem, repair));
-    }
-    if let Some((one, other)) = cluster.separate_clusters() {
-        let problem = format!("{one} and {other} belong to different clusters");
-        let remedy = "list nodes of one cluster only: merging two clusters deletes data".to_owned();
-        return Some(new_finding(
-            FindingCode::ClusterTwo,
-            Severity::Critical,
-            problem,
-            Repair::Operator { remedy },
+        let (node, address) = (node.clone(), address.to_owned());
+        return Some(found(
+            PollProblem::DuplicateNodeId { node, address },
+            Remedy::StopCopiedServer,
         ));
     }
-    let (answering, known) = (cluster.views.len(), cluster.known().count());
-    (answering * 2 < known || answering == 0).then(|| {
-        let problem = format!("only {answering} of {known} nodes are reachable from here");
-        let remedy =
-            "start the servers that are down, or check the network; repairs need at least half of the nodes".to_owned();
-        new_finding(
-            FindingCode::ViewPartial,
-            Severity::Critical,
-            problem,
-            Repair::Operator { remedy },
+    if let Some((one, other)) = cluster.separate_clusters() {
+        let (one, other) = (one.to_owned(), other.to_owned());
+        return Some(found(
+            PollProblem::SeparateClusters { one, other },
+            Remedy::ListOneCluster,
+        ));
+    }
+    let (reachable, known) = (cluster.views.len(), cluster.known().count());
+    (reachable * 2 < known || reachable == 0).then(|| {
+        found(
+            PollProblem::TooFewReachable { reachable, known },
+            Remedy::RestoreMajority,
         )
     })
 }

@@ -3,11 +3,12 @@
 use quorate_model::redis::{NodeId, Step};
 
 use super::cluster_view::ClusterView;
+use super::refusal::Refusal;
 
 /// The step that makes `node` a replica of `master`, or else of the reachable master with the fewest replicas. Ties
 /// prefer a master on another machine, then one without a replica on this node's machine, then the one with the most
 /// slots.
-pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
+pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&NodeId>) -> Result<Step, Refusal> {
     let mut shards = cluster.shards();
     shards.retain(|shard| {
         shard.reachable && shard.master != *node && master.is_none_or(|master| *master == shard.master)
@@ -22,8 +23,8 @@ pub(super) fn attach(cluster: &ClusterView<'_>, node: &NodeId, master: Option<&N
         (replicas, beside, doubled, std::cmp::Reverse(shard.slots.len()))
     });
     let best = best.ok_or_else(|| match master {
-        Some(master) => format!("{master} is not a master with slots"),
-        None => "there is no master to replicate from".to_owned(),
+        Some(master) => Refusal::CannotReplicateFrom(master.clone()),
+        None => Refusal::NoMasterToReplicate,
     })?;
     Ok(Step::Replicate {
         node: node.clone(),

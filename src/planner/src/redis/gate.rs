@@ -15,6 +15,7 @@ use quorate_model::redis::{NodeId, NodeLine, Nodes, Observation, Observations, R
 use super::candidate;
 use super::cluster_view::ClusterView;
 use super::examine::examine;
+use super::ineligibility::NoCandidate;
 
 /// Whether a server may start.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,15 +23,37 @@ pub enum Gate {
     /// Start.
     Open {
         /// The reason that starting is safe.
-        why: &'static str,
+        why: SafeToStart,
     },
     /// Start after this step. Supervisors, if there are any, execute it within a second.
     After(Step),
     /// Do not start yet: only other nodes have the data, and they cannot take over.
     Closed {
         /// The reason for waiting.
-        why: String,
+        why: UnsafeToStart,
     },
+}
+
+/// Why a former master may start without a takeover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SafeToStart {
+    /// It has its data, and no other node is reachable.
+    AloneWithData,
+    /// The other nodes list no slots for it.
+    OwnsNoSlots,
+    /// It has its data, and no replica can be promoted.
+    HasDataAndNoCandidate,
+    /// Every node that may be its replica is reachable and empty.
+    ShardIsEmpty,
+}
+
+/// Why a former master without its data must not start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum UnsafeToStart {
+    /// No other node is reachable.
+    AloneWithoutData,
+    /// It would wipe replicas that may have its keys, and none of them can be promoted.
+    ReplicasMayHaveData(NoCandidate),
 }
 
 /// Whether the server of `own` may start. `data` is whether it has any data. `observations` covers the other nodes.
@@ -40,21 +63,22 @@ pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
     let open = |why| Gate::Open { why };
     if cluster.views.is_empty() {
         return if data {
-            open("no other node is reachable, and it has its data")
+            open(SafeToStart::AloneWithData)
         } else {
-            let why = "no node that might have its data is reachable".to_owned();
-            Gate::Closed { why }
+            Gate::Closed {
+                why: UnsafeToStart::AloneWithoutData,
+            }
         };
     }
     if cluster.slots_of(Some(own)).is_empty() {
-        return open("it serves no slots now");
+        return open(SafeToStart::OwnsNoSlots);
     }
     match candidate::choose(&cluster, own) {
         Ok(node) => Gate::After(Step::TakeOver {
             node: node.clone(),
             from: own.clone(),
         }),
-        Err(_) if data => open("it has its data, and no replica can be promoted"),
+        Err(_) if data => open(SafeToStart::HasDataAndNoCandidate),
         Err(why) => {
             // Nodes learn a replica's master from the replica itself. One that hangs may not have announced it to all
             // of them, or to any, and then appears as a master without slots.
@@ -71,10 +95,11 @@ pub fn gate(own: &NodeId, data: bool, observations: &Observations) -> Gate {
             let mut replicas = cluster.known().filter(|id| may_follow(id));
             let has_none = |id: &NodeId| cluster.views.get(id).is_some_and(|view| view.keys == 0);
             if replicas.all(has_none) {
-                open("no node has any data")
+                open(SafeToStart::ShardIsEmpty)
             } else {
-                let why = format!("its replicas cannot be promoted: {why}");
-                Gate::Closed { why }
+                Gate::Closed {
+                    why: UnsafeToStart::ReplicasMayHaveData(why),
+                }
             }
         }
     }
@@ -180,10 +205,19 @@ pub enum FrozenAction {
     /// Kill it, which loses no data.
     Kill {
         /// The reason that no data is lost.
-        why: &'static str,
+        why: SafeToKill,
     },
     /// Wait, because it may have the only copy of its data.
     Wait,
+}
+
+/// Why killing a frozen master loses no data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SafeToKill {
+    /// The other nodes list no slots for it.
+    Replaced,
+    /// Its replicas are in sync and empty.
+    ShardIsEmpty,
 }
 
 /// Chooses the action for the frozen server of `own`. `observations` covers the other nodes.
@@ -194,8 +228,9 @@ pub fn frozen_action(own: &NodeId, observations: &Observations) -> FrozenAction 
         return FrozenAction::Wait;
     }
     if cluster.slots_of(Some(own)).is_empty() {
-        let why = "a replica was promoted in its place";
-        return FrozenAction::Kill { why };
+        return FrozenAction::Kill {
+            why: SafeToKill::Replaced,
+        };
     }
     if let Ok(node) = candidate::choose(&cluster, own) {
         return FrozenAction::Replace(Step::TakeOver {
@@ -211,8 +246,9 @@ pub fn frozen_action(own: &NodeId, observations: &Observations) -> FrozenAction 
         .peekable();
     let has_replicas = replicas.peek().is_some();
     if has_replicas && replicas.all(|view| view.keys == 0 && view.replication.is_in_sync()) {
-        let why = "it is empty, and so are its replicas";
-        return FrozenAction::Kill { why };
+        return FrozenAction::Kill {
+            why: SafeToKill::ShardIsEmpty,
+        };
     }
     FrozenAction::Wait
 }

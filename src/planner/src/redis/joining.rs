@@ -7,17 +7,18 @@ use super::creation::empty;
 use super::following::attach;
 use super::layout::healthy_view;
 use super::migrations::{cancel_migration, migrating_to};
+use super::refusal::Refusal;
 
 /// The steps that join an empty server to the cluster. Afterwards [`follow`] makes it a replica, unless it is to be a
 /// master.
 ///
 /// # Errors
 /// The server is not empty, or the cluster must be repaired first.
-pub fn plan_join(observations: &Observations, address: &str) -> Result<Vec<Step>, String> {
+pub fn plan_join(observations: &Observations, address: &str) -> Result<Vec<Step>, Refusal> {
     let new = empty(address, observations.get(address))?;
     let cluster = healthy_view(observations)?;
     let host = cluster.shards().into_iter().find(|shard| shard.reachable);
-    let host = host.ok_or("there is no cluster to join")?.master;
+    let host = host.ok_or(Refusal::NoClusterToJoin)?.master;
     let meeting = Step::Meet {
         on: host.clone(),
         node: new.id.clone(),
@@ -34,18 +35,19 @@ pub fn plan_join(observations: &Observations, address: &str) -> Result<Vec<Step>
 ///
 /// # Errors
 /// The server is a member or is unreachable, or it is ambiguous which nodes form the cluster.
-pub fn non_member_keys(observations: &Observations, address: &str) -> Result<u64, String> {
+pub fn non_member_keys(observations: &Observations, address: &str) -> Result<u64, Refusal> {
     let cluster = ClusterView::new(observations);
     if let Some((one, other)) = cluster.separate_clusters() {
-        return Err(format!("{one} and {other} belong to different clusters of equal size"));
+        return Err(Refusal::AmbiguousCluster(one.to_owned(), other.to_owned()));
     }
     match observations.get(address) {
         Some(Observation::Reachable(view)) if cluster.others(&view.id).next().is_none() => Ok(view.keys),
-        Some(Observation::Reachable(_)) => Err(format!(
-            "{address} is a member of the cluster: remove it with `quorate redis remove`"
-        )),
-        Some(other) => Err(format!("{address}: {other}")),
-        None => Err(format!("{address} was not polled")),
+        Some(Observation::Reachable(_)) => Err(Refusal::EmptyingMember(address.to_owned())),
+        Some(other) => Err(Refusal::ServerUnavailable {
+            address: address.to_owned(),
+            observation: other.clone(),
+        }),
+        None => Err(Refusal::NotPolled(address.to_owned())),
     }
 }
 
@@ -69,7 +71,7 @@ pub fn emptied(observations: &Observations, address: &str) -> Observations {
 ///
 /// # Errors
 /// The given master has no slots, or there is no master.
-pub fn follow(observations: &Observations, node: &NodeId, master: Option<&NodeId>) -> Result<Step, String> {
+pub fn follow(observations: &Observations, node: &NodeId, master: Option<&NodeId>) -> Result<Step, Refusal> {
     attach(&ClusterView::new(observations), node, master)
 }
 
@@ -88,27 +90,27 @@ pub fn replaced_by(replicas: &[NodeId], observations: &Observations) -> Option<N
 ///
 /// # Errors
 /// The node has slots, or may have the only copy of its shard's keys.
-pub fn plan_removal(observations: &Observations, node: &NodeId) -> Result<Vec<Step>, String> {
+pub fn plan_removal(observations: &Observations, node: &NodeId) -> Result<Vec<Step>, Refusal> {
     let cluster = ClusterView::new(observations);
     let slots = cluster.slots_of(Some(node));
     if !slots.is_empty() {
-        let remedy = if cluster.views.contains_key(node) {
-            "migrate them to other masters first"
-        } else {
-            "it is down, and no other master owns them: restart it or one of its replicas"
-        };
-        return Err(format!("{node} has slots {slots}: {remedy}"));
+        return Err(Refusal::RemovingSlotOwner {
+            node: node.clone(),
+            slots,
+            is_reachable: cluster.views.contains_key(node),
+        });
     }
     if let Some(master) = cluster.views.get(node).and_then(|view| view.master())
         && !cluster.views.contains_key(master)
         && !cluster.slots_of(Some(master)).is_empty()
     {
-        return Err(format!(
-            "{node} may have the only copy of its keys: its master {master} does not answer. Wait until the master is back or replaced"
-        ));
+        return Err(Refusal::RemovingOnlyCopy {
+            node: node.clone(),
+            master: master.clone(),
+        });
     }
     let followers = cluster.views.iter().filter(|(_, view)| view.master() == Some(node));
-    let followers: Result<Vec<Step>, String> = followers.map(|(id, _)| attach(&cluster, id, None)).collect();
+    let followers: Result<Vec<Step>, Refusal> = followers.map(|(id, _)| attach(&cluster, id, None)).collect();
     let mut steps = followers?;
     if !cluster.views.contains_key(node) {
         steps.extend(migrating_to(&cluster, node).flat_map(|(slot, owner)| cancel_migration(&cluster, slot, owner)));

@@ -13,7 +13,7 @@ use quorate_model::{CodeGroup, FindingCode, Severity};
 
 use super::cluster_view::ClusterView;
 use super::examine::examine;
-use super::finding::named;
+use super::refusal::Refusal;
 
 /// With fewer masters that own slots, no majority remains to elect a replica when one fails.
 const MASTERS_MIN: usize = 3;
@@ -36,7 +36,7 @@ pub enum SlotSelection {
 ///
 /// # Errors
 /// No node matches, or several do.
-pub fn find(observations: &Observations, name: &str) -> Result<NodeId, String> {
+pub fn find(observations: &Observations, name: &str) -> Result<NodeId, Refusal> {
     let cluster = ClusterView::new(observations);
     let by_address = cluster.known().find(|id| cluster.address(id) == Some(name));
     if let Some(id) = by_address {
@@ -47,8 +47,8 @@ pub fn find(observations: &Observations, name: &str) -> Result<NodeId, String> {
         .filter(|id| name.len() >= NAME_MIN && id.as_str().starts_with(name));
     match (named.next(), named.next()) {
         (Some(id), None) => Ok(id.clone()),
-        (Some(_), Some(_)) => Err(format!("several node IDs start with {name}")),
-        (None, _) => Err(format!("no node of this cluster has the address or name {name}")),
+        (Some(_), Some(_)) => Err(Refusal::AmbiguousPrefix(name.to_owned())),
+        (None, _) => Err(Refusal::UnknownName(name.to_owned())),
     }
 }
 
@@ -56,11 +56,11 @@ pub fn find(observations: &Observations, name: &str) -> Result<NodeId, String> {
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn rebalance(observations: &Observations, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<SlotMigration>, String> {
+pub fn rebalance(observations: &Observations, weights: &BTreeMap<NodeId, u32>) -> Result<Vec<SlotMigration>, Refusal> {
     let cluster = healthy_view(observations)?;
     let masters = masters(&cluster);
     if let Some(unknown) = weights.keys().find(|id| !masters.contains_key(*id)) {
-        return Err(format!("{unknown} is not a master"));
+        return Err(Refusal::WeightOnNonMaster(unknown.clone()));
     }
     let weight = |id: &NodeId| {
         weights
@@ -69,7 +69,7 @@ pub fn rebalance(observations: &Observations, weights: &BTreeMap<NodeId, u32>) -
     };
     let all: usize = masters.keys().map(|id| weight(id)).sum();
     if masters.keys().filter(|id| weight(id) > 0).count() < MASTERS_MIN {
-        return Err(too_few());
+        return Err(Refusal::TooFewMastersLeft { min: MASTERS_MIN });
     }
     let mut wanted: BTreeMap<&NodeId, usize> = masters
         .keys()
@@ -98,7 +98,7 @@ pub fn resume_rebalance(
     observations: &Observations,
     weights: &BTreeMap<NodeId, u32>,
     masters: &[NodeId],
-) -> Result<Vec<SlotMigration>, String> {
+) -> Result<Vec<SlotMigration>, Refusal> {
     let cluster = ClusterView::new(observations);
     let holder = |(id, weight): (&NodeId, &u32)| match cluster.views.get(id).and_then(|view| view.master()) {
         // A master that gives away its last slot becomes a replica of the receiver, which must not inherit its weight.
@@ -112,19 +112,22 @@ pub fn resume_rebalance(
 ///
 /// # Errors
 /// The cluster must be repaired first, or the sources do not have enough slots.
-pub fn reshard(observations: &Observations, to: &NodeId, wanted: &SlotSelection) -> Result<Vec<SlotMigration>, String> {
+pub fn reshard(
+    observations: &Observations,
+    to: &NodeId,
+    wanted: &SlotSelection,
+) -> Result<Vec<SlotMigration>, Refusal> {
     let cluster = healthy_view(observations)?;
     let mut masters = masters(&cluster);
     if !cluster.views.contains_key(to) {
-        return Err(format!("{} does not answer", named(&cluster, to)));
+        return Err(Refusal::TargetUnreachable(cluster.named(to)));
     }
     if masters.remove(to).is_none() {
         let follows = cluster.views.get(to).and_then(|view| view.master());
-        let instead = follows.map(|master| format!("; it follows {}", named(&cluster, master)));
-        return Err(format!(
-            "{to} is not a master: only masters have slots{}",
-            instead.unwrap_or_default()
-        ));
+        return Err(Refusal::TargetNotMaster {
+            target: to.clone(),
+            follows: follows.map(|master| cluster.named(master)),
+        });
     }
     let (number, donors) = match wanted {
         SlotSelection::Slots(slots) => {
@@ -141,12 +144,12 @@ pub fn reshard(observations: &Observations, to: &NodeId, wanted: &SlotSelection)
         SlotSelection::Number(number, donors) => (*number, donors),
     };
     if let Some(unknown) = donors.iter().find(|id| !masters.contains_key(id)) {
-        return Err(format!("{unknown} is not a master with slots to migrate"));
+        return Err(Refusal::InvalidSource(unknown.clone()));
     }
     masters.retain(|id, _| donors.is_empty() || donors.contains(id));
     let mut left: BTreeMap<&NodeId, usize> = masters.iter().map(|(id, slots)| (*id, slots.len())).collect();
     if left.values().sum::<usize>() < number {
-        return Err(format!("they have fewer than {number} slots"));
+        return Err(Refusal::SourcesLackSlots { requested: number });
     }
     for _ in 0..number {
         if let Some(most) = left.values_mut().max() {
@@ -174,7 +177,7 @@ pub fn resume(
     observations: &Observations,
     anchor: Option<u16>,
     begun: &[SlotMigration],
-) -> Result<Vec<SlotMigration>, String> {
+) -> Result<Vec<SlotMigration>, Refusal> {
     let Some(SlotMigration { to, .. }) = begun.first() else {
         return Ok(Vec::new());
     };
@@ -199,7 +202,7 @@ pub fn resume(
 ///
 /// # Errors
 /// The cluster must be repaired first, or too few masters would remain.
-pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigration>, String> {
+pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigration>, Refusal> {
     let cluster = healthy_view(observations)?;
     let masters = masters(&cluster);
     let slots = masters.get(node).map_or(0, SlotSet::len);
@@ -207,7 +210,7 @@ pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigr
         return Ok(Vec::new());
     }
     if masters.len() <= MASTERS_MIN {
-        return Err(too_few());
+        return Err(Refusal::TooFewMastersLeft { min: MASTERS_MIN });
     }
     let mut wanted: BTreeMap<&NodeId, usize> = masters.iter().map(|(id, slots)| (*id, slots.len())).collect();
     wanted.remove(node);
@@ -221,30 +224,29 @@ pub fn vacate(observations: &Observations, node: &NodeId) -> Result<Vec<SlotMigr
 
 /// Returns the migrations if every target can accept and keep the keys. A slot would be stuck half migrated at a full
 /// master.
-fn accepted(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Vec<SlotMigration>, String> {
+fn accepted(cluster: &ClusterView<'_>, planned: Vec<SlotMigration>) -> Result<Vec<SlotMigration>, Refusal> {
     if let Some(full) = cluster
         .views
         .values()
         .find(|view| view.disk_fails && !planned.is_empty())
     {
-        return Err(format!(
-            "{} cannot write to its disk, and would exit on saving a slot migration to `nodes.conf`",
-            full.id
-        ));
+        return Err(Refusal::DiskFailing(full.id.clone()));
     }
     let refusal = planned.iter().find_map(|migration| {
-        let why = cluster.views.get(&migration.to)?.write_refusal.as_deref();
-        let why = why.map(|why| format!("refuses writes: {why}"));
-        let why = why.or_else(|| lagging_replica(cluster, &migration.to))?;
-        Some(format!("{} would get slots and {why}", migration.to))
+        let target = migration.to.clone();
+        if let Some(error) = cluster.views.get(&target)?.write_refusal.clone() {
+            return Some(Refusal::TargetRefusesWrites { target, error });
+        }
+        let replica = cluster.named(lagging_replica(cluster, &target)?);
+        Some(Refusal::TargetReplicaLagging { target, replica })
     });
     refusal.map_or(Ok(planned), Err)
 }
 
-/// Describes a lagging replica of `master`, unless another replica is in sync. A replica that has only just fallen
+/// A lagging replica of `master`, unless another replica is in sync. A replica that has only just fallen
 /// behind can still take over, and would lack keys of any age that were migrated meanwhile. A dead replica, or one in
 /// its initial synchronization, cannot take over.
-fn lagging_replica(cluster: &ClusterView<'_>, master: &NodeId) -> Option<String> {
+fn lagging_replica<'a>(cluster: &ClusterView<'a>, master: &NodeId) -> Option<&'a NodeId> {
     let follows = |id: &&NodeId| cluster.majority_reports(id, |line| line.master() == Some(master));
     let replicas: Vec<&NodeId> = cluster.known().filter(follows).collect();
     let stream = |id: &NodeId| cluster.views.get(id).map(|view| &view.replication);
@@ -258,33 +260,25 @@ fn lagging_replica(cluster: &ClusterView<'_>, master: &NodeId) -> Option<String>
         .filter(|id| !is_stalled(id))
         .filter_map(|id| stream(id))
         .any(Replication::is_in_sync);
-    let lagging = replicas.iter().find(lags).filter(|_| !is_covered)?;
-    Some(format!(
-        "its replica {} is lagging, so a failover would lose them: wait for that replica, or stop it",
-        named(cluster, lagging)
-    ))
-}
-
-fn too_few() -> String {
-    format!("fewer than {MASTERS_MIN} masters would have slots, too few to elect a replica when one fails")
+    replicas.iter().find(lags).copied().filter(|_| !is_covered)
 }
 
 /// The cluster view, provided that no finding blocks a migration.
-pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_>, String> {
+pub(super) fn healthy_view(observations: &Observations) -> Result<ClusterView<'_>, Refusal> {
     let found = examine(observations);
     // A master that refuses writes does not block: migrating slots away is the remedy when it is full.
-    let is_blocking = |finding: &&RedisFinding| {
+    let is_blocking = |finding: &RedisFinding| {
         (finding.severity == Severity::Critical && finding.code != FindingCode::MasterRefuses)
             || finding.code.is_in(CodeGroup::Slot)
     };
-    match found.findings.iter().find(is_blocking) {
-        Some(finding) if finding.code == FindingCode::SlotMoving => {
-            Err(format!("{}: wait until it finishes", finding.problem))
-        }
-        Some(finding) => Err(format!(
-            "{}: repair that first with `quorate redis fix`",
-            finding.problem
-        )),
+    match found
+        .findings
+        .into_iter()
+        .find(is_blocking)
+        .map(|it| Box::new(it.finding))
+    {
+        Some(finding) if finding.code == FindingCode::SlotMoving => Err(Refusal::MigrationRunning(finding)),
+        Some(finding) => Err(Refusal::NeedsRepair(finding)),
         None => Ok(ClusterView::new(observations)),
     }
 }

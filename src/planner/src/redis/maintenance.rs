@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{HealthReport, NodeId, Observations, RedisFinding, Repair, Step};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::FindingCode;
+use quorate_model::redis::{HealthReport, NodeId, Observations, Step};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Awaited, Diagnosis, Response};
+use super::problem::{MasterProblem, Problem, ReplicaProblem};
+use super::refusal::{Refusal, Unfitness};
 
 /// Adapts a health report to the `nodes` in maintenance mode.
 pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations, nodes: &BTreeSet<NodeId>) {
@@ -22,13 +24,12 @@ pub fn respect_maintenance(found: &mut HealthReport, observations: &Observations
                 .iter()
                 .any(|step| displaces(&cluster, &held.code, step, node))
             {
-                let why = format!("the maintenance of {} to end", named(&cluster, node));
-                held.repair = Repair::Wait { why };
+                held.repair = Response::Wait(Awaited::MaintenanceEnd(cluster.named(node))).into();
             }
         }
     }
-    let pending: Vec<RedisFinding> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
-    found.findings.extend(pending);
+    let pending: Vec<Diagnosis> = nodes.iter().filter_map(|node| pending(&cluster, found, node)).collect();
+    found.findings.extend(pending.into_iter().map(Into::into));
     found
         .findings
         .sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -50,65 +51,60 @@ fn displaces(cluster: &ClusterView<'_>, code: &FindingCode, step: &Step, node: &
     }
 }
 
-fn pending(cluster: &ClusterView<'_>, found: &HealthReport, node: &NodeId) -> Option<RedisFinding> {
+fn pending(cluster: &ClusterView<'_>, found: &HealthReport, node: &NodeId) -> Option<Diagnosis> {
     let view = cluster.views.get(node)?;
-    let (state, repair) = match found.shards.iter().find(|shard| shard.master == *node) {
+    let (problem, response) = match found.shards.iter().find(|shard| shard.master == *node) {
         Some(shard) => {
-            let repair = match &shard.successor {
-                Some(successor) => Repair::Steps(vec![Step::HandOver {
+            let response = match &shard.successor {
+                Some(successor) => Response::Steps(vec![Step::HandOver {
                     node: successor.clone(),
                     from: node.clone(),
                 }]),
-                None => Repair::Wait {
-                    why: "a replica that is in sync and not in maintenance; do not stop the master yet".to_owned(),
-                },
+                None => Response::Wait(Awaited::FitSuccessor),
             };
-            (format!("still serves slots {}", shard.slots), repair)
+            let serves = MasterProblem::ServesDuringMaintenance {
+                slots: shard.slots.clone(),
+            };
+            (Problem::Master(cluster.named(node), serves), response)
         }
         None if view.master().is_some() && !view.replication.barred => (
-            "can still be elected".to_owned(),
-            Repair::Steps(vec![Step::Bar {
+            Problem::Replica(cluster.named(node), ReplicaProblem::ElectableDuringMaintenance),
+            Response::Steps(vec![Step::Bar {
                 node: node.clone(),
                 barred: true,
             }]),
         ),
         None => return None,
     };
-    let problem = format!("{} is in maintenance mode and {state}", named(cluster, node));
-    Some(new_finding(
-        FindingCode::MaintenancePending,
-        Severity::Warning,
-        problem,
-        repair,
-    ))
+    Some(Diagnosis::new(problem, response))
 }
 
 /// The replica that takes over from `master` in a switchover: `to`, or else the most advanced one.
 ///
 /// # Errors
 /// If `master` is no reachable master with slots, or the replica cannot take over without loss.
-pub fn switchover_target(observations: &Observations, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, String> {
+pub fn switchover_target(observations: &Observations, master: &NodeId, to: Option<&NodeId>) -> Result<NodeId, Refusal> {
     let cluster = ClusterView::new(observations);
-    let name = named(&cluster, master);
     let shard = cluster
         .shards()
         .into_iter()
         .find(|shard| shard.master == *master && shard.reachable);
-    let shard = shard.ok_or_else(|| format!("{name} is not a reachable master with slots"))?;
+    let shard = shard.ok_or_else(|| Refusal::NothingToHandOver(cluster.named(master)))?;
     let Some(to) = to else {
         return shard
             .successor
-            .ok_or_else(|| format!("{name} has no replica that is in sync and not in maintenance"));
+            .ok_or_else(|| Refusal::NoSuccessor(cluster.named(master)));
     };
-    let objection = match cluster.views.get(to) {
-        None => "does not answer",
-        Some(view) if view.master() != Some(master) => "is not its replica",
-        Some(view) if is_in_maintenance(view) => "is in maintenance mode",
-        Some(view) if !view.replication.is_in_sync() || cluster.is_stalled(view) => "is not in sync",
+    let why = match cluster.views.get(to) {
+        None => Unfitness::Unreachable,
+        Some(view) if view.master() != Some(master) => Unfitness::NotItsReplica,
+        Some(view) if is_in_maintenance(view) => Unfitness::InMaintenance,
+        Some(view) if !view.replication.is_in_sync() || cluster.is_stalled(view) => Unfitness::NotInSync,
         Some(_) => return Ok(to.clone()),
     };
-    Err(format!(
-        "{name} cannot hand over to {}, which {objection}",
-        named(&cluster, to)
-    ))
+    Err(Refusal::UnfitSuccessor {
+        master: cluster.named(master),
+        successor: cluster.named(to),
+        why,
+    })
 }

@@ -4,15 +4,15 @@
 //! forgotten, and idle masters become replicas of masters that have none. Invariant: a node that owns slots or is the
 //! target of an open migration is never forgotten here.
 
-use quorate_model::redis::{NodeId, RedisFinding, Repair, Role, Shard, Step, View};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::redis::{NodeId, Role, Shard, Step, View};
 
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Diagnosis, Remedy, Response};
 use super::following::attach;
 use super::migrations::migrating_to;
+use super::problem::{MasterProblem, NodeProblem, Problem};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<RedisFinding>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usize, findings: &mut Vec<Diagnosis>) {
     let members = cluster.views.keys().filter(|id| cluster.others(id).next().is_some());
     let are_all_reachable = members.count() >= declared;
     findings.extend(disconnected_pairs(cluster));
@@ -36,7 +36,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], declared: usi
 ///
 /// Every such pair gets a `CLUSTER MEET`. Gossip from one node is not enough, because others ignore a node that they
 /// were recently told to forget.
-fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
+fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
     let mut meetings = Vec::new();
     for on in cluster.views.keys() {
         for node in cluster.disconnected_from(on) {
@@ -52,53 +52,36 @@ fn disconnected_pairs(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
     let Step::Meet { on, node, .. } = first else {
         return None;
     };
-    let more = meetings.len() - 1;
-    let problem = format!(
-        "{} cannot reach {}, which is running{}",
-        named(cluster, on),
-        named(cluster, node),
-        if more > 0 {
-            format!("; {more} more pairs")
-        } else {
-            String::new()
-        }
-    );
-    Some(new_finding(
-        FindingCode::NodeUnknown,
-        Severity::Critical,
-        problem,
-        Repair::Steps(meetings),
-    ))
+    let problem = Problem::Node(NodeProblem::Disconnected {
+        from: cluster.named(on),
+        to: cluster.named(node),
+        more_pairs: meetings.len() - 1,
+    });
+    Some(Diagnosis::new(problem, Response::Steps(meetings)))
 }
 
 /// The finding for a node that lost its `nodes.conf` but kept its data, or that belongs to another cluster.
-fn stray(address: &str, view: &View, shards: &[Shard]) -> RedisFinding {
-    let problem = format!(
-        "{address} does not know this cluster, and has {} keys: it lost its `nodes.conf`, or belongs to another cluster",
-        view.keys
-    );
+fn stray(address: &str, view: &View, shards: &[Shard]) -> Diagnosis {
+    let problem = Problem::Node(NodeProblem::Stray {
+        address: address.to_owned(),
+        keys: view.keys,
+    });
     let remedy = match shards.iter().find(|shard| !shard.reachable && view.keys > 0) {
-        Some(Shard { master, slots, .. }) => format!(
-            "delete nothing: it may have the only copy of slots {slots}. If it was {master}, it can get that name back: see \
-             \"A master that has lost its name\" in docs/redis.md"
-        ),
-        None => format!(
-            "if it was a member, the cluster has its data except for unreplicated writes: run `quorate redis add --delete-its-data \
-             {address} NODE`, with any other node as NODE. If it belongs to another cluster, stop listing it"
-        ),
+        Some(Shard { master, slots, .. }) => Remedy::PreserveStray {
+            master: master.clone(),
+            slots: slots.clone(),
+        },
+        None => Remedy::EmptyAndAddStray {
+            address: address.to_owned(),
+        },
     };
-    new_finding(
-        FindingCode::NodeStray,
-        Severity::Warning,
-        problem,
-        Repair::Operator { remedy },
-    )
+    Diagnosis::new(problem, Response::Operator(remedy))
 }
 
 /// The finding for an empty server that can replace a lost node, as after a disk replacement. It joins and replicates
 /// the master with the fewest replicas. If its address is new, as a pod's is, it is admitted only when some master has
 /// no replica.
-fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<RedisFinding> {
+fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<Diagnosis> {
     let is_needed = shards.iter().any(|shard| shard.reachable && shard.replicas.is_empty());
     let is_missed = |node: &&NodeId| is_stale_id(cluster, shards, node) || is_needed && is_gone(cluster, shards, node);
     let gone = cluster.known().find(is_missed)?;
@@ -117,13 +100,11 @@ fn replaced(cluster: &ClusterView<'_>, shards: &[Shard]) -> Option<RedisFinding>
             address: place.to_owned(),
         }
     };
-    let problem = format!("{gone} is gone, and the empty server {place} can replace it");
-    Some(new_finding(
-        FindingCode::NodeReplaced,
-        Severity::Warning,
-        problem,
-        Repair::Steps(vec![step]),
-    ))
+    let problem = Problem::Node(NodeProblem::Replaceable {
+        gone: gone.clone(),
+        address: place.to_owned(),
+    });
+    Some(Diagnosis::new(problem, Response::Steps(vec![step])))
 }
 
 /// Whether a node is dead, owns no slots and is not the target of a migration.
@@ -149,7 +130,7 @@ fn dead_member(
     shards: &[Shard],
     are_all_reachable: bool,
     node: &NodeId,
-) -> Option<RedisFinding> {
+) -> Option<Diagnosis> {
     if !is_gone(cluster, shards, node) {
         return None;
     }
@@ -159,21 +140,16 @@ fn dead_member(
             on: on.clone(),
             node: node.clone(),
         });
-        let problem = if is_ghost {
-            format!("{node} is a stale node ID: its server has a new ID")
+        let problem = Problem::Node(if is_ghost {
+            NodeProblem::StaleId(node.clone())
         } else {
-            let name = named(cluster, node);
-            format!("{name} is down but not needed: as many servers are reachable as the supervisors' `nodes` lists")
-        };
-        let repair = Repair::Steps(knowing.collect());
-        return Some(new_finding(FindingCode::NodeGhost, Severity::Notice, problem, repair));
+            NodeProblem::DownAndSurplus(cluster.named(node))
+        });
+        let response = Response::Steps(knowing.collect());
+        return Some(Diagnosis::new(problem, response));
     }
-    let problem = format!("{} is down", named(cluster, node));
-    let remedy = "restart it; if it is permanently lost, run `quorate redis remove`";
-    let repair = Repair::Operator {
-        remedy: remedy.to_owned(),
-    };
-    Some(new_finding(FindingCode::NodeDown, Severity::Warning, problem, repair))
+    let problem = Problem::Node(NodeProblem::Down(cluster.named(node)));
+    Some(Diagnosis::new(problem, Response::Operator(Remedy::RestartOrRemoveNode)))
 }
 
 /// Members that are masters without slots and keys.
@@ -191,7 +167,7 @@ pub(super) fn idle_masters<'a>(cluster: &ClusterView<'a>) -> Vec<&'a NodeId> {
 }
 
 /// The findings for masters without slots. Each becomes a replica of a master that has none, if there is one.
-fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<RedisFinding> {
+fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<Diagnosis> {
     let idle = idle_masters(cluster);
     let unreplicated = shards
         .iter()
@@ -200,18 +176,15 @@ fn idle(cluster: &ClusterView<'_>, shards: &[Shard]) -> Vec<RedisFinding> {
         order_by_anti_affinity(cluster, &idle, unreplicated.map(|shard| &shard.master).collect()).into_iter();
     idle.into_iter()
         .map(|node| {
-            let problem = format!("{} is a master without slots and keys", named(cluster, node));
-            let repair = match unreplicated.next() {
-                Some(master) => Repair::Steps(vec![Step::Replicate {
+            let problem = Problem::Master(cluster.named(node), MasterProblem::NoSlotsOrKeys);
+            let response = match unreplicated.next() {
+                Some(master) => Response::Steps(vec![Step::Replicate {
                     node: node.clone(),
                     master: master.clone(),
                 }]),
-                None => Repair::Operator {
-                    remedy: "assign it slots with `quorate redis rebalance`, or remove it with `quorate redis remove`"
-                        .to_owned(),
-                },
+                None => Response::Operator(Remedy::AssignSlotsOrRemove),
             };
-            new_finding(FindingCode::MasterEmpty, Severity::Notice, problem, repair)
+            Diagnosis::new(problem, response)
         })
         .collect()
 }

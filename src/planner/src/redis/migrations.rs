@@ -8,24 +8,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_model::redis::{NodeId, Observations, RedisFinding, Repair, Role, SlotMigration, SlotSet, Step, Winner};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::redis::{NodeId, Observations, Role, SlotMigration, SlotSet, Step, Winner};
 
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Awaited, Diagnosis, Remedy, Response};
+use super::problem::{Problem, SlotProblem};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) {
     let torn = torn(cluster);
     findings.extend(repair_torn(cluster, &torn));
     if cluster.views.values().any(|view| view.moving) {
-        let why = "the command or supervisor that runs the migration".to_owned();
-        let problem = "slot migration in progress".to_owned();
-        findings.push(new_finding(
-            FindingCode::SlotMoving,
-            Severity::Notice,
-            problem,
-            Repair::Wait { why },
-        ));
+        let problem = Problem::Slot(SlotProblem::MigrationRunning);
+        findings.push(Diagnosis::new(problem, Response::Wait(Awaited::MigrationEnd)));
         return;
     }
     let own = cluster.views.values().filter_map(|view| view.own());
@@ -35,7 +29,8 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding
     // Two repairs of one slot would both be executed, and the second would undo the first on only some nodes.
     let is_torn = |slot: &u16| torn.iter().any(|(other, ..)| other == slot);
     let open = open.into_iter().filter(|slot| !is_torn(slot));
-    let mut found: Vec<RedisFinding> = open.filter_map(|slot| of_slot(cluster, slot)).collect();
+    let mut found: Vec<Diagnosis> = open.filter_map(|slot| of_slot(cluster, slot)).collect();
+    // The open slots of an unreachable target share one problem.
     found.dedup_by(|one, other| one.problem == other.problem);
     findings.extend(found);
 }
@@ -119,17 +114,14 @@ fn torn<'a>(cluster: &ClusterView<'a>) -> Vec<Torn<'a>> {
     torn
 }
 
-fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<RedisFinding> {
+fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<Diagnosis> {
     let (slot, from, to, _) = torn.first()?;
-    let problem = format!(
-        "slot {slot} was migrating from {} to {} when its owner changed{}: migrated keys may appear to be missing",
-        named(cluster, from),
-        named(cluster, to),
-        match torn.len() {
-            1 => String::new(),
-            more => format!(", and {} more slots", more - 1),
-        }
-    );
+    let problem = Problem::Slot(SlotProblem::Torn {
+        slot: *slot,
+        from: cluster.named(from),
+        to: cluster.named(to),
+        more_slots: torn.len() - 1,
+    });
     let reopens = torn.iter().map(|(slot, from, to, _)| Step::Reopen {
         slot: *slot,
         from: (*from).clone(),
@@ -143,15 +135,10 @@ fn repair_torn(cluster: &ClusterView<'_>, torn: &[Torn<'_>]) -> Option<RedisFind
         winner: *winner,
     });
     let steps = reopens.chain(finishes).collect();
-    Some(new_finding(
-        FindingCode::SlotTorn,
-        Severity::Critical,
-        problem,
-        Repair::Steps(steps),
-    ))
+    Some(Diagnosis::new(problem, Response::Steps(steps)))
 }
 
-fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<RedisFinding> {
+fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<Diagnosis> {
     let owner = cluster.owner(slot)?;
     let target = cluster
         .views
@@ -161,10 +148,10 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<RedisFinding> {
         let own = cluster.views.get(node).and_then(|view| view.own());
         own.is_some_and(|own| own.importing.contains_key(&slot))
     };
-    let problem = format!(
-        "slot {slot} of {} is partially migrated: clients get ASK and TRYAGAIN until the migration finishes",
-        named(cluster, owner)
-    );
+    let problem = Problem::Slot(SlotProblem::PartiallyMigrated {
+        slot,
+        owner: cluster.named(owner),
+    });
     let steps = match target {
         Some(to) if !cluster.views.contains_key(to) => {
             return Some(without_receiver(cluster, slot, owner, to, problem));
@@ -208,16 +195,11 @@ fn of_slot(cluster: &ClusterView<'_>, slot: u16) -> Option<RedisFinding> {
     // Whether an unreachable owner redirects clients to the migrated keys is unknown.
     let reports_missing = cluster.views.contains_key(owner) && target.is_none() && !steps.is_empty();
     if let Some(holder) = holders(cluster, slot, owner).next().filter(|_| reports_missing) {
-        let (holder, owner) = (named(cluster, holder), named(cluster, owner));
-        let problem = format!("{holder} has keys of slot {slot}, which its owner {owner} reports as missing");
-        return Some(new_finding(
-            FindingCode::SlotStranded,
-            Severity::Critical,
-            problem,
-            Repair::Steps(steps),
-        ));
+        let (holder, owner) = (cluster.named(holder), cluster.named(owner));
+        let problem = Problem::Slot(SlotProblem::StrandedKeys { slot, holder, owner });
+        return Some(Diagnosis::new(problem, Response::Steps(steps)));
     }
-    (!steps.is_empty()).then(|| new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Steps(steps)))
+    (!steps.is_empty()).then(|| Diagnosis::new(problem, Response::Steps(steps)))
 }
 
 /// Other masters that have keys of a slot.
@@ -252,32 +234,16 @@ pub(super) fn cancel_migration(cluster: &ClusterView<'_>, slot: u16, owner: &Nod
 
 /// The finding for an open slot whose target is unreachable. The migrated keys are on `to`, or on a replica that Redis
 /// has elected in its place, which can be identified only by those keys.
-fn without_receiver(
-    cluster: &ClusterView<'_>,
-    slot: u16,
-    owner: &NodeId,
-    to: &NodeId,
-    problem: String,
-) -> RedisFinding {
-    let receiver = named(cluster, to);
+fn without_receiver(cluster: &ClusterView<'_>, slot: u16, owner: &NodeId, to: &NodeId, problem: Problem) -> Diagnosis {
+    let target = cluster.named(to);
     if !cluster.slots_of(Some(to)).is_empty() {
-        let why = format!("{receiver} or its successor: some of the keys are there");
-        return new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Wait { why });
+        return Diagnosis::new(problem, Response::Wait(Awaited::TargetOrSuccessor(target)));
     }
     if migrating_to(cluster, to).any(|(slot, from)| holders(cluster, slot, from).next().is_some()) {
         let steps = cancel_migration(cluster, slot, owner);
-        return new_finding(FindingCode::SlotOpen, Severity::Warning, problem, Repair::Steps(steps));
+        return Diagnosis::new(problem, Response::Steps(steps));
     }
     // A master that had no slots yet cannot have a successor.
-    let problem =
-        format!("slots were migrating to {receiver}, which is unreachable and has the only copy of the migrated keys");
-    let remedy = format!(
-        "restart it with its data. Only if the data is permanently lost, run `quorate redis remove {to}`, which discards those keys"
-    );
-    new_finding(
-        FindingCode::SlotReceiverDown,
-        Severity::Critical,
-        problem,
-        Repair::Operator { remedy },
-    )
+    let problem = Problem::Slot(SlotProblem::TargetDown { target });
+    Diagnosis::new(problem, Response::Operator(Remedy::RestartOrRemoveTarget(to.clone())))
 }

@@ -5,7 +5,6 @@
 //! offset with the offsets that the master reported in recent polls. The result is a lower bound on the lag.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use quorate_model::Moment;
@@ -48,16 +47,6 @@ impl Gap {
     #[must_use]
     pub const fn bytes(self) -> u64 {
         self.seen.saturating_sub(self.kept)
-    }
-}
-
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (bytes, Self { seen, kept }) = (self.bytes(), self);
-        write!(
-            f,
-            "offset gap: {bytes} bytes (its offset is {kept}, the former master was last seen at {seen})"
-        )
     }
 }
 

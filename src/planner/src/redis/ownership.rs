@@ -6,26 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use quorate_model::redis::{NodeId, NodeLine, RedisFinding, Repair, Role, SLOTS, SlotSet, Step, View};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS, SlotSet, Step, View};
 
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Diagnosis, Remedy, Response};
+use super::problem::{Problem, SlotProblem};
 
-pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<Diagnosis>) {
     let unassigned = cluster.slots_of(None);
     if !unassigned.is_empty() {
-        let problem = format!("slots {unassigned} are unassigned");
-        let repair = match assign_owners(cluster, &unassigned) {
-            Ok(steps) => Repair::Steps(steps),
-            Err(remedy) => Repair::Operator { remedy },
-        };
-        findings.push(new_finding(
-            FindingCode::SlotsUnowned,
-            Severity::Critical,
-            problem,
-            repair,
-        ));
+        let response = assign_owners(cluster, &unassigned);
+        let problem = Problem::Slot(SlotProblem::Unassigned { slots: unassigned });
+        findings.push(Diagnosis::new(problem, response));
     }
     // During a migration the source can give up a slot before the target has claimed it.
     if !cluster.views.values().any(|view| view.moving) {
@@ -35,10 +27,10 @@ pub(super) fn examine(cluster: &ClusterView<'_>, findings: &mut Vec<RedisFinding
 }
 
 /// Assigns each unassigned slot to the master that has its keys, or else to the owner of the preceding slot. If that is
-/// ambiguous, the error is advice for the operator.
-fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Result<Vec<Step>, String> {
+/// ambiguous, an operator decides.
+fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Response {
     if let Some(away) = cluster.known().find(|node| !cluster.views.contains_key(node)) {
-        return Err(format!("start {} first: it may have their keys", named(cluster, away)));
+        return Response::Operator(Remedy::StartPossibleKeyHolder(cluster.named(away)));
     }
     let is_master = |view: &View| view.own().is_some_and(|own| own.role == Role::Master);
     let masters = || cluster.views.iter().filter(|(_, view)| is_master(view));
@@ -56,27 +48,26 @@ fn assign_owners(cluster: &ClusterView<'_>, slots: &SlotSet) -> Result<Vec<Step>
             .map(|(id, _)| *id);
         let new_owner = match (having.next(), having.next()) {
             (Some(one), Some(other)) => {
-                return Err(format!(
-                    "{} and {} both have keys of slot {slot}: run CLUSTER ADDSLOTS on the node with the correct keys",
-                    named(cluster, one),
-                    named(cluster, other)
-                ));
+                let (one, other) = (cluster.named(one), cluster.named(other));
+                return Response::Operator(Remedy::ChooseKeyHolder { slot, one, other });
             }
             (Some(one), None) => Some(one),
             (None, _) => last.or_else(|| masters().map(|(id, _)| *id).next()),
         };
-        let new_owner = new_owner.ok_or("there is no master to assign them to")?;
+        let Some(new_owner) = new_owner else {
+            return Response::Operator(Remedy::ProvideMaster);
+        };
         shares.entry(new_owner).or_default().insert(slot..=slot);
     }
     let claims = shares.into_iter().map(|(node, slots)| Step::Claim {
         node: node.clone(),
         slots,
     });
-    Ok(claims.collect())
+    Response::Steps(claims.collect())
 }
 
 /// The finding for slots that their owner no longer claims while the other nodes still redirect clients to it.
-fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<RedisFinding> {
+fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<Diagnosis> {
     let view = cluster.views.get(node).filter(|view| !view.brief)?;
     let own = view.own()?;
     // A node that has just become a replica has not dropped any slots.
@@ -105,10 +96,10 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<RedisFinding> {
     if slots.is_empty() || claimed {
         return None;
     }
-    let problem = format!(
-        "{} does not claim slots {slots}, but all other nodes list it as their owner",
-        named(cluster, node)
-    );
+    let problem = Problem::Slot(SlotProblem::DroppedByOwner {
+        owner: cluster.named(node),
+        slots: slots.clone(),
+    });
     // Each of the two redirects clients to the other, and either may have keys.
     let returns = slots.iter().filter_map(|slot| {
         Some(Step::ReturnKeys {
@@ -122,17 +113,12 @@ fn given_up(cluster: &ClusterView<'_>, node: &NodeId) -> Option<RedisFinding> {
         slots: slots.clone(),
     };
     let steps = std::iter::once(claim).chain(returns).collect();
-    Some(new_finding(
-        FindingCode::SlotsGivenUp,
-        Severity::Critical,
-        problem,
-        Repair::Steps(steps),
-    ))
+    Some(Diagnosis::new(problem, Response::Steps(steps)))
 }
 
 /// The finding for a master that claims some of another's slots with a higher config epoch. The owner deletes its keys
 /// in those slots as soon as it learns of the claim.
-fn contested(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
+fn contested(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
     let masters = || {
         cluster
             .views
@@ -145,22 +131,17 @@ fn contested(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         let mut pairs = masters().flat_map(|other| [(one, other), (other, one)]);
         pairs.find_map(|(claimant, owner)| Some((claimant, owner, wrongly_claimed(claimant, owner)?)))
     })?;
-    let problem = format!(
-        "{} claims slots {slots}, which {} still owns",
-        named(cluster, &claimant.id),
-        named(cluster, &owner.id)
-    );
+    let problem = Problem::Slot(SlotProblem::Contested {
+        claimant: cluster.named(&claimant.id),
+        owner: cluster.named(&owner.id),
+        slots: slots.clone(),
+    });
     let step = Step::Withdraw {
         node: claimant.id.clone(),
         owner: owner.id.clone(),
         slots,
     };
-    Some(new_finding(
-        FindingCode::SlotsContested,
-        Severity::Critical,
-        problem,
-        Repair::Steps(vec![step]),
-    ))
+    Some(Diagnosis::new(problem, Response::Steps(vec![step])))
 }
 
 /// The slots that `claimant` wrongly claims from `owner`. Two masters also claim the same slot at the end of its

@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 
 use quorate_model::cluster::Record;
 use quorate_model::redis::{
-    Exclusion, HealthReport, NodeId, Observations, PendingRepairs, Policy, Redis, RedisFinding, Repair, RepairVote,
-    Step, View,
+    Exclusion, HealthReport, NodeId, Observations, PendingRepairs, Policy, Redis, RedisFinding, RepairVote, Step, View,
 };
 use quorate_model::{FindingCode, Moment};
 
 use super::agreement::{agree, due_at};
 use super::candidate::STALE_MAX_MS;
+use super::diagnosis::{Awaited, Response};
 use super::examine::examine_declared;
 use super::maintenance::respect_maintenance;
 use super::offsets::reachable_views;
@@ -69,9 +69,7 @@ pub fn assess(record: &Record<Redis>, observations: &Observations) -> HealthRepo
     let mut found = examine_declared(observations, record.spec.nodes, record.policy());
     for finding in &mut found.findings {
         if matches!(finding.steps(), [Step::Bar { node, barred: false }] if record.state.lagging.contains(node)) {
-            finding.repair = Repair::Wait {
-                why: "it to catch up with its master".to_owned(),
-            };
+            finding.repair = Response::Wait(Awaited::ReplicaCatchUp).into();
         }
     }
     respect_maintenance(&mut found, observations, &record.eligibility().maintenance);

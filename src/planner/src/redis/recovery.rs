@@ -12,6 +12,7 @@ use quorate_model::redis::{NodeId, Observation, Observations, View};
 
 use super::candidate;
 use super::cluster_view::ClusterView;
+use super::text::AWAITING_RESTART;
 
 /// Redis writes a batch to the AOF just before it replicates and acknowledges it. An AOF that is ahead by less shows no lost write.
 const LAST_BATCH_BYTES: u64 = 1 << 20;
@@ -114,7 +115,7 @@ impl RestartGrace {
             .filter(|id| cluster.observation(id) == Some(&Observation::ConnectionRefused));
         let held: Vec<String> = crashed.filter_map(|master| self.held(&cluster, master, now)).collect();
         for address in held {
-            let why = "it has exited; its replica may lack writes, so its agent gets time to restart it".to_owned();
+            let why = AWAITING_RESTART.to_owned();
             observations.insert(address, Observation::Busy { why });
         }
     }

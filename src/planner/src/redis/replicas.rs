@@ -3,17 +3,17 @@
 //! Rule: a replica that uses an outdated address is pointed at its master again. A master without a replica gets a
 //! spare one, but only from a shard that keeps another replica in sync.
 
-use quorate_model::redis::{NodeId, Observation, RedisFinding, Repair, Shard, Step, View};
-use quorate_model::{FindingCode, Severity};
+use quorate_model::redis::{NodeId, Observation, Shard, Step, View};
 
 use super::candidate::is_in_maintenance;
 use super::cluster_view::ClusterView;
-use super::finding::{named, new_finding};
+use super::diagnosis::{Diagnosis, Remedy, Response};
+use super::problem::{MasterProblem, Problem, ReplicaProblem};
 
 /// A replication link that is down for longer than this is reported.
 const DOWN_MAX_MS: u64 = 3_000;
 
-pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<RedisFinding>) {
+pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mut Vec<Diagnosis>) {
     for (node, view) in &cluster.views {
         if let Some(master) = view.master() {
             findings.extend(stream(cluster, node, view, master));
@@ -34,7 +34,7 @@ pub(super) fn examine(cluster: &ClusterView<'_>, shards: &[Shard], findings: &mu
 }
 
 /// The finding for a replica that is not receiving its master's stream.
-fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<RedisFinding> {
+fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId) -> Option<Diagnosis> {
     let replication = &view.replication;
     let place = cluster.addresses.get(master)?;
     if (replication.link_up && !cluster.is_stalled(view)) || replication.syncing {
@@ -42,79 +42,50 @@ fn stream(cluster: &ClusterView<'_>, node: &NodeId, view: &View, master: &NodeId
     }
     let source = replication.source.as_deref();
     if !replication.link_up && source != Some(*place) {
-        let problem = format!(
-            "{} replicates from {}, an outdated address of its master {}",
-            named(cluster, node),
-            source.unwrap_or("nowhere"),
-            named(cluster, master)
-        );
+        let outdated = ReplicaProblem::OutdatedSource {
+            master: cluster.named(master),
+            source: source.map(str::to_owned),
+        };
+        let problem = Problem::Replica(cluster.named(node), outdated);
         let step = Step::Replicate {
             node: node.clone(),
             master: master.clone(),
         };
-        return Some(new_finding(
-            FindingCode::ReplicaAstray,
-            Severity::Warning,
-            problem,
-            Repair::Steps(vec![step]),
-        ));
+        return Some(Diagnosis::new(problem, Response::Steps(vec![step])));
     }
     let down = replication.down_ms.unwrap_or(DOWN_MAX_MS + 1);
     (down > DOWN_MAX_MS).then(|| {
-        let problem = format!(
-            "{} is not replicating from {}: a failure of the master would lose its latest writes",
-            named(cluster, node),
-            named(cluster, master)
-        );
-        let remedy =
-            "see the replica's log; check `masterauth`, `masteruser`, the network, disk space and `repl-backlog-size`";
-        let repair = Repair::Operator {
-            remedy: remedy.to_owned(),
-        };
-        new_finding(FindingCode::ReplicaCut, Severity::Warning, problem, repair)
+        let master = cluster.named(master);
+        let problem = Problem::Replica(cluster.named(node), ReplicaProblem::NotReplicating { master });
+        Diagnosis::new(problem, Response::Operator(Remedy::CheckReplication))
     })
 }
 
 /// The finding for a replica that rejects this client. Its state is unknown, and after a failover it would reject
 /// applications too.
-fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<RedisFinding> {
+fn refusing(cluster: &ClusterView<'_>, denying: &[(&NodeId, &str)], shard: &Shard) -> Option<Diagnosis> {
     let follows = |id: &NodeId| cluster.others(id).any(|(_, line)| line.master() == Some(&shard.master));
     let (node, why) = denying.iter().find(|(id, _)| follows(id))?;
-    let problem = format!(
-        "{}, a replica of {}, refuses this client: {why}. After a failover it would refuse applications too",
-        named(cluster, node),
-        named(cluster, &shard.master)
-    );
-    let remedy = "give it the password that the other servers have (CONFIG SET requirepass and masterauth, and in its \
-                  configuration file), or name an account that may run CLUSTER, INFO and PING: --user, --password-file";
-    let repair = Repair::Operator {
-        remedy: remedy.to_owned(),
-    };
-    Some(new_finding(
-        FindingCode::NodeDenies,
-        Severity::Critical,
+    let (master, error) = (cluster.named(&shard.master), (*why).to_owned());
+    let problem = Problem::Replica(cluster.named(node), ReplicaProblem::DeniesClient { master, error });
+    Some(Diagnosis::new(
         problem,
-        repair,
+        Response::Operator(Remedy::AlignReplicaCredentials),
     ))
 }
 
-fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<RedisFinding> {
+fn without_replica(cluster: &ClusterView<'_>, shards: &[Shard], shard: &Shard) -> Option<Diagnosis> {
     shard.replicas.is_empty().then(|| {
-        let problem = format!(
-            "{} has no replica: its failure would make slots {} unavailable",
-            named(cluster, &shard.master),
-            shard.slots
-        );
-        let repair = match spare(cluster, shards, &shard.master) {
-            Some(node) => Repair::Steps(vec![Step::Replicate {
+        let slots = shard.slots.clone();
+        let problem = Problem::Master(cluster.named(&shard.master), MasterProblem::NoReplica { slots });
+        let response = match spare(cluster, shards, &shard.master) {
+            Some(node) => Response::Steps(vec![Step::Replicate {
                 node: node.clone(),
                 master: shard.master.clone(),
             }]),
-            None => Repair::Operator {
-                remedy: "restart its replica, or add one with `quorate redis add`".to_owned(),
-            },
+            None => Response::Operator(Remedy::RestartOrAddReplica),
         };
-        new_finding(FindingCode::MasterAlone, Severity::Warning, problem, repair)
+        Diagnosis::new(problem, response)
     })
 }
 

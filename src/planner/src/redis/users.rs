@@ -3,15 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_model::redis::{RedisFinding, Repair};
-use quorate_model::{FindingCode, Severity};
-
 use super::cluster_view::ClusterView;
-use super::finding::{abridged, new_finding};
+use super::diagnosis::{Diagnosis, Remedy, Response};
+use super::problem::{NodeProblem, Problem};
 
 /// Leaves the repair to an operator, because the correct list is unknown: a user may have been deleted while a server
 /// was down.
-pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
+pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<Diagnosis> {
     let lists = || {
         cluster
             .views
@@ -24,20 +22,12 @@ pub(super) fn examine(cluster: &ClusterView<'_>) -> Option<RedisFinding> {
         return None;
     }
     let is_missed = |user: &&String| lacking.iter().any(|(_, users)| !users.contains(*user));
-    let missed: Vec<&str> = all.into_iter().filter(is_missed).map(String::as_str).collect();
-    let addresses: Vec<&str> = lacking.iter().map(|(id, _)| cluster.addresses[*id]).collect();
-    let problem = format!(
-        "not every server has these ACL users: {}. Some are missing at {}, where their clients get WRONGPASS, now or after a failover",
-        abridged(&missed),
-        abridged(&addresses)
-    );
-    let remedy = "repeat their `ACL SETUSER` or `ACL DELUSER` through a router, which reaches every server. Agents copy such changes \
-                  within seconds, but not users from configuration files: make those equal on all servers"
-        .to_owned();
-    Some(new_finding(
-        FindingCode::NodeUsers,
-        Severity::Warning,
-        problem,
-        Repair::Operator { remedy },
-    ))
+    let problem = Problem::Node(NodeProblem::MissingUsers {
+        users: all.into_iter().filter(is_missed).cloned().collect(),
+        addresses: lacking
+            .iter()
+            .map(|(id, _)| cluster.addresses[*id].to_owned())
+            .collect(),
+    });
+    Some(Diagnosis::new(problem, Response::Operator(Remedy::AlignUsers)))
 }

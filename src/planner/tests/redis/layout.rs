@@ -66,7 +66,9 @@ fn a_weight_of_two_means_twice_the_slots() {
         sizes[0].abs_diff(6554) <= 1 && sizes[1..].iter().all(|size| size.abs_diff(3277) <= 1),
         "{sizes:?}"
     );
-    let refused = rebalance(&Scene::whole().observations, &[(id(1), 0)].into()).unwrap_err();
+    let refused = rebalance(&Scene::whole().observations, &[(id(1), 0)].into())
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("too few to elect"), "{refused}");
 }
 
@@ -129,7 +131,9 @@ fn who_takes_over_from_the_receiver_gets_the_rest() {
 fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
     let before = with_an_empty_master().observations;
     let begun = reshard(&before, &id(4), &SlotSelection::Number(10, vec![id(2)])).unwrap();
-    let refusal = resume(&Scene::whole().observations, None, &begun).unwrap_err();
+    let refusal = resume(&Scene::whole().observations, None, &begun)
+        .unwrap_err()
+        .to_string();
     assert!(refusal.contains("is not a master"), "{refusal}");
 }
 
@@ -137,7 +141,9 @@ fn the_master_that_an_empty_receiver_follows_now_gets_nothing() {
 fn nothing_moves_while_a_master_is_dead() {
     let mut scene = Scene::whole();
     scene.dies(1);
-    let refused = rebalance(&scene.observations, &BTreeMap::new()).unwrap_err();
+    let refused = rebalance(&scene.observations, &BTreeMap::new())
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("quorate redis fix"), "{refused}");
 }
 
@@ -214,6 +220,7 @@ fn the_replica_of_a_silent_master_is_not_emptied() {
     assert!(
         plan_removal(&scene.observations, &id(4))
             .unwrap_err()
+            .to_string()
             .contains("only copy")
     );
     assert!(plan_removal(&scene.observations, &id(5)).is_ok());
@@ -267,6 +274,7 @@ fn no_slot_moves_while_a_disk_takes_no_writes() {
     assert!(
         rebalance(&scene.observations, &BTreeMap::new())
             .unwrap_err()
+            .to_string()
             .contains("nodes.conf")
     );
 }

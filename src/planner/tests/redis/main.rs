@@ -456,7 +456,7 @@ fn a_creation_that_was_interrupted_goes_on() {
         steps.iter().filter(|step| matches!(step, Step::Claim { .. })).count(),
         2
     );
-    assert!(create("0-99").unwrap_err().contains("belongs to a cluster"));
+    assert!(create("0-99").unwrap_err().to_string().contains("belongs to a cluster"));
 }
 
 #[test]
@@ -465,18 +465,29 @@ fn a_node_with_a_past_is_not_taken_for_a_new_cluster() {
     let create = |scene: &Scene, masters| quorate_planner::redis::create(&addresses, &scene.observations, masters);
     let mut scene = fresh(6);
     scene.view(4, |view| view.keys = 7);
-    assert!(create(&scene, 3).unwrap_err().contains("10.0.0.4:6379 holds 7 keys"));
+    assert!(
+        create(&scene, 3)
+            .unwrap_err()
+            .to_string()
+            .contains("10.0.0.4:6379 holds 7 keys")
+    );
     assert!(
         create(&fresh(5), 3)
             .unwrap_err()
+            .to_string()
             .contains("10.0.0.6:6379 belongs to a cluster")
     );
-    assert!(create(&fresh(6), 2).unwrap_err().contains("at least 3"));
+    assert!(create(&fresh(6), 2).unwrap_err().to_string().contains("at least 3"));
     let mut scene = fresh(6);
     scene
         .observations
         .insert(scene::address(2), Observation::ConnectionRefused);
-    assert!(create(&scene, 3).unwrap_err().contains("connection refused"));
+    assert!(
+        create(&scene, 3)
+            .unwrap_err()
+            .to_string()
+            .contains("connection refused")
+    );
 }
 
 /// What a dead master's own parent sees: the other five.
@@ -579,8 +590,9 @@ fn a_move_that_goes_on_is_left_alone() {
     scene.view(1, |view| view.moving = true);
     assert_eq!(codes(&scene), ["slot.moving"]);
     assert!(steps(&scene).is_empty());
-    let refused =
-        quorate_planner::redis::rebalance(&scene.observations, &std::collections::BTreeMap::new()).unwrap_err();
+    let refused = quorate_planner::redis::rebalance(&scene.observations, &std::collections::BTreeMap::new())
+        .unwrap_err()
+        .to_string();
     assert!(refused.contains("wait until it finishes"), "{refused}");
 }
 
@@ -725,7 +737,7 @@ fn a_full_master_is_found_and_gets_no_more_slots() {
     scene.view(1, |view| view.write_refusal = Some("it is full".to_owned()));
     assert_eq!(codes(&scene), ["master.refuses"]);
     let few = |from| SlotSelection::Number(10, vec![id(from)]);
-    let refusal = reshard(&scene.observations, &id(1), &few(2)).unwrap_err();
+    let refusal = reshard(&scene.observations, &id(1), &few(2)).unwrap_err().to_string();
     assert!(refusal.contains("it is full"), "{refusal}");
     assert_eq!(reshard(&scene.observations, &id(2), &few(1)).unwrap().len(), 1);
 }

@@ -159,7 +159,7 @@ impl Controller for RedisController {
                 .any(|shard| shard.master == id && shard.reachable)
         {
             switchover_target(&latest.observations, &id, None).map_err(|why| Denied::Unfit {
-                why,
+                why: why.to_string(),
                 hint: "wait for its replica, or add one with `quorate redis add`".to_owned(),
             })?;
         }

@@ -42,7 +42,7 @@ impl Rules<'_> {
     pub fn after_exit(self, own: &NodeId, exit: Exit, files: &Files, observations: &Observations) -> AfterExit {
         let why = match gate(own, false, &self.with_exclusions(observations)) {
             Gate::Open { .. } => return AfterExit::Nothing,
-            Gate::Closed { why } => why,
+            Gate::Closed { why } => why.to_string(),
             Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) if exit == Exit::Crashed => return AfterExit::Restart(restart),
                 (Some(Restart { gap, .. }), _) => format!("its replicas lack {gap} bytes of its AOF"),
@@ -66,9 +66,9 @@ impl Rules<'_> {
         match (frozen_action(&own.id, &self.with_exclusions(observations)), self.hold()) {
             (FrozenAction::Wait, _) => WhileFrozen::Wait,
             // Killing a replaced master is a fence, which no order suspends.
-            (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, observations) => kill(why),
+            (FrozenAction::Kill { why }, Some(_)) if is_replaced(own, observations) => kill(why.as_str()),
             (_, Some(hold)) => WhileFrozen::Held(hold),
-            (FrozenAction::Kill { why }, None) => kill(why),
+            (FrozenAction::Kill { why }, None) => kill(why.as_str()),
             // If it woke up after the takeover, it would acknowledge keys to their source, which then deletes them.
             (FrozenAction::Replace(_), None) if !own.importing.is_empty() => {
                 kill("it is the target of a slot migration")
@@ -86,8 +86,8 @@ impl Rules<'_> {
         let observations = &self.with_exclusions(observations);
         // Without replicas there is no copy to protect, and empty masters would wait for each other.
         let why = match gate(own, files.has_all_data || !has_replicas, observations) {
-            Gate::Closed { why } => return Start::Blocked { why },
-            Gate::Open { why } => why,
+            Gate::Closed { why } => return Start::Blocked { why: why.to_string() },
+            Gate::Open { why } => why.as_str(),
             Gate::After(_) if files.keeps_role && files.has_all_data => "no replica could replace it when it exited",
             Gate::After(step) => match (self.restart(&step, files, observations), self.hold()) {
                 (Some(restart), _) => return Start::Restart(restart),

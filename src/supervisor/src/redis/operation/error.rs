@@ -1,5 +1,7 @@
 //! The errors of operations.
 
+use std::fmt::Display;
+
 use quorate_api::chain;
 use quorate_redis::{NodeQueryError, StepError};
 
@@ -45,8 +47,8 @@ impl OperationError {
         Self::new(ErrorKind::Failed, what, remedy)
     }
 
-    pub(super) fn refused(why: String) -> Self {
-        Self::new(ErrorKind::Refused, why, CHECK)
+    pub(super) fn refused(why: impl Display) -> Self {
+        Self::new(ErrorKind::Refused, why.to_string(), CHECK)
     }
 
     pub(crate) fn no_quorum() -> Self {

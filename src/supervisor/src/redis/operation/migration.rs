@@ -2,6 +2,7 @@
 
 use quorate_api::chain;
 use quorate_model::redis::{HealthReport, Observations, Policy, SlotMigration};
+use quorate_planner::redis::Refusal;
 use quorate_redis::StepError;
 
 use super::rescue::{self, AtRisk};
@@ -12,7 +13,7 @@ use super::{ErrorKind, OperationError, Session, capacity, not_converging, repair
 const BATCH: usize = 16;
 
 /// Returns the remaining migrations, or the reason that none may start.
-type Remaining<'a> = &'a (dyn Fn(&Observations) -> Result<Vec<SlotMigration>, String> + Sync);
+type Remaining<'a> = &'a (dyn Fn(&Observations) -> Result<Vec<SlotMigration>, Refusal> + Sync);
 
 /// Migrates until nothing remains.
 pub(super) async fn migrate(
