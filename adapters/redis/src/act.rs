@@ -14,6 +14,7 @@ use crate::bar::Bar;
 use crate::client::REPLY_TIMEOUT;
 use crate::node_connection::{NodeConnection, find};
 use crate::parse::{Info, replication};
+use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
 
 /// The reply timeout for a step. A takeover, or a command that involves other nodes, can take longer than a query.
@@ -52,7 +53,7 @@ impl Client {
                 let mut connection = self.connection(on, observations, REPLY_TIMEOUT).await?;
                 match connection.cluster(&["FORGET", node.as_str()]).await {
                     // The node has already forgotten it.
-                    Err(StepError::Refused { source, .. }) if source.to_string().contains("Unknown node") => Ok(()),
+                    Err(error) if error.is(UncodedError::UnknownNode) => Ok(()),
                     outcome => outcome.map(drop),
                 }
             }

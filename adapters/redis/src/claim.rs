@@ -5,6 +5,7 @@ use redis::cmd;
 
 use crate::act::STEP_MAX;
 use crate::node_connection::{NodeConnection, find, views};
+use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
 
 impl Client {
@@ -145,7 +146,7 @@ impl NodeConnection {
         add.arg("ADDSLOTSRANGE").arg(bounds(slots));
         match self.execute(&add, "CLUSTER ADDSLOTSRANGE").await {
             // Its node table assigns some of them to another node.
-            Err(StepError::Refused { source, .. }) if source.to_string().contains("already busy") => {
+            Err(error) if error.is(UncodedError::SlotAssigned) => {
                 let slots: Vec<u16> = slots.iter().collect();
                 self.set_slots(&slots, "NODE", own).await
             }
@@ -171,7 +172,7 @@ impl NodeConnection {
     async fn unassign(&mut self, slots: &SlotSet) -> Result<(), StepError> {
         for slot in slots.iter() {
             match self.cluster(&["DELSLOTS", &slot.to_string()]).await {
-                Err(StepError::Refused { source, .. }) if source.to_string().contains("already unassigned") => {}
+                Err(error) if error.is(UncodedError::SlotUnassigned) => {}
                 outcome => drop(outcome?),
             }
         }

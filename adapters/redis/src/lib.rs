@@ -27,6 +27,7 @@ mod promote;
 mod rdb;
 mod stalled;
 mod tls;
+mod uncoded;
 
 pub use act::PAUSE_MAX;
 pub use application::Application;

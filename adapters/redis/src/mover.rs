@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, Observations, Winner};
-use redis::{Cmd, RedisError, cmd};
+use redis::{Cmd, cmd};
 use tokio::time::sleep;
 
 use crate::act::{POLL_EVERY, POLLS_MAX, STEP_MAX, catch_up_timed_out};
@@ -28,6 +28,7 @@ use crate::backup::{Backup, VALUE_MAX};
 use crate::bar::Bar;
 use crate::node_connection::{MOVER_PREFIX, NodeConnection, find, views};
 use crate::parse::{Info, replication};
+use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
 
 pub use capacity::{Footprint, Memory};
@@ -166,7 +167,7 @@ impl Mover<'_> {
     /// Completes the migration of open slots. If the target runs out of memory they are rolled back, or it would refuse all writes.
     pub(crate) async fn finish(&mut self, slots: &[u16], winner: Winner) -> Result<usize, StepError> {
         match self.transfer(slots, winner).await {
-            Err(StepError::Refused { source, .. }) if is_target_full(&source) && winner == Winner::Sender => {
+            Err(error) if error.is(UncodedError::TargetFull) && winner == Winner::Sender => {
                 let address = self.target.address().to_owned();
                 let rollback = Box::pin(self.roll_back(slots)).await.err().map(Box::new);
                 Err(StepError::TargetFull { address, rollback })
@@ -194,7 +195,7 @@ impl Mover<'_> {
         for outcome in join_all(rest.map(|connection| connection.set_slots(slots, "NODE", self.to))).await {
             match outcome {
                 // The node has lost its last slot and has already become a replica.
-                Err(StepError::Refused { source, .. }) if source.to_string().contains("only with masters") => {}
+                Err(error) if error.is(UncodedError::NotMaster) => {}
                 outcome => outcome?,
             }
         }
@@ -262,7 +263,7 @@ impl Mover<'_> {
                 .execute(&self.migrate(database, &keys, Winner::Receiver), "MIGRATE")
                 .await
             {
-                Err(StepError::Refused { source, .. }) if is_busy_key(&source) => {
+                Err(error) if error.is(UncodedError::TargetHasKey) => {
                     self.one_by_one(database, &keys, winner).await?;
                 }
                 outcome => drop(outcome?),
@@ -297,7 +298,7 @@ impl Mover<'_> {
             let one = std::slice::from_ref(key);
             let migrate = self.migrate(database, one, Winner::Receiver);
             match self.source.execute(&migrate, "MIGRATE").await {
-                Err(StepError::Refused { source, .. }) if is_busy_key(&source) => {}
+                Err(error) if error.is(UncodedError::TargetHasKey) => {}
                 outcome => {
                     outcome?;
                     continue;
@@ -375,18 +376,6 @@ async fn catch_up(master: &mut NodeConnection, replica: &mut NodeConnection) -> 
         sleep(POLL_EVERY).await;
     }
     Err(catch_up_timed_out(master, replica))
-}
-
-/// Whether `MIGRATE` failed because the target has the key. The source reports this only in the text of its own error.
-fn is_busy_key(error: &RedisError) -> bool {
-    error.to_string().contains("BUSYKEY")
-}
-
-/// `MIGRATE` wraps the target's error code in a generic error.
-fn is_target_full(error: &RedisError) -> bool {
-    error
-        .detail()
-        .is_some_and(|detail| detail.split(' ').any(|word| word == "OOM"))
 }
 
 impl NodeConnection {
