@@ -4,27 +4,17 @@
 //! servers and fail with `StepError::Changed` if those no longer hold.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use quorate_model::redis::{NodeId, Observations, Step, Winner};
 use redis::cmd;
 use tokio::time::sleep;
 
 use crate::bar::Bar;
-use crate::client::REPLY_TIMEOUT;
 use crate::node_connection::{NodeConnection, find};
 use crate::parse::{Info, replication};
+use crate::timeouts::{PAUSE_MAX, POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT, STEP_MAX};
 use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
-
-/// The reply timeout for a step. A takeover, or a command that involves other nodes, can take longer than a query.
-pub(crate) const STEP_MAX: Duration = Duration::from_secs(5);
-/// The longest that a handover pauses writes at a time. It must outlast the takeover.
-pub const PAUSE_MAX: Duration = STEP_MAX;
-/// The polling interval while waiting for a replica to catch up or take over.
-pub(crate) const POLL_EVERY: Duration = Duration::from_millis(10);
-/// The most polls in one wait, which add up to half of `PAUSE_MAX`.
-pub(crate) const POLLS_MAX: u32 = 250;
 
 /// Whether a replica without a complete copy may take over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

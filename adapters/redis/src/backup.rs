@@ -6,8 +6,8 @@ use std::fmt;
 use quorate_model::redis::{Observations, key_slot};
 use redis::cmd;
 
-use crate::act::STEP_MAX;
 use crate::node_connection::{NodeConnection, views};
+use crate::timeouts::STEP_MAX;
 use crate::{Client, StepError};
 
 /// The largest key that is backed up, in bytes of server memory. Backups are held in this process.

@@ -7,8 +7,8 @@
 use quorate_model::redis::{NodeId, Observations};
 use redis::cmd;
 
-use crate::act::STEP_MAX;
 use crate::node_connection::NodeConnection;
+use crate::timeouts::STEP_MAX;
 use crate::{Client, StepError};
 
 /// Redis's default.

@@ -3,8 +3,8 @@
 use quorate_model::redis::{NodeId, Observation, Observations, SlotSet, View};
 use redis::cmd;
 
-use crate::act::STEP_MAX;
 use crate::node_connection::{NodeConnection, find, views};
+use crate::timeouts::STEP_MAX;
 use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
 

@@ -2,61 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use std::{fmt, io};
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, select_all};
 use quorate_dns::Freshness;
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, RedisConnectionInfo, RedisResult};
+use redis::{AsyncConnectionConfig, RedisResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::stalled::Origin;
-use crate::{Conflicts, Tls};
-
-/// The timeout for a TCP connection, and for a TLS handshake on it.
-pub(crate) const CONNECT_MAX: Duration = Duration::from_millis(500);
-/// The connect timeout for an address that timed out in the last poll, so that a lost machine does not slow down every
-/// poll.
-const RECONNECT_MAX: Duration = Duration::from_millis(100);
-/// The reply timeout. A server that is running a script returns `BUSY` within half a second, if it is configured
-/// accordingly.
-pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
-
-/// The credentials for logging in.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Account {
-    /// The user; `None` means `default`.
-    pub user: Option<String>,
-    /// The password; without one, no login is sent.
-    pub password: Option<String>,
-}
-
-impl fmt::Debug for Account {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Account")
-            .field("user", &self.user)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A connection that signals when it is closed.
-#[derive(Debug, Clone)]
-pub(crate) struct WatchedConnection {
-    pub(crate) connection: MultiplexedConnection,
-    /// The duration of the last poll on this connection.
-    pub(crate) took: Duration,
-    /// None without TLS.
-    pub(crate) origin: Option<Arc<Origin>>,
-    closed: CancellationToken,
-}
+use crate::stalled::{Origin, WatchedConnection};
+use crate::timeouts::{CONNECT_MAX, RECONNECT_MAX, timed_out};
+use crate::{Account, Conflicts, Tls};
 
 /// A client for the nodes of a cluster, which connects to each node separately.
 #[derive(Debug, Clone, Default)]
@@ -183,10 +146,13 @@ impl Client {
         address: &str,
         reply_timeout: Duration,
     ) -> RedisResult<WatchedConnection> {
-        match &self.tls {
-            None => self.log_in(stream, reply_timeout).await,
-            Some(tls) => Box::pin(self.open_encrypted(tls, stream, address, reply_timeout)).await,
-        }
+        let Some(tls) = &self.tls else {
+            return self.log_in(stream, reply_timeout).await;
+        };
+        let origin = Origin::new(tls.stalled(), address, &stream, &self.account);
+        let handshake = || tls.handshake(address, stream);
+        let login = |stream| self.begin_login(stream, reply_timeout);
+        Box::pin(origin.open(handshake, login, reply_timeout)).await
     }
 
     /// Logs in with a timeout. The library's own timeouts start only after the login, which a frozen server never
@@ -210,7 +176,7 @@ impl Client {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let config = AsyncConnectionConfig::new().set_response_timeout(Some(reply_timeout));
-        let (login, drivers) = (self.login(), self.drivers.clone());
+        let (login, drivers) = (self.account.login(), self.drivers.clone());
         Box::pin(async move {
             let (connection, driver) = MultiplexedConnection::new_with_config(&login, stream, config).await?;
             let closed = CancellationToken::new();
@@ -224,19 +190,4 @@ impl Client {
             })
         })
     }
-
-    fn login(&self) -> RedisConnectionInfo {
-        let mut login = RedisConnectionInfo::default();
-        if let Some(user) = &self.account.user {
-            login = login.set_username(user);
-        }
-        if let Some(password) = &self.account.password {
-            login = login.set_password(password);
-        }
-        login
-    }
-}
-
-pub(crate) fn timed_out(_: Elapsed) -> io::Error {
-    io::ErrorKind::TimedOut.into()
 }

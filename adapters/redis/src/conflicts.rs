@@ -1,55 +1,22 @@
 //! Keys that have different values on the source and the target of a migration. Only the application can merge them, so
 //! the losing value is kept under another name (docs/decisions/redis-slot-migration.md).
 
-use std::fmt;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::{MutexGuard, PoisonError};
 
 use quorate_model::redis::{Winner, key_slot};
 use redis::{FromRedisValue, cmd};
 
+use crate::conflict_counts::PREFIX;
 use crate::node_connection::NodeConnection;
-use crate::{Client, StepError};
+use crate::{Client, Conflicts, StepError};
 
-const PREFIX: &str = "quorate:conflict:";
 /// The TTL of a losing value, unless it would have expired sooner: one week.
 const KEPT_MS: i64 = 7 * 24 * 3600 * 1000;
 /// The largest value that is kept, in bytes of server memory, because it passes through this process.
 const VALUE_MAX: usize = 32 << 20;
 /// The number of hash tags that are tried. The first 200,000 cover every slot.
 const TAGS_MAX: u32 = 200_000;
-
-/// Counts of the conflicts that repairs have found. Key names are omitted, because they may be secret and this is
-/// logged.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Conflicts {
-    kept: usize,
-    dropped: usize,
-}
-
-impl fmt::Display for Conflicts {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kept, dropped } = self;
-        write!(
-            formatter,
-            "keys that had conflicting values, and may lack writes now: {}",
-            kept + dropped
-        )?;
-        if *kept > 0 {
-            write!(
-                formatter,
-                "; the other values are kept for up to a week, see `redis-cli --scan --pattern '{PREFIX}*'`"
-            )?;
-        }
-        if *dropped > 0 {
-            write!(
-                formatter,
-                "; {dropped} could not be kept: that needs values of at most 32 MiB, free memory, and the right to DUMP and PTTL"
-            )?;
-        }
-        Ok(())
-    }
-}
 
 impl Client {
     /// The conflicts that this client's steps, including failed ones, have found since the last call.

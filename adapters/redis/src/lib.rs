@@ -4,12 +4,14 @@
 //! executes one step. This crate has no policy: the planner interprets the observations. The client library's cluster
 //! mode is not used, because it would follow redirections and hide which node sent a reply.
 
+mod account;
 mod act;
 mod application;
 mod backup;
 mod bar;
 mod claim;
 mod client;
+mod conflict_counts;
 mod conflicts;
 mod data_dir;
 mod duplicates;
@@ -26,14 +28,15 @@ mod probe;
 mod promote;
 mod rdb;
 mod stalled;
+mod timeouts;
 mod tls;
 mod uncoded;
 
-pub use act::PAUSE_MAX;
+pub use account::Account;
 pub use application::Application;
 pub use backup::Backup;
-pub use client::{Account, Client};
-pub use conflicts::Conflicts;
+pub use client::Client;
+pub use conflict_counts::Conflicts;
 pub use data_dir::{AofEnd, Checkpoint, Checkpoints, DataDir, Divergence};
 pub use error::{NodeQueryError, ParseError, StepError, TlsError};
 pub use keyspace::{DumpedKey, Keyspace};
@@ -42,4 +45,5 @@ pub use peer::sync::SyncStatus;
 pub use peer::{Acknowledgements, Peer, Protection, ServerInfo, WritePosition};
 pub use poll_replies::{PollReplies, witnesses};
 pub use probe::{AgentPresence, WriteRefusal};
+pub use timeouts::PAUSE_MAX;
 pub use tls::Tls;

@@ -23,11 +23,12 @@ use quorate_model::redis::{NodeId, Observations, Winner};
 use redis::{Cmd, cmd};
 use tokio::time::sleep;
 
-use crate::act::{POLL_EVERY, POLLS_MAX, STEP_MAX, catch_up_timed_out};
+use crate::act::catch_up_timed_out;
 use crate::backup::{Backup, VALUE_MAX};
 use crate::bar::Bar;
 use crate::node_connection::{MOVER_PREFIX, NodeConnection, find, views};
 use crate::parse::{Info, replication};
+use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 use crate::uncoded::UncodedError;
 use crate::{Client, StepError};
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use quorate_model::redis::{NodeId, Nodes, Observation, Observations, Role, SLOTS, SlotSet};
 
-use crate::client::REPLY_TIMEOUT;
 use crate::node_connection::{NodeConnection, views};
+use crate::timeouts::REPLY_TIMEOUT;
 use crate::{Client, StepError};
 
 /// The slots in one pipeline, which must finish within one reply timeout. A thousand took longer on a busy machine.

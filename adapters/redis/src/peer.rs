@@ -9,9 +9,9 @@ use std::net::SocketAddr;
 use quorate_model::redis::{Command, NodeId, NodeLine, Replication};
 use redis::{RedisError, Value, cmd};
 
-use crate::client::REPLY_TIMEOUT;
 use crate::parse::{Info, acknowledged, commands, followers, has_timely_replica, nodes, replication};
 use crate::stalled::Tracked;
+use crate::timeouts::REPLY_TIMEOUT;
 use crate::{Client, NodeQueryError};
 
 /// The name of the connection that a server's agent holds.

@@ -12,10 +12,10 @@ use redis::{FromRedisValue, RedisError, RedisResult, cmd};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::client::{REPLY_TIMEOUT, WatchedConnection};
 use crate::node_connection::{movers, non_empty_slots};
 use crate::parse::Info;
-use crate::stalled::Tracked;
+use crate::stalled::{Tracked, WatchedConnection};
+use crate::timeouts::REPLY_TIMEOUT;
 use crate::{Client, PollReplies, witnesses};
 
 /// The most addresses in one poll. The largest clusters have a thousand nodes.

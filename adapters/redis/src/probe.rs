@@ -6,9 +6,9 @@ use quorate_model::redis::{SlotSet, key_slot};
 use redis::{Value, cmd};
 
 use crate::Client;
-use crate::client::REPLY_TIMEOUT;
 use crate::node_connection::names;
 use crate::peer::{AGENT_CONNECTION, DISK};
+use crate::timeouts::REPLY_TIMEOUT;
 
 /// A test write that takes longer counts as blocked.
 const WRITE_MAX: Duration = Duration::from_secs(1);

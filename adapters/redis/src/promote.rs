@@ -10,11 +10,10 @@ use quorate_model::redis::{Inheritance, NodeId, NodeLine, Nodes, Observations, i
 use redis::{Cmd, Pipeline, cmd};
 use tokio::time::sleep;
 
-use crate::act::{POLL_EVERY, POLLS_MAX};
-use crate::client::REPLY_TIMEOUT;
 use crate::duplicates::PARTNER_MAX;
 use crate::node_connection::{NodeConnection, find, views};
 use crate::parse::{Info, nodes, replication};
+use crate::timeouts::{POLL_EVERY, POLLS_MAX, REPLY_TIMEOUT};
 use crate::{Client, StepError};
 
 /// The name prefix of connections that promote a replica. The replica's ID follows it.

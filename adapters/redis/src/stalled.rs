@@ -14,20 +14,35 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
-use redis::aio::ConnectionLike;
+use redis::aio::{ConnectionLike, MultiplexedConnection};
 use redis::{Cmd, Pipeline, RedisError, RedisFuture, RedisResult, Value, cmd};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::Connect;
+use tokio_rustls::client::TlsStream;
+use tokio_util::sync::CancellationToken;
 
-use crate::client::{CONNECT_MAX, WatchedConnection, timed_out};
-use crate::{Account, Client, Tls};
+use crate::Account;
+use crate::timeouts::{CONNECT_MAX, timed_out};
 
 /// A connection without progress is replaced after this time: the network may have dropped it silently.
 const STALL_MAX: Duration = Duration::from_secs(5);
 /// The most stalled connections that are kept, across all nodes.
 const ENTRIES_MAX: usize = 4096;
+
+/// A connection that signals when it is closed.
+#[derive(Debug, Clone)]
+pub(crate) struct WatchedConnection {
+    pub(crate) connection: MultiplexedConnection,
+    /// The duration of the last poll on this connection.
+    pub(crate) took: Duration,
+    /// None without TLS.
+    pub(crate) origin: Option<Arc<Origin>>,
+    pub(crate) closed: CancellationToken,
+}
+
+type PendingLogin = BoxFuture<'static, RedisResult<WatchedConnection>>;
 
 /// Stalled connections that no caller waits for.
 #[derive(Clone, Default)]
@@ -49,7 +64,7 @@ struct Entry {
 
 enum Stage {
     Handshake(Box<Connect<TcpStream>>),
-    Login(BoxFuture<'static, RedisResult<WatchedConnection>>),
+    Login(PendingLogin),
     Open(WatchedConnection),
 }
 
@@ -98,6 +113,38 @@ impl Stalled {
 }
 
 impl Origin {
+    pub(crate) fn new(pool: &Stalled, address: &str, stream: &TcpStream, account: &Account) -> Self {
+        Self {
+            pool: pool.clone(),
+            target: Target {
+                address: address.to_owned(),
+                resolved: stream.peer_addr().ok(),
+                account: account.clone(),
+            },
+        }
+    }
+
+    /// Continues a stalled connection to the same server. If there is none or it has failed, begins a new `handshake`.
+    pub(crate) async fn open(
+        &self,
+        handshake: impl FnOnce() -> io::Result<Connect<TcpStream>>,
+        login: impl Fn(TlsStream<TcpStream>) -> PendingLogin,
+        reply_timeout: Duration,
+    ) -> RedisResult<WatchedConnection> {
+        if let Some(mut attempt) = self.take() {
+            let resumed = attempt.finish(&login, reply_timeout).await;
+            if resumed.is_ok() || is_timeout(&resumed) {
+                return resumed;
+            }
+        }
+        let mut attempt = Attempt {
+            origin: self,
+            stage: Some(Stage::Handshake(Box::new(handshake()?))),
+            since: Instant::now(),
+        };
+        attempt.finish(&login, reply_timeout).await
+    }
+
     fn keep(&self, stage: Stage, since: Instant) {
         let Ok(runtime) = Handle::try_current() else { return };
         // Closes it on time even if no caller returns.
@@ -124,47 +171,19 @@ impl Origin {
     }
 }
 
-impl Client {
-    /// Continues a stalled connection to the same server. If there is none or it has failed, begins a handshake on `stream`.
-    pub(crate) async fn open_encrypted(
-        &self,
-        tls: &Tls,
-        stream: TcpStream,
-        address: &str,
-        reply_timeout: Duration,
-    ) -> RedisResult<WatchedConnection> {
-        let origin = Origin {
-            pool: tls.stalled().clone(),
-            target: Target {
-                address: address.to_owned(),
-                resolved: stream.peer_addr().ok(),
-                account: self.account.clone(),
-            },
-        };
-        if let Some(mut attempt) = origin.take() {
-            let resumed = attempt.finish(self, reply_timeout).await;
-            if resumed.is_ok() || is_timeout(&resumed) {
-                return resumed;
-            }
-        }
-        let mut attempt = Attempt {
-            origin: &origin,
-            stage: Some(Stage::Handshake(Box::new(tls.handshake(address, stream)?))),
-            since: Instant::now(),
-        };
-        attempt.finish(self, reply_timeout).await
-    }
-}
-
 impl Attempt<'_> {
     /// A timeout leaves the stage in place. Any other outcome clears it.
-    async fn finish(&mut self, client: &Client, reply_timeout: Duration) -> RedisResult<WatchedConnection> {
+    async fn finish(
+        &mut self,
+        begin_login: &impl Fn(TlsStream<TcpStream>) -> PendingLogin,
+        reply_timeout: Duration,
+    ) -> RedisResult<WatchedConnection> {
         // The reply to an earlier login does not prove that the server still runs.
         let needs_ping = !matches!(self.stage, Some(Stage::Handshake(_)));
         if let Some(Stage::Handshake(handshake)) = &mut self.stage {
             let stream = timeout(CONNECT_MAX, handshake).await.map_err(timed_out)?;
             (self.stage, self.since) = (None, Instant::now());
-            self.stage = Some(Stage::Login(client.begin_login(stream?, reply_timeout)));
+            self.stage = Some(Stage::Login(begin_login(stream?)));
         }
         if let Some(Stage::Login(login)) = &mut self.stage {
             let watched = timeout(reply_timeout, login).await.map_err(timed_out)?;

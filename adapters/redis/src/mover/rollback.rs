@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 use super::Mover;
 use crate::StepError;
-use crate::act::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 use crate::node_connection::NodeConnection;
+use crate::timeouts::{POLL_EVERY, POLLS_MAX, STEP_MAX};
 
 impl Mover<'_> {
     /// Returns open slots and their keys to the source, and reports the number of keys. The mover must not be used for more slots.
