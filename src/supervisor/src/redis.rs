@@ -17,14 +17,9 @@ mod controller_test;
 mod credentials;
 mod driver;
 mod executor;
-mod history;
 mod job_host;
-mod jobs;
-mod journal;
 mod probes;
 mod protocol;
-mod repairs;
-mod status;
 
 pub use controller::RedisController;
 pub(crate) use credentials::client;

@@ -5,6 +5,12 @@
 //! starts the repairs that nothing holds back. Invariant: the latest poll is reassessed whenever the record or the
 //! leadership changes, so that no step is planned under an outdated record.
 
+mod history;
+mod jobs;
+mod journal;
+mod repairs;
+mod status;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -16,14 +22,14 @@ use quorate_model::redis::{
 };
 use quorate_planner::redis::{PollHistory, assess, await_creation, find, switchover_target};
 
-use super::jobs::{self, Jobs};
-use super::journal::{Journal, has_room, report_outage};
-use super::repairs::Repairs;
-use super::status::{Availability, status};
+use self::jobs::Jobs;
+use self::journal::{Journal, has_room, report_outage};
+use self::repairs::Repairs;
+use self::status::{Availability, status};
 use super::{Action, DriverReport, Outcome, Poll, Request};
 use crate::runner::{ActionId, Context, Controller, Denied, Effect, Input, Prepared};
 
-pub(super) type Cx<'a> = Context<'a, RedisController>;
+type Cx<'a> = Context<'a, RedisController>;
 
 /// The controller of one Redis Cluster.
 #[derive(Debug, Default)]
@@ -43,29 +49,29 @@ pub struct RedisController {
 
 /// An examined poll.
 #[derive(Debug)]
-pub(super) struct Polled {
-    pub(super) observations: Arc<Observations>,
-    pub(super) found: HealthReport,
+struct Polled {
+    observations: Arc<Observations>,
+    found: HealthReport,
     /// The last known members, even if too few nodes are reachable now.
-    pub(super) members: Members,
-    pub(super) at: Moment,
-    pub(super) unix_ms: u64,
-    pub(super) generation: u64,
+    members: Members,
+    at: Moment,
+    unix_ms: u64,
+    generation: u64,
 }
 
 /// Collects the effects of one input, and numbers the actions.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
+struct Effects {
     list: Vec<Effect<RedisController>>,
     last_id: ActionId,
 }
 
 impl Effects {
-    pub(super) fn push(&mut self, effect: Effect<RedisController>) {
+    fn push(&mut self, effect: Effect<RedisController>) {
         self.list.push(effect);
     }
 
-    pub(super) fn execute(&mut self, action: Action) -> ActionId {
+    fn execute(&mut self, action: Action) -> ActionId {
         self.last_id += 1;
         let id = self.last_id;
         self.push(match action {
@@ -76,7 +82,7 @@ impl Effects {
     }
 
     /// Proposes a change, unless it is pending or this supervisor may not.
-    pub(super) fn record(&mut self, cx: &Cx<'_>, change: Change, event: Option<Note>) {
+    fn record(&mut self, cx: &Cx<'_>, change: Change, event: Option<Note>) {
         let is_pending = cx
             .pending
             .iter()
@@ -87,7 +93,7 @@ impl Effects {
     }
 }
 
-pub(super) fn committed_map(cx: &Cx<'_>) -> Option<Arc<Map>> {
+fn committed_map(cx: &Cx<'_>) -> Option<Arc<Map>> {
     cx.tier.redis_map(&cx.name.into())
 }
 

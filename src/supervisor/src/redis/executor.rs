@@ -7,7 +7,7 @@ use quorate_model::redis::{Observations, RedisFinding, Step};
 use quorate_redis::Client;
 use tracing::{info, warn};
 
-use super::repairs::{is_atomic, moves_keys};
+use super::protocol::{is_atomic, moves_keys};
 use super::{Failure, RedisController, Repaired};
 use crate::runner::Execution;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_model::cluster::JobId;
-use quorate_model::redis::{Eligibility, NodeId, Observations, Published, RedisFinding, Shard, Step, Task};
+use quorate_model::redis::{Eligibility, NodeId, Observations, Published, RedisFinding, Shard, Step, Task, Winner};
 
 use super::operation::{OperationError, Preview};
 
@@ -141,4 +141,22 @@ pub struct Request {
     pub preview: Result<Preview, OperationError>,
     /// A dry run is allowed while a job is running.
     pub dry_run: bool,
+}
+
+/// Whether a step moves keys, which can take minutes.
+pub(super) const fn moves_keys(step: &Step) -> bool {
+    matches!(step, Step::Finish { .. } | Step::ReturnKeys { .. })
+}
+
+/// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
+pub(super) fn is_atomic(finding: &RedisFinding) -> bool {
+    finding.next_steps().iter().any(|step| {
+        matches!(
+            step,
+            Step::Finish {
+                winner: Winner::Receiver,
+                ..
+            }
+        )
+    })
 }

@@ -9,10 +9,10 @@ use quorate_model::redis::{
 use quorate_model::{Moment, Severity};
 use quorate_planner::redis::{Offsets, reachable_views};
 
-use super::controller::{Cx, Effects, Polled, committed_map};
 use super::history::History;
 use super::status::Availability;
-use super::{Action, Repaired};
+use super::{Cx, Effects, Polled, committed_map};
+use crate::redis::{Action, Repaired};
 use crate::runner::Effect;
 
 /// The interval between commits of the map. During a slot migration every poll changes it.

@@ -14,9 +14,9 @@ use quorate_model::redis::{
 use quorate_model::{FindingCode, Moment};
 use quorate_planner::redis::{Hold, reachable_views};
 
-use super::controller::{Cx, Polled, committed_map};
 use super::history::History;
 use super::repairs::{Held, Repairs};
+use super::{Cx, Polled, committed_map};
 
 type Views<'a> = BTreeMap<&'a NodeId, &'a View>;
 

@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use quorate_model::Moment;
 use quorate_model::cluster::Note;
-use quorate_model::redis::{Change, NodeId, PendingRepairs, RedisFinding, Step, Winner};
+use quorate_model::redis::{Change, NodeId, PendingRepairs, RedisFinding, Step};
 use quorate_planner::redis::{Hold, Violation, audit, due, plan, reachable_views, urgent_bars};
 
-use super::controller::{Cx, Effects, Polled};
 use super::history::History;
-use super::{Action, Failure, Outcome, Repaired};
+use super::{Cx, Effects, Polled};
+use crate::redis::protocol::{is_atomic, moves_keys};
+use crate::redis::{Action, Failure, Outcome, Repaired};
 use crate::runner::{ActionId, Effect};
 
 /// The delay after a failed repair, so that servers and logs are not flooded.
@@ -242,22 +243,4 @@ fn promotes(finding: &RedisFinding) -> bool {
 
 const fn is_urgent(step: &Step) -> bool {
     step.promoted().is_some() || matches!(step, Step::Bar { barred: true, .. })
-}
-
-/// Whether a step moves keys, which can take minutes.
-pub(super) const fn moves_keys(step: &Step) -> bool {
-    matches!(step, Step::Finish { .. } | Step::ReturnKeys { .. })
-}
-
-/// The repair of a torn slot must not be interrupted: afterwards nothing shows which side has the newer keys.
-pub(super) fn is_atomic(finding: &RedisFinding) -> bool {
-    finding.next_steps().iter().any(|step| {
-        matches!(
-            step,
-            Step::Finish {
-                winner: Winner::Receiver,
-                ..
-            }
-        )
-    })
 }

@@ -7,9 +7,9 @@ use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, Note, Record, RecordChange};
 use quorate_model::redis::{Members, NodeId, Observation, Policy, Redis, Task};
 
-use super::controller::{Cx, Effects, Polled};
-use super::operation::{ErrorKind, OperationError, with_addresses};
-use super::{Action, Outcome, Request};
+use super::{Cx, Effects, Polled};
+use crate::redis::operation::{ErrorKind, OperationError, with_addresses};
+use crate::redis::{Action, Outcome, Request};
 use crate::runner::{ActionId, Denied, Effect, Prepared};
 
 /// The interval between commits of a job's progress, and between attempts to run it.
