@@ -24,7 +24,7 @@ impl Stalls {
             match observation {
                 Observation::Unresponsive => drop(self.0.insert(address.clone(), now)),
                 Observation::Unreachable { .. } if self.0.contains_key(address) => {
-                    *observation = Observation::Unresponsive
+                    *observation = Observation::Unresponsive;
                 }
                 _ => drop(self.0.remove(address)),
             }
