@@ -13,15 +13,22 @@ use crate::context::Context;
 use crate::outcome::Outcome;
 
 /// A crate of the workspace and the crates of the workspace it may depend on.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 28] = [
     (TEST_KIT, &[]),
     ("quorate-model", &[]),
     ("quorate-fs", &[]),
     ("quorate-sql", &[]),
+    ("quorate-binlog", &["quorate-model"]),
     ("quorate-dns", &["quorate-fs"]),
     ("quorate-planner", &["quorate-model"]),
-    ("quorate-api", &["quorate-dns", "quorate-fs", "quorate-model"]),
-    ("quorate-mariadb", &["quorate-fs", "quorate-model", "quorate-sql"]),
+    (
+        "quorate-api",
+        &["quorate-binlog", "quorate-dns", "quorate-fs", "quorate-model"],
+    ),
+    (
+        "quorate-mariadb",
+        &["quorate-binlog", "quorate-fs", "quorate-model", "quorate-sql"],
+    ),
     ("quorate-kubernetes", &[]),
     ("quorate-redis", &["quorate-dns", "quorate-fs", "quorate-model"]),
     ("quorate-seaweedfs", &["quorate-dns", "quorate-model"]),
@@ -34,6 +41,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
         "quorate-router-mysql",
         &[
             "quorate-api",
+            "quorate-binlog",
             "quorate-dns",
             "quorate-model",
             "quorate-router-core",
@@ -146,6 +154,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
         "quorate-backup",
         &[
             "quorate-api",
+            "quorate-binlog",
             "quorate-copy",
             "quorate-dns",
             "quorate-fs",
@@ -160,6 +169,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 27] = [
         "quorate-adopt",
         &[
             "quorate-api",
+            "quorate-binlog",
             "quorate-copy",
             "quorate-dns",
             "quorate-fs",
@@ -184,9 +194,10 @@ const UNRESTRICTED: [&str; 6] = [
 ];
 
 /// Pure crates, and the only external crates that they may use outside tests.
-const PURE: [(&str, &[&str]); 2] = [
+const PURE: [(&str, &[&str]); 3] = [
     ("quorate-model", &["serde", "thiserror"]),
     ("quorate-planner", &["serde", "thiserror"]),
+    ("quorate-binlog", &["crc32fast"]),
 ];
 
 /// External crates, and the only workspace crates that may depend on them.

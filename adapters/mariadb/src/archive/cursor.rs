@@ -16,7 +16,7 @@ use crate::parse::LogError;
 use crate::parse::event::MAGIC;
 use crate::parse::index::log_files;
 use crate::parse::since::{first_file_after, state_before};
-use crate::parse::transactions::{TransactionReader, unreadable};
+use crate::parse::transactions::{TransactionReader, is_heartbeat, unreadable};
 
 /// A batch ends at the next heartbeat once it keeps this many files open.
 const BATCH_FILES: usize = 16;
@@ -155,7 +155,7 @@ impl Cursor {
         while !batch.partial {
             let mut heartbeat = false;
             let read = reader.next_transaction(end.unwrap_or(u64::MAX), |event| {
-                heartbeat |= event.table_map().is_some_and(|map| map.is_heartbeat());
+                heartbeat |= event.table_map().is_some_and(|map| is_heartbeat(&map));
             });
             let transaction = match read {
                 Ok(Some(transaction)) => transaction,

@@ -5,16 +5,17 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use quorate_binlog::checksum::{CHECKSUM_BYTES, Hasher};
+use quorate_binlog::format::{self, declares_checksums};
+use quorate_binlog::table_map::TableMap;
+use quorate_binlog::{HEADER_BYTES, Header, MAGIC, code};
 use quorate_model::mariadb::{Gtid, ServerVersion};
 
 use super::LogError;
-use super::event::{
-    CHECKSUM_BYTES, FORMAT_DESCRIPTION, HEADER_BYTES, Kind, MAGIC, declares_checksums, interpret, le_u32, query,
-};
+use super::event::{Kind, interpret};
 
 /// Only this much of an event is kept in memory. One BLOB can make an event of 1 GiB.
 const EVENT_KEPT_BYTES: usize = 1024 * 1024;
-const TABLE_MAP: u8 = 19;
 
 /// A complete transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,52 +37,16 @@ pub struct RawEvent<'a> {
     pub body: &'a [u8],
 }
 
-/// The content of a table map event.
-#[derive(Debug, Clone, Copy)]
-pub struct TableMap<'a> {
-    /// The id that row events refer to.
-    pub id: [u8; 6],
-    /// The database.
-    pub schema: &'a [u8],
-    /// The table.
-    pub table: &'a [u8],
-    /// The column count, types and metadata, still encoded.
-    pub columns: &'a [u8],
-}
-
-impl TableMap<'_> {
-    /// Whether this is the table to which the primary's agent writes its clock.
-    pub fn is_heartbeat(&self) -> bool {
-        self.schema == b"quorate" && self.table == b"heartbeat"
-    }
-}
-
 impl<'a> RawEvent<'a> {
-    /// Decodes a table map event.
+    /// The event as a table map; `None` if it is another event or malformed.
     pub fn table_map(self) -> Option<TableMap<'a>> {
-        if self.code != TABLE_MAP {
-            return None;
-        }
-        let (schema, rest) = name(self.body.get(8..)?)?;
-        let (table, columns) = name(rest)?;
-        Some(TableMap {
-            id: *self.body.first_chunk()?,
-            schema,
-            table,
-            columns,
-        })
-    }
-
-    /// The default database and the statement, if the caller knows this to be a query event.
-    pub fn query(self) -> Option<(&'a [u8], &'a [u8])> {
-        query(self.body)
+        (self.code == code::TABLE_MAP).then(|| TableMap::parse(self.body).ok())?
     }
 }
 
-fn name(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = bytes.split_first()?;
-    let (name, rest) = rest.split_at_checked(usize::from(*length))?;
-    Some((name, rest.get(1..)?))
+/// Whether this is the table to which the primary's agent writes its clock.
+pub fn is_heartbeat(map: &TableMap<'_>) -> bool {
+    map.schema == b"quorate" && map.table == b"heartbeat"
 }
 
 /// Reads one binlog file or archive segment.
@@ -112,7 +77,7 @@ impl TransactionReader {
         let mut magic = [0; MAGIC.len()];
         let read = reader.input.rewind().and_then(|()| reader.input.read_exact(&mut magic));
         read.map_err(|source| unreadable(path, source))?;
-        if magic != MAGIC || !reader.next_event()? || reader.format.is_empty() {
+        if magic != MAGIC || reader.next_event()?.is_none() || reader.format.is_empty() {
             return Err(LogError::NotALog { path: path.to_owned() });
         }
         Ok(reader)
@@ -132,7 +97,7 @@ impl TransactionReader {
 
     /// The version of the server that wrote the last transaction.
     pub fn server_version(&self) -> Option<ServerVersion> {
-        let text = String::from_utf8_lossy(self.format.get(HEADER_BYTES + 2..HEADER_BYTES + 52)?);
+        let text = String::from_utf8_lossy(format::server_version(&self.format)?);
         let mut numbers = text.split(['.', '-', '\0']).map_while(|number| number.parse().ok());
         Some(ServerVersion::new(numbers.next()?, numbers.next()?, numbers.next()?))
     }
@@ -151,20 +116,21 @@ impl TransactionReader {
         let mut open: Option<(Transaction, bool)> = None;
         loop {
             let start = self.offset;
-            if start >= limit || !self.next_event()? || self.offset > limit {
+            if start >= limit {
                 return Ok(None);
             }
-            let (header, body) = self.event.split_at(HEADER_BYTES);
-            let server = le_u32(header, 5).unwrap_or_default();
-            let kind = interpret(header[4], server, body).map_err(|detail| self.damaged(start, detail))?;
+            let Some(header) = self.next_event()?.filter(|_| self.offset <= limit) else {
+                return Ok(None);
+            };
+            let body = &self.event[HEADER_BYTES..];
+            let kind = interpret(header, body).map_err(|detail| self.damaged(start, detail))?;
             if let Kind::Begin { gtid, standalone, .. } = kind {
-                let seconds = le_u32(header, 0).unwrap_or_default();
                 if open
                     .replace((
                         Transaction {
                             gtid,
                             bytes: start..start,
-                            seconds,
+                            seconds: header.seconds,
                         },
                         standalone,
                     ))
@@ -173,7 +139,10 @@ impl TransactionReader {
                     return Err(self.damaged(start, "the previous transaction has no end"));
                 }
             } else if let Some((transaction, standalone)) = &mut open {
-                visit(RawEvent { code: header[4], body });
+                visit(RawEvent {
+                    code: header.code,
+                    body,
+                });
                 if kind == Kind::End || (kind == Kind::Work && *standalone) {
                     transaction.bytes.end = self.offset;
                     return Ok(Some(transaction.clone()));
@@ -182,11 +151,11 @@ impl TransactionReader {
         }
     }
 
-    /// Reads an event into the buffer. False at the end of the file, also within an event.
-    fn next_event(&mut self) -> Result<bool, LogError> {
+    /// Reads an event into the buffer, and returns its header. `None` at the end of the file, also within an event.
+    fn next_event(&mut self) -> Result<Option<Header>, LogError> {
         match self.read_event() {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+            Ok(header) => Ok(Some(header)),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Err(self.damaged(self.offset, "an event has a wrong length or checksum"))
             }
@@ -194,27 +163,26 @@ impl TransactionReader {
         }
     }
 
-    fn read_event(&mut self) -> io::Result<()> {
-        let mut header = [0; HEADER_BYTES];
-        self.input.read_exact(&mut header)?;
-        let is_format = header[4] == FORMAT_DESCRIPTION;
+    fn read_event(&mut self) -> io::Result<Header> {
+        let mut head = [0; HEADER_BYTES];
+        self.input.read_exact(&mut head)?;
+        let header = Header::parse(&head);
+        let is_format = header.code == code::FORMAT_DESCRIPTION;
         if is_format {
-            // The in-use flag of an open file is not covered by the checksum.
-            header[17] &= !1;
+            format::clear_in_use(&mut head);
         }
-        let size = le_u32(&header, 9).unwrap_or_default();
         let trailer = if is_format || declares_checksums(&self.format) {
             CHECKSUM_BYTES
         } else {
             0
         };
-        let mut left = (size as usize)
+        let mut left = (header.size as usize)
             .checked_sub(HEADER_BYTES + trailer)
             .ok_or(io::ErrorKind::InvalidData)?;
-        let mut hasher = crc32fast::Hasher::new();
-        hasher.update(&header);
+        let mut hasher = Hasher::default();
+        hasher.update(&head);
         self.event.clear();
-        self.event.extend_from_slice(&header);
+        self.event.extend_from_slice(&head);
         while left > 0 {
             let buffered = self.input.fill_buf()?;
             let count = buffered.len().min(left);
@@ -233,11 +201,11 @@ impl TransactionReader {
         if is_format {
             self.format = [self.event.as_slice(), checksum.as_slice()].concat();
         }
-        if declares_checksums(&self.format) && hasher.finalize() != u32::from_le_bytes(checksum) {
+        if declares_checksums(&self.format) && hasher.finish() != checksum {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        self.offset += u64::from(size);
-        Ok(())
+        self.offset += u64::from(header.size);
+        Ok(header)
     }
 
     fn damaged(&self, offset: u64, detail: &'static str) -> LogError {

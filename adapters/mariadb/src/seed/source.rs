@@ -5,6 +5,7 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use quorate_binlog::MAGIC as BINLOG_MAGIC;
 use quorate_model::mariadb::ServerVersion;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
@@ -18,7 +19,6 @@ const LOCKED_FILE: &str = "aria_log_control";
 const BACKUP_PREFIXES: [&str; 2] = ["xtrabackup_", "mariadb_backup_"];
 /// Replication state and logs of the old server, at the top level.
 const SKIPPED_EXTENSIONS: [&str; 7] = ["index", "idx", "state", "info", "pid", "err", "cnf"];
-const BINLOG_MAGIC: [u8; 4] = *b"\xfebin";
 /// Schemas are one level deep, and some engines nest further. Ends a loop of symbolic links.
 const DEPTH_MAX: usize = 8;
 

@@ -2,16 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Buf as _;
+use quorate_binlog::table_map::{self, TableId};
+use quorate_binlog::{GtidEvent, HEADER_BYTES, Header, checksum, code, format, rows};
 use quorate_model::mariadb::Gtid;
 
 use super::query::Query;
 use crate::scope::Scope;
-
-const HEADER_BYTES: usize = 19;
-const TABLE_ID_BYTES: usize = 6;
-/// Where a format description has the server's start time.
-const CREATED: std::ops::Range<usize> = 71..75;
 
 pub(crate) const STATEMENT_FORMAT: &str =
     "a write in statement format (set binlog_format=ROW and reconnect all clients)";
@@ -45,7 +41,7 @@ pub(super) struct Decoder {
     scope: Scope,
     checksums: bool,
     /// The current group's table maps by table id; `None` for a table outside the scope.
-    tables: BTreeMap<[u8; TABLE_ID_BYTES], Option<Vec<u8>>>,
+    tables: BTreeMap<TableId, Option<Vec<u8>>>,
 }
 
 impl Decoder {
@@ -58,95 +54,77 @@ impl Decoder {
 
     /// Returns `None` if the event is corrupt.
     pub(super) fn decode(&mut self, raw: &[u8]) -> Option<Event> {
-        let kind = *raw.get(4)?;
-        match kind {
-            15 => return self.format(raw),
-            27 => return Some(Event::Heartbeat),
-            // Stop, rotate, annotation, checkpoint, GTID list and start of encryption.
-            3 | 4 | 160 | 161 | 163 | 164 => return Some(Event::Ignored),
+        match Header::code_of(raw)? {
+            code::FORMAT_DESCRIPTION => {
+                self.checksums = format::declares_checksums(raw);
+                return format::without_side_effects(raw).map(Event::Format);
+            }
+            code::HEARTBEAT => return Some(Event::Heartbeat),
+            code::STOP
+            | code::ROTATE
+            | code::ANNOTATE_ROWS
+            | code::BINLOG_CHECKPOINT
+            | code::GTID_LIST
+            | code::START_ENCRYPTION => return Some(Event::Ignored),
             _ => {}
         }
-        let event = if self.checksums {
-            let (event, checksum) = raw.split_last_chunk()?;
-            (crc32fast::hash(event) == u32::from_le_bytes(*checksum)).then_some(event)?
-        } else {
-            raw
-        };
-        let (header, body) = event.split_at_checked(HEADER_BYTES)?;
-        Some(match kind {
-            2 => Event::Query(Query::decode(header, body)?),
-            16 => Event::Commit,
-            19 => {
-                let database = body.get(9..9 + usize::from(*body.get(8)?))?;
-                let map = self
-                    .scope
-                    .includes(&String::from_utf8_lossy(database))
-                    .then(|| raw.to_vec());
-                self.tables.insert(*body.first_chunk()?, map);
+        let event = if self.checksums { checksum::verified(raw)? } else { raw };
+        let (header, body) = Header::split(event)?;
+        Some(match header.code {
+            code::QUERY => Event::Query(Query::decode(header, body)?),
+            code::XID => Event::Commit,
+            code::TABLE_MAP => {
+                let database = String::from_utf8_lossy(table_map::schema(body)?);
+                let map = self.scope.includes(&database).then(|| raw.to_vec());
+                self.tables.insert(table_map::id(body)?, map);
                 Event::Ignored
             }
-            23..=25 => self.rows(event, body)?,
-            162 => {
+            code::WRITE_ROWS_V1..=code::DELETE_ROWS_V1 => self.rows(event, body)?,
+            code::GTID => {
                 self.tables.clear();
-                begin(header, body)?
+                begin(GtidEvent::parse(header.server, body).ok()?)
             }
-            // INSERT_ID, RAND(), user variables and LOAD DATA.
-            5 | 9 | 11 | 13 | 14 | 17 | 18 => Event::Unsupported(STATEMENT_FORMAT),
-            26 => Event::Unsupported("an incident event: the source could not log a change"),
-            165..=171 => Event::Unsupported("a compressed event (set log_bin_compress=OFF)"),
+            code::INTVAR
+            | code::RAND
+            | code::USER_VAR
+            | code::BEGIN_LOAD_QUERY
+            | code::APPEND_BLOCK
+            | code::EXECUTE_LOAD_QUERY
+            | code::DELETE_FILE => Event::Unsupported(STATEMENT_FORMAT),
+            code::INCIDENT => Event::Unsupported("an incident event: the source could not log a change"),
+            code::QUERY_COMPRESSED..=code::DELETE_ROWS_COMPRESSED_V2 => {
+                Event::Unsupported("a compressed event (set log_bin_compress=OFF)")
+            }
             _ => Event::Unsupported("an event of an unknown type"),
         })
     }
 
-    fn format(&mut self, raw: &[u8]) -> Option<Event> {
-        let mut event = raw.split_last_chunk::<4>()?.0.to_vec();
-        self.checksums = *event.last()? == 1;
-        // Without the in-use flag and the start time, applying it has no side effects.
-        *event.get_mut(17)? &= !1;
-        event.get_mut(CREATED)?.fill(0);
-        event.extend(crc32fast::hash(&event).to_le_bytes());
-        Some(Event::Format(event))
-    }
-
     /// Marks each row event as the end of a statement, so that a statement of any size is applied in bounded memory.
     fn rows(&self, event: &[u8], body: &[u8]) -> Option<Event> {
-        let Some(map) = self.tables.get(body.first_chunk::<TABLE_ID_BYTES>()?)? else {
+        let Some(map) = self.tables.get(&table_map::id(body)?)? else {
             return Some(Event::Ignored);
         };
         let mut events = [map.as_slice(), event].concat();
-        *events.get_mut(map.len() + HEADER_BYTES + TABLE_ID_BYTES)? |= 1;
+        rows::set_statement_end(events.get_mut(map.len() + HEADER_BYTES..)?)?;
         if self.checksums {
-            events.extend(crc32fast::hash(&events[map.len()..]).to_le_bytes());
+            events.extend(checksum::of(&events[map.len()..]));
         }
         Some(Event::Rows(events))
     }
 }
 
-fn begin(header: &[u8], mut body: &[u8]) -> Option<Event> {
-    const STANDALONE: u8 = 1;
-    const HAS_COMMIT_ID: u8 = 2;
-    const TRANSACTIONAL: u8 = 4;
-    const DDL: u8 = 32;
-    const XA: u8 = 64 | 128;
-    const TWO_PHASE_ALTER: u8 = 2 | 4 | 8;
-    let gtid = Gtid {
-        server: header.get(5..)?.try_get_u32_le().ok()?,
-        seq: body.try_get_u64_le().ok()?,
-        domain: body.try_get_u32_le().ok()?,
-    };
-    let flags = body.try_get_u8().ok()?;
-    if flags & XA != 0 {
-        return Some(Event::Unsupported("a two-phase XA transaction"));
+fn begin(event: GtidEvent) -> Event {
+    if event.is_xa() {
+        return Event::Unsupported("a two-phase XA transaction");
     }
-    let extra = body.get(if flags & HAS_COMMIT_ID == 0 { 0 } else { 8 });
-    if extra.is_some_and(|extra| extra & TWO_PHASE_ALTER != 0) {
-        return Some(Event::Unsupported("a two-phase ALTER (set binlog_alter_two_phase=OFF)"));
+    if event.is_two_phase_alter() {
+        return Event::Unsupported("a two-phase ALTER (set binlog_alter_two_phase=OFF)");
     }
-    Some(Event::Begin(Group {
-        gtid,
-        standalone: flags & STANDALONE != 0,
-        transactional: flags & (TRANSACTIONAL | DDL | STANDALONE) == TRANSACTIONAL,
-    }))
+    Event::Begin(Group {
+        gtid: event.gtid,
+        standalone: event.is_standalone(),
+        transactional: event.is_transactional() && !(event.is_ddl() || event.is_standalone()),
+    })
 }
 
 #[cfg(test)]
@@ -161,7 +139,7 @@ mod tests {
         };
         let mut event = vec![0; 38];
         event[4] = 162;
-        event.extend(crc32fast::hash(&event).to_le_bytes());
+        event.extend(checksum::of(&event));
         assert!(matches!(decoder.decode(&event), Some(Event::Begin(_))));
         for length in 0..event.len() {
             assert!(decoder.decode(&event[..length]).is_none(), "{length}");

@@ -1,6 +1,7 @@
 //! Query events: their session settings, and whether they are replayed.
 
 use bytes::Buf as _;
+use quorate_binlog::{Header, QueryEvent};
 use quorate_mariadb::schedule::words::{Token, Words};
 
 use crate::scope::Scope;
@@ -34,21 +35,16 @@ pub(crate) enum Class {
 }
 
 impl Query {
-    pub(super) fn decode(mut header: &[u8], mut body: &[u8]) -> Option<Self> {
-        let thread = body.try_get_u32_le().ok()?;
-        let _duration = body.try_get_u32_le().ok()?;
-        let database_length = usize::from(body.try_get_u8().ok()?);
-        let error = body.try_get_u16_le().ok()?;
-        let status_length = usize::from(body.try_get_u16_le().ok()?);
-        let (settings, time_zone) = settings(header.try_get_u32_le().ok()?, body.split_off(..status_length)?)?;
-        let database = String::from_utf8_lossy(body.split_off(..database_length)?).into_owned();
+    pub(super) fn decode(header: Header, body: &[u8]) -> Option<Self> {
+        let event = QueryEvent::parse(body).ok()?;
+        let (settings, time_zone) = settings(header.seconds, event.status_variables)?;
         Some(Self {
-            thread,
-            error,
-            database,
+            thread: event.thread,
+            error: event.error,
+            database: String::from_utf8_lossy(event.schema).into_owned(),
             settings,
             time_zone,
-            text: body.get(1..)?.to_vec(),
+            text: event.text.to_vec(),
         })
     }
 

@@ -6,18 +6,17 @@ use std::fmt;
 use std::io::Read as _;
 
 use flate2::read::ZlibDecoder;
+use quorate_binlog::rows::{self, Change, Encoding, RowsEvent};
+use quorate_binlog::table_map::TableId;
+use quorate_binlog::{QueryEvent, code};
 use quorate_copy::qualified;
-use quorate_mariadb::parse::transactions::RawEvent;
+use quorate_mariadb::parse::transactions::{RawEvent, is_heartbeat};
 use quorate_model::UnixMillis;
 use serde::{Deserialize, Serialize};
 
 use super::rows::{Width, packed_integer, read_image, widths};
 use crate::mariadb::restore::is_retained;
 
-const QUERY: u8 = 2;
-const WRITE_ROWS: u8 = 23;
-const UPDATE_ROWS: u8 = 24;
-const DELETE_ROWS: u8 = 25;
 /// The index of `beat` in `quorate.heartbeat`.
 const BEAT_COLUMN: usize = 2;
 /// A heartbeat that differs more from its event's timestamp was delayed, or loaded from a dump.
@@ -76,7 +75,7 @@ struct Table {
 pub(super) struct Summary {
     /// Otherwise only heartbeats are decoded.
     with_removals: bool,
-    tables: BTreeMap<[u8; 6], Table>,
+    tables: BTreeMap<TableId, Table>,
     statements: Vec<Removal>,
     beat: Option<u64>,
 }
@@ -90,20 +89,14 @@ impl Summary {
     }
 
     pub(super) fn add(&mut self, event: RawEvent<'_>) {
-        // The event types of `log_bin_compress`.
-        let code = match event.code {
-            165 => QUERY,
-            166 => WRITE_ROWS,
-            167 => UPDATE_ROWS,
-            168 => DELETE_ROWS,
-            plain => plain,
-        };
-        let compressed = code != event.code;
-        match code {
-            QUERY if self.with_removals && self.statements.len() < STATEMENTS_MAX => {
-                self.add_statement(event, compressed)
+        match (event.code, rows::kind(event.code)) {
+            (code::QUERY | code::QUERY_COMPRESSED, _)
+                if self.with_removals && self.statements.len() < STATEMENTS_MAX =>
+            {
+                self.add_statement(event.body, event.code == code::QUERY_COMPRESSED)
             }
-            WRITE_ROWS | UPDATE_ROWS | DELETE_ROWS => self.add_rows(code, event.body, compressed),
+            (_, Some((change, Encoding::Plain))) => self.add_rows(change, event.body, false),
+            (_, Some((change, Encoding::Compressed))) => self.add_rows(change, event.body, true),
             _ => self.add_table(event),
         };
     }
@@ -138,11 +131,11 @@ impl Summary {
     fn add_table(&mut self, event: RawEvent<'_>) -> Option<()> {
         let map = event
             .table_map()
-            .filter(|map| self.with_removals || map.is_heartbeat())?;
+            .filter(|map| self.with_removals || is_heartbeat(map))?;
         self.tables.entry(map.id).or_insert_with(|| Table {
             schema: printable(map.schema),
             name: printable(map.table),
-            is_heartbeat: map.is_heartbeat(),
+            is_heartbeat: is_heartbeat(&map),
             widths: widths(map.columns).unwrap_or_default(),
             deleted: 0,
             updated: 0,
@@ -150,8 +143,8 @@ impl Summary {
         Some(())
     }
 
-    fn add_statement(&mut self, event: RawEvent<'_>, compressed: bool) -> Option<()> {
-        let (schema, text) = event.query()?;
+    fn add_statement(&mut self, body: &[u8], compressed: bool) -> Option<()> {
+        let QueryEvent { schema, text, .. } = QueryEvent::parse(body).ok()?;
         let text = inflate(text, compressed)?;
         let (kind, start) = classify(&text)?;
         self.statements.push(Removal {
@@ -163,22 +156,29 @@ impl Summary {
         Some(())
     }
 
-    fn add_rows(&mut self, code: u8, body: &[u8], compressed: bool) -> Option<()> {
-        let table = self.tables.get_mut(body.first_chunk::<6>()?)?;
-        if code == if table.is_heartbeat { DELETE_ROWS } else { WRITE_ROWS } {
+    fn add_rows(&mut self, change: Change, body: &[u8], compressed: bool) -> Option<()> {
+        let event = RowsEvent::parse(body).ok()?;
+        let table = self.tables.get_mut(&event.table)?;
+        if change
+            == if table.is_heartbeat {
+                Change::Delete
+            } else {
+                Change::Write
+            }
+        {
             return None;
         }
-        let mut rest = body.get(8..)?;
+        let mut rest = event.rest;
         let bitmap_bytes = packed_integer(&mut rest)?.div_ceil(8);
         let before = rest.split_off(..bitmap_bytes)?;
-        let after = if code == UPDATE_ROWS {
+        let after = if change == Change::Update {
             rest.split_off(..bitmap_bytes)?
         } else {
             before
         };
         let data = inflate(rest, compressed)?;
         let mut rows: &[u8] = &data;
-        if code == DELETE_ROWS {
+        if change == Change::Delete {
             while !rows.is_empty() {
                 // Counted first, because the reader truncates a huge row.
                 table.deleted += 1;
@@ -194,7 +194,7 @@ impl Summary {
             }
             return Some(());
         }
-        if code == UPDATE_ROWS {
+        if change == Change::Update {
             read_image(&mut rows, &table.widths, before, |_, _| {})?;
         }
         read_image(&mut rows, &table.widths, after, |column, value| {

@@ -1,5 +1,10 @@
 //! Splits row events into rows and values, without interpreting the values.
 
+use quorate_binlog::Fields;
+
+/// The first byte of a length-encoded integer of eight bytes.
+const LENENC_U64: u8 = 0xfe;
+
 /// How the size of a column's value is determined.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Width {
@@ -69,13 +74,15 @@ pub(super) fn read_image(
     Some(())
 }
 
-/// Consumes a length-encoded integer.
+/// Consumes a length-encoded count of columns or metadata bytes, which never needs eight bytes.
 pub(super) fn packed_integer(input: &mut &[u8]) -> Option<usize> {
-    match integer(input, 1)? {
-        252 => integer(input, 2),
-        253 => integer(input, 3),
-        small => (small < 251).then_some(small),
+    if input.starts_with(&[LENENC_U64]) {
+        return None;
     }
+    let mut fields = Fields(input);
+    let count = fields.lenenc().ok()?;
+    *input = fields.rest();
+    count.try_into().ok()
 }
 
 fn integer(input: &mut &[u8], bytes: usize) -> Option<usize> {

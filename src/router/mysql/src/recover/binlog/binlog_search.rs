@@ -8,7 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use super::event::{Event, Gtid, Reader};
+use quorate_binlog::GtidEvent;
+
+use super::event::{Event, Reader};
 use super::tally::StatementRows;
 use crate::recover::marker::{Marker, Target};
 use crate::recover::words::Words;
@@ -62,7 +64,7 @@ pub(crate) struct BinlogSearch {
     found: BTreeMap<Marker, Found>,
     reader: Reader,
     /// The open group; `None` if it is in another domain.
-    group: Option<Gtid>,
+    group: Option<GtidEvent>,
     /// The annotated statement whose rows come next.
     statement: Option<Statement>,
     /// That statement's marker and row counts, if the marker is wanted.
@@ -122,7 +124,7 @@ impl BinlogSearch {
     /// The event is malformed.
     pub(crate) fn take(&mut self, bytes: &[u8], truncated: bool) -> Result<(), Malformed> {
         match self.reader.read(bytes)? {
-            Event::Gtid(gtid) => self.begin(gtid),
+            Event::Gtid(group) => self.begin(group),
             Event::Annotation(text) => {
                 let has_marker = Marker::leading(text).is_some();
                 self.has_marker |= has_marker;
@@ -189,19 +191,19 @@ impl BinlogSearch {
     fn wanted_in(&self, text: &[u8]) -> Option<Marker> {
         let marker = Marker::leading(text)?;
         let after = self.wanted.get(&marker)?;
-        self.group.filter(|gtid| gtid.seq > *after).map(|_| marker)
+        self.group.filter(|group| group.gtid.seq > *after).map(|_| marker)
     }
 
     /// Starts a group, and discards the previous one if it never committed.
-    fn begin(&mut self, gtid: Gtid) {
+    fn begin(&mut self, group: GtidEvent) {
         self.statement = None;
         self.current = None;
         self.pending.clear();
         self.possibly_hidden_tables.clear();
         self.unannotated_tables.clear();
         self.has_marker = false;
-        self.group = (gtid.domain == DOMAIN).then_some(gtid);
-        self.last = self.group.map_or(self.last, |gtid| gtid.seq);
+        self.group = (group.gtid.domain == DOMAIN).then_some(group);
+        self.last = self.group.map_or(self.last, |group| group.gtid.seq);
     }
 
     fn end_statement(&mut self) {
@@ -229,7 +231,7 @@ impl BinlogSearch {
                     let affected = ddl_affected_rows(text);
                     self.pending.push((marker, Logged::Text { error, affected }));
                 }
-                if self.group.is_some_and(Gtid::is_standalone) {
+                if self.group.is_some_and(GtidEvent::is_standalone) {
                     self.commit(true);
                 }
             }
@@ -239,7 +241,7 @@ impl BinlogSearch {
     /// Ends the open group; `whole` is false after ROLLBACK. The first group with a marker counts, because a session
     /// sends nothing more until it has its verdict.
     fn commit(&mut self, whole: bool) {
-        let Some(gtid) = self.group else {
+        let Some(group) = self.group else {
             return;
         };
         let possibly_hidden_tables = std::mem::take(&mut self.possibly_hidden_tables);
@@ -257,12 +259,12 @@ impl BinlogSearch {
         }
         for (marker, logged) in self.pending.drain(..) {
             match self.found.get_mut(&marker) {
-                Some(found) if found.seq == gtid.seq => found.logged = None,
+                Some(found) if found.seq == group.gtid.seq => found.logged = None,
                 Some(found) => found.is_repeated = true,
                 None => {
                     let found = Found {
-                        seq: gtid.seq,
-                        transactional: whole && gtid.is_transactional(),
+                        seq: group.gtid.seq,
+                        transactional: whole && group.is_transactional(),
                         logged: Some(logged),
                         is_repeated: false,
                     };

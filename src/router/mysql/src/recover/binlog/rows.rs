@@ -1,8 +1,10 @@
 //! Counts the rows of a row event and reads the first row's integers. An event carries no row count, so every value has
 //! to be scanned.
 
-use super::event::{Change, Table};
-use crate::wire::packet::Fields;
+use quorate_binlog::Fields;
+use quorate_binlog::rows::Change;
+
+use super::event::Table;
 
 /// The encoded size of each column of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -185,7 +187,7 @@ mod tests {
 
     fn table<'a>(types: &'a [u8], metadata: &'a [u8]) -> Table<'a> {
         Table {
-            id: 1,
+            id: [1, 0, 0, 0, 0, 0],
             schema: b"s",
             name: b"t",
             types,

@@ -4,7 +4,10 @@
 //! table named in the text count, weighted as the server does for that kind of statement. If the result cannot be
 //! derived with certainty, the reason is returned instead of a guess.
 
-use super::event::{Change, Rows, Table};
+use quorate_binlog::rows::Change;
+use quorate_binlog::table_map::TableId;
+
+use super::event::{Rows, Table};
 use super::rows::{Integers, Layout};
 use crate::recover::one_row::{KeyColumn, matches_one_row};
 use crate::recover::shape::{RETURNING, Shape, UNCLEAR, Verb, may_be_several};
@@ -32,7 +35,7 @@ pub(crate) struct StatementRows {
 
 #[derive(Debug, PartialEq, Eq)]
 struct Counts {
-    id: u64,
+    id: TableId,
     schema: Box<[u8]>,
     name: Box<[u8]>,
     columns: usize,
