@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_model::mariadb::{GtidSet, HISTORY_DOMAIN};
+use quorate_sql::quote::{identifier, qualified};
 
 use crate::connect::Connector;
 use crate::doctor::{InMemory, in_memory, named};
@@ -83,7 +84,7 @@ pub async fn empty_everywhere(session: &mut Session, layout: &Layout, limit: Dur
         .await?;
     for table in found(layout.datadir()).await.map_err(|error| unreadable(&error))? {
         let [schema, table] = name(session, &table, deadline).await?;
-        let sql = format!("DELETE FROM {}.{}", quoted(&schema), quoted(&table));
+        let sql = format!("DELETE FROM {}", qualified(&schema, &table));
         session.execute(OPERATION, &sql, deadline.left()).await?;
     }
     session
@@ -219,10 +220,6 @@ async fn name(session: &mut Session, file: &InMemory, deadline: Deadline) -> Res
     Ok([cell(&row, 0).unwrap_or_default(), cell(&row, 1).unwrap_or_default()])
 }
 
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 /// Builds the query for a table's rows, and returns the table's size in bytes.
 async fn describe(session: &mut Session, names: &[String; 2], deadline: Deadline) -> Result<(Table, u64), SqlError> {
     let [schema, table] = names;
@@ -234,9 +231,9 @@ async fn describe(session: &mut Session, names: &[String; 2], deadline: Deadline
     let rows = session.rows(OPERATION, &sql, deadline.left()).await?;
     let columns = rows
         .iter()
-        .filter_map(|row| Some((quoted(&cell::<String>(row, 0)?), cell::<String>(row, 1)?)));
+        .filter_map(|row| Some((identifier(&cell::<String>(row, 0)?), cell::<String>(row, 1)?)));
     let (columns, values): (Vec<_>, Vec<_>) = columns.map(|(name, kind)| (name.clone(), value(&name, &kind))).unzip();
-    let name = format!("{}.{}", quoted(schema), quoted(table));
+    let name = qualified(schema, table);
     let table = Table {
         query: format!("SELECT CONCAT_WS(',', {}) FROM {name}", values.join(", ")),
         columns: columns.join(", "),

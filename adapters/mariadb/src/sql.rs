@@ -1,18 +1,7 @@
 //! Quotes and masks SQL text, for statements that accept no placeholders and for logs.
 
-/// A string literal, quoted. Agent sessions never run with `NO_BACKSLASH_ESCAPES`.
-pub(crate) fn literal(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('\'');
-    for c in text.chars() {
-        if matches!(c, '\'' | '\\') {
-            quoted.push('\\');
-        }
-        quoted.push(c);
-    }
-    quoted.push('\'');
-    quoted
-}
+// Agent sessions never run with `NO_BACKSLASH_ESCAPES`.
+pub(crate) use quorate_sql::quote::backslash_literal as literal;
 
 /// Shortens a statement for logs and reports: to at most `max` characters, and to nothing after `IDENTIFIED` or
 /// `PASSWORD`.

@@ -1,7 +1,8 @@
 //! Repeats the tier's account statements on the source. Copying the accounts back would also copy what adoption took from them.
 
-use quorate_copy::{ErrorKind, Session, definers, literal, sample};
+use quorate_copy::{ErrorKind, Session, definers, sample};
 use quorate_mariadb::schedule::words::{Token, Words};
+use quorate_sql::quote::literal;
 
 use crate::accounts::{self, Account};
 use crate::binlog::query::Query;

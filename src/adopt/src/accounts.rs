@@ -4,8 +4,9 @@
 //! need their tables to exist.
 
 use mysql_async::Row;
-use quorate_copy::{Session, identifier, list, literal};
+use quorate_copy::{Session, list};
 use quorate_mariadb::secrets::{AGENT_USER, REPLICATION_USER, ROUTER_USER};
+use quorate_sql::quote::{identifier, literal};
 use serde_json::{Map, Value, json};
 
 use crate::binlog::OWN_THREAD;

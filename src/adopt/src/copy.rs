@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_copy::{Catalog, Kind, LONG, Loading, Program, Refusal, Session, Table, identifier, sample};
+use quorate_copy::{Catalog, Kind, LONG, Loading, Program, Refusal, Session, Table, sample};
+use quorate_sql::quote::identifier;
 
 use crate::backup::{BackupServer, backup_position};
 use crate::binlog::position;

@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_copy::{ErrorKind, LONG, Session, literal, tolerate, zone};
+use quorate_copy::{ErrorKind, LONG, Session, tolerate, zone};
 use quorate_model::mariadb::{Gtid, GtidSet, LOCAL_DOMAIN};
+use quorate_sql::quote::literal;
 use tokio::time::Instant;
 
 use crate::account_changes;

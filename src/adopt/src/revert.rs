@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use quorate_copy::{Program, Session, Table, database_options, identifier, sample};
+use quorate_copy::{Program, Session, Table, database_options, sample};
+use quorate_sql::quote::identifier;
 use tokio::time::Instant;
 
 use crate::accounts::Account;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_copy::{Session, filer_schemas, list, literal};
+use quorate_copy::{Session, filer_schemas, list};
+use quorate_sql::quote::literal;
 
 use crate::error::Result;
 

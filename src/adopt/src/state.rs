@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_copy::{Session, literal};
+use quorate_copy::Session;
 use quorate_model::mariadb::GtidSet;
+use quorate_sql::quote::literal;
 use serde::{Deserialize, Serialize};
 
 use crate::binlog::position;

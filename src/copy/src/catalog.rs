@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_sql::quote::{identifier, literal};
+
 use crate::error::Result;
 use crate::program::{Kind, Program};
-use crate::quote::{identifier, literal};
 use crate::session::{LONG, Session};
 use crate::table::Table;
 

@@ -6,7 +6,7 @@ use mysql_async::Row;
 use quorate_sql::lex::Kind;
 
 use crate::error::Result;
-use crate::quote::{list, sample};
+use crate::lists::{list, sample};
 use crate::session::{LONG, Session, bytes, text};
 use crate::syntax;
 use crate::table::{Column, Storage, Table};

@@ -3,8 +3,9 @@
 //! A generated column cannot be inserted. The server computes it, and `DATE(timestamp)` depends on the session's zone. The zone of
 //! the original writers is not recorded, so candidates are tested against the stored values.
 
+use quorate_sql::quote::{identifier, literal};
+
 use crate::error::Result;
-use crate::quote::{identifier, literal};
 use crate::refusal::Refusal;
 use crate::session::{LONG, Session};
 use crate::table::{Column, Storage, Table};

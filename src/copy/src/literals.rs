@@ -2,8 +2,9 @@
 //!
 //! It prints labels and defaults in utf8mb3, with `?` for other characters, and rounds FLOAT defaults to six digits.
 
+use quorate_sql::quote::{hex_upper, identifier, literal, qualified};
+
 use crate::error::Result;
-use crate::quote::{hex, identifier, literal, qualified};
 use crate::session::{LONG, Session};
 use crate::syntax;
 use crate::table::Column;
@@ -28,7 +29,7 @@ pub(crate) async fn correct(session: &mut Session, table: &str, column: &mut Col
         }
         "char" | "varchar" | "binary" | "varbinary" | "enum" | "set" if is_doubtful(printed) => format!(
             "_binary {}",
-            hex(&default(session, table, &column.name, "BINARY").await?)
+            hex_upper(&default(session, table, &column.name, "BINARY").await?)
         )
         .into(),
         // Older servers print these in the wrong character set.
@@ -36,7 +37,7 @@ pub(crate) async fn correct(session: &mut Session, table: &str, column: &mut Col
             && session.version < [10, 11, 0]
             && (is_doubtful(printed) || printed.contains(&0)) =>
         {
-            hex(&default(session, table, &column.name, "BINARY").await?).into()
+            hex_upper(&default(session, table, &column.name, "BINARY").await?).into()
         }
         _ => return Ok(()),
     };

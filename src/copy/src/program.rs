@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use mysql_async::Row;
+use quorate_sql::quote::{identifier, literal, qualified};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::quote::{identifier, list, literal, qualified};
+use crate::lists::list;
 use crate::session::{Session, bytes, field};
 use crate::{syntax, zone};
 

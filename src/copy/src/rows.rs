@@ -2,10 +2,11 @@
 
 use mysql_async::Row;
 use mysql_async::prelude::Queryable as _;
+use quorate_sql::quote::{literal, qualified};
 
 use crate::error::Result;
 use crate::generated::Loading;
-use crate::quote::{list, literal, qualified};
+use crate::lists::list;
 use crate::session::{SHORT, Session, bounded, bytes};
 use crate::table::{Column, Storage, Table};
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use mysql_async::prelude::{FromRow, Queryable as _};
 use mysql_async::{Conn, OptsBuilder, Row, Value};
+use quorate_sql::quote::{identifier, literal};
 use tokio::time::timeout;
 
 use crate::error::{Error, ErrorKind, Result, tolerate};
-use crate::quote::{identifier, literal};
 
 /// For a login. A router holds it during a failover.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);

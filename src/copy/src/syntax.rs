@@ -3,8 +3,7 @@
 use std::ops::Range;
 
 use quorate_sql::lex::{Dialect, Kind, Lexer, Token};
-
-use crate::quote::identifier;
+use quorate_sql::quote::identifier;
 
 /// The tokens of `sql`, each with its position and the number of parentheses around it.
 pub(crate) fn tokens(sql: &[u8]) -> impl Iterator<Item = (Token<'_>, Range<usize>, usize)> {

@@ -1,7 +1,8 @@
 //! The exact definition of a table or sequence.
 
+use quorate_sql::quote::{identifier, literal, qualified};
+
 use crate::error::Result;
-use crate::quote::{identifier, literal, qualified};
 use crate::session::Session;
 use crate::{literals, syntax};
 

@@ -1,7 +1,8 @@
 //! Time zones, compared by their offsets. A name proves nothing: `SYSTEM` depends on the host, and other names on loaded tables.
 
+use quorate_sql::quote::literal;
+
 use crate::error::Result;
-use crate::quote::literal;
 use crate::session::Session;
 
 /// A zone's offsets on one server, sampled weekly from 2000 to 2037.

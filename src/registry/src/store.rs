@@ -12,6 +12,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, PoolConstraints, PoolOpts, Transaction, TxOpts};
 use quorate_model::UnixMillis;
+use quorate_sql::quote::identifier;
 
 use crate::config::{MariaDbConfig, read_secret};
 use crate::{Error, ErrorCode, Result};
@@ -36,6 +37,7 @@ pub(crate) struct Store {
     pool: mysql_async::Pool,
     /// Connects without a default database.
     server: OptsBuilder,
+    /// Quoted.
     database: String,
 }
 
@@ -63,7 +65,7 @@ impl Store {
         Ok(Self {
             pool: mysql_async::Pool::new(options),
             server,
-            database: config.database.replace('`', "``"),
+            database: identifier(&config.database),
         })
     }
 
@@ -72,14 +74,14 @@ impl Store {
         let mut conn = Conn::new(self.server.clone()).await?;
         let database = &self.database;
         match conn
-            .query_first(format!("SELECT version FROM `{database}`.registry_schema"))
+            .query_first(format!("SELECT version FROM {database}.registry_schema"))
             .await
         {
             Ok(None) => {}
             Err(mysql_async::Error::Server(error)) if [ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE].contains(&error.code) => {}
             version => return check_schema(version?),
         }
-        conn.query_drop(format!("CREATE DATABASE IF NOT EXISTS `{database}`"))
+        conn.query_drop(format!("CREATE DATABASE IF NOT EXISTS {database}"))
             .await?;
         let mut conn = self.connection().await?;
         for statement in include_str!("store/schema.sql").split_terminator(";\n") {

@@ -1,4 +1,6 @@
 //! The lexer for MariaDB statements that are in memory as a whole. The router, the binlog search and the event tracking all use it.
+//!
+//! [`quote`] goes the other way: it writes names and values into statements.
 
 #![cfg_attr(
     not(test),
@@ -10,4 +12,5 @@
 )]
 
 pub mod lex;
+pub mod quote;
 pub mod word;

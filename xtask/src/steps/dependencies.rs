@@ -101,6 +101,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 28] = [
             "quorate-registry",
             "quorate-router",
             "quorate-seaweedfs",
+            "quorate-sql",
             "quorate-supervisor",
         ],
     ),
@@ -132,6 +133,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 28] = [
             "quorate-planner",
             "quorate-redis",
             "quorate-seaweedfs",
+            "quorate-sql",
         ],
     ),
     (
@@ -163,6 +165,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 28] = [
             "quorate-planner",
             "quorate-redis",
             "quorate-seaweedfs",
+            "quorate-sql",
         ],
     ),
     (
@@ -175,9 +178,13 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 28] = [
             "quorate-fs",
             "quorate-mariadb",
             "quorate-model",
+            "quorate-sql",
         ],
     ),
-    ("quorate-registry", &["quorate-api", "quorate-fs", "quorate-model"]),
+    (
+        "quorate-registry",
+        &["quorate-api", "quorate-fs", "quorate-model", "quorate-sql"],
+    ),
 ];
 
 /// Any crate may have it as a dev-dependency.

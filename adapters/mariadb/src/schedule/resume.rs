@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use mysql_async::Row;
+use quorate_sql::quote::{identifier, qualified};
 
 use super::log::changes_after;
 use super::{EventName, record};
@@ -98,15 +99,15 @@ impl Waiting {
     }
 
     fn name(&self) -> String {
-        format!("{}.{}", quoted(&self.schema), quoted(&self.name))
+        qualified(&self.schema, &self.name)
     }
 
     /// `ALTER EVENT` stores the session's SQL mode and character set at execution. The statement is therefore prepared
     /// first, under known settings, and executed under the event's own.
     async fn alter(&self, session: &mut Session, enabled: bool, deadline: Deadline) -> Result<(), SqlError> {
         let definer = match self.definer.rsplit_once('@') {
-            Some((user, host)) => format!("{}@{}", quoted(user), quoted(host)),
-            None => quoted(&self.definer),
+            Some((user, host)) => format!("{}@{}", identifier(user), identifier(host)),
+            None => identifier(&self.definer),
         };
         let state = if enabled { "ENABLE" } else { "DISABLE" };
         let text = format!("ALTER DEFINER={definer} EVENT {} {state}", self.name());
@@ -127,8 +128,4 @@ impl Waiting {
         }
         Ok(())
     }
-}
-
-fn quoted(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
 }

@@ -1,7 +1,8 @@
 //! Binlog positions, with one GTID for each replication domain.
 
-use quorate_copy::{Session, literal};
+use quorate_copy::Session;
 use quorate_model::mariadb::{Gtid, GtidSet};
+use quorate_sql::quote::literal;
 
 use crate::error::{Error, Result};
 

@@ -4,6 +4,7 @@
 
 use quorate_model::UnixMillis;
 use quorate_seaweedfs::store::{DIRECTORY_PREFIX, directory_meta};
+use quorate_sql::quote::{hex_lower, identifier};
 
 /// A path below the root of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,7 +19,7 @@ impl Directory {
     /// None for the root of a bucket, and for the table of everything outside buckets.
     pub(super) fn new(table: &str, path: &str) -> Option<Self> {
         (table != "filemeta" && path.len() > 1 && path.starts_with('/')).then(|| Self {
-            table: format!("`{}`", table.replace('`', "``")),
+            table: identifier(table),
             path: path.to_owned(),
         })
     }
@@ -70,7 +71,7 @@ impl Directory {
             "FROM {} WHERE {} AND LEFT(meta, 2) = {}",
             self.table,
             self.own_row(),
-            hex(&DIRECTORY_PREFIX)
+            hex_lower(&DIRECTORY_PREFIX)
         )
     }
 
@@ -93,7 +94,7 @@ impl Directory {
             hash(parent),
             literal(name),
             literal(parent),
-            hex(&directory_meta(now.0 / 1000)),
+            hex_lower(&directory_meta(now.0 / 1000)),
         ]
         .join(", ");
         format!(
@@ -112,12 +113,5 @@ fn hash(path: &str) -> String {
 
 /// Keys come from clients. In hexadecimal they stay text in every `sql_mode`.
 fn literal(text: &str) -> String {
-    format!("_utf8mb4 {}", hex(text.as_bytes()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    format!(
-        "X'{}'",
-        String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")))
-    )
+    format!("_utf8mb4 {}", hex_lower(text.as_bytes()))
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Error};
 use quorate_seaweedfs::store::COLLATION;
+use quorate_sql::quote::identifier;
 use tokio::time::timeout;
 
 use super::filer_config::StoreConfig;
@@ -68,8 +69,8 @@ pub async fn inspect(config: &StoreConfig) -> Result<(Conn, Vec<(String, u64)>),
 /// If the statement fails, or does not get its lock in time.
 pub async fn convert(connection: &mut Conn, table: &str) -> Result<(), Error> {
     let sql = format!(
-        "ALTER TABLE IF EXISTS `{}` WAIT {LOCK_WAIT_SECONDS} CONVERT TO CHARACTER SET utf8mb4 COLLATE {COLLATION}",
-        table.replace('`', "``")
+        "ALTER TABLE IF EXISTS {} WAIT {LOCK_WAIT_SECONDS} CONVERT TO CHARACTER SET utf8mb4 COLLATE {COLLATION}",
+        identifier(table)
     );
     connection.query_drop(sql).await
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Error};
 use quorate_api::clock::Clock;
+use quorate_sql::quote::identifier;
 use tokio::time::{sleep, timeout};
 
 use super::directory::Directory;
@@ -47,10 +48,10 @@ async fn search(config: &StoreConfig) -> Result<(), Error> {
 
 /// Checks the directories whose hash is at least `from`. Returns where the next page starts.
 async fn repair_page(connection: &mut Conn, bucket: &str, from: i64) -> Result<Option<i64>, Error> {
-    let table = bucket.replace('`', "``");
+    let table = identifier(bucket);
     let sql = format!(
-        "SELECT dirhash, (SELECT directory FROM `{table}` child WHERE child.dirhash = page.dirhash LIMIT 1) \
-         FROM (SELECT DISTINCT dirhash FROM `{table}` WHERE dirhash >= {from} ORDER BY dirhash LIMIT {PAGE}) page ORDER BY dirhash"
+        "SELECT dirhash, (SELECT directory FROM {table} child WHERE child.dirhash = page.dirhash LIMIT 1) \
+         FROM (SELECT DISTINCT dirhash FROM {table} WHERE dirhash >= {from} ORDER BY dirhash LIMIT {PAGE}) page ORDER BY dirhash"
     );
     let page: Vec<(i64, Option<String>)> = connection.query(sql).await?;
     let directories = Vec::from_iter(

@@ -9,9 +9,9 @@ use flate2::read::ZlibDecoder;
 use quorate_binlog::rows::{self, Change, Encoding, RowsEvent};
 use quorate_binlog::table_map::TableId;
 use quorate_binlog::{QueryEvent, code};
-use quorate_copy::qualified;
 use quorate_mariadb::parse::transactions::{RawEvent, is_heartbeat};
 use quorate_model::UnixMillis;
+use quorate_sql::quote::qualified;
 use serde::{Deserialize, Serialize};
 
 use super::rows::{Width, packed_integer, read_image, widths};

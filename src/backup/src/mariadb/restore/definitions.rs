@@ -1,6 +1,7 @@
 //! Selects the triggers, routines, views and events that a restore creates.
 
-use quorate_copy::{Kind, Program, Session, identifier, literal};
+use quorate_copy::{Kind, Program, Session};
+use quorate_sql::quote::{identifier, literal};
 use serde::Deserialize;
 
 use super::{Outcome, Selection};

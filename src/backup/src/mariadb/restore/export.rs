@@ -1,9 +1,8 @@
 //! Moves the selected tables into the staging schema of the scratch server, which then prints their definitions with the right names.
 
 use quorate_copy::zone::Offsets;
-use quorate_copy::{
-    Loading, Program, Refusal, Session, Table, alter_table, database_options, identifier, literal, qualified,
-};
+use quorate_copy::{Loading, Program, Refusal, Session, Table, alter_table, database_options};
+use quorate_sql::quote::{identifier, literal, qualified};
 
 use super::foreign_keys::ForeignKey;
 use super::{Outcome, Selection, definitions};

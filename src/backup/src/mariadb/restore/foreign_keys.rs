@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use quorate_copy::{Session, alter_table, identifier, list, literal, qualified};
+use quorate_copy::{Session, alter_table, list};
+use quorate_sql::quote::{identifier, literal, qualified};
 use serde::{Deserialize, Serialize};
 
 use crate::Result;

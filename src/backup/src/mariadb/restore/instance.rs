@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use mysql_async::Row;
-use quorate_copy::{LONG, Session, database_options, filer_schemas, identifier, literal, qualified, text};
+use quorate_copy::{LONG, Session, database_options, filer_schemas, text};
 use quorate_seaweedfs::store;
+use quorate_sql::quote::{identifier, literal, qualified};
 
 use super::scratch::Scratch;
 use super::selection::STAGING_PREFIX;

@@ -2,9 +2,10 @@
 //!
 //! The statement that exchanges the tables also renames the journal, so its name tells whether to undo or to finish.
 
-use quorate_copy::{ErrorKind, Session, hex, identifier};
+use quorate_copy::{ErrorKind, Session};
 use quorate_model::backup::RestorePoint;
 use quorate_model::cluster::JobId;
+use quorate_sql::quote::{hex_upper, identifier};
 use serde::{Deserialize, Serialize};
 
 use super::Outcome;
@@ -44,7 +45,7 @@ impl Journal {
             .await?;
         for (id, chunk) in document.chunks(CHUNK_BYTES).enumerate() {
             session
-                .run(format!("INSERT INTO {draft} VALUES ({id}, {})", hex(chunk)))
+                .run(format!("INSERT INTO {draft} VALUES ({id}, {})", hex_upper(chunk)))
                 .await?;
         }
         session

@@ -1,6 +1,7 @@
 //! Loads the exported tables into the cluster's staging schema, and compares them with the scratch server's.
 
-use quorate_copy::{Comparison, Refusal, Session, identifier, sample};
+use quorate_copy::{Comparison, Refusal, Session, sample};
+use quorate_sql::quote::identifier;
 
 use super::export::{Export, Exported};
 use super::session::Writer;

@@ -1,6 +1,7 @@
 //! Restores a table or database into the running cluster. Applications never see a partly loaded table, or a missing one.
 
-use quorate_copy::{Session, filer_schemas, identifier, literal, sample};
+use quorate_copy::{Session, filer_schemas, sample};
+use quorate_sql::quote::{identifier, literal};
 
 use super::export::Export;
 use super::journal::{self, Journal};

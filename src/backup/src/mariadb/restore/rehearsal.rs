@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_copy::{Kind, Program, Refusal, Session, Table, identifier, qualified};
+use quorate_copy::{Kind, Program, Refusal, Session, Table};
+use quorate_sql::quote::{identifier, qualified};
 
 use super::export::Export;
 use super::foreign_keys::ForeignKey;

@@ -1,8 +1,9 @@
 //! Applies the archived binlog as a relay log, so that it has the same effect as on a replica.
 
 use mysql_async::Row;
-use quorate_copy::{LONG, Session, bytes, field, hex, text};
+use quorate_copy::{LONG, Session, bytes, field, text};
 use quorate_model::mariadb::GtidSet;
+use quorate_sql::quote::hex_upper;
 use tokio::time::Instant;
 
 use super::Outcome;
@@ -89,7 +90,7 @@ pub(super) async fn roll_back_prepared(session: &mut Session, outcome: &mut Outc
     for row in session.all::<Row>("XA RECOVER").await? {
         let data = bytes(&row, 3).unwrap_or_default();
         let (global, branch) = data.split_at(text(&row, 1).parse::<usize>().unwrap_or(0).min(data.len()));
-        let xid = format!("{},{},{}", hex(global), hex(branch), text(&row, 0));
+        let xid = format!("{},{},{}", hex_upper(global), hex_upper(branch), text(&row, 0));
         session.all_within::<Row>(LONG, &format!("XA ROLLBACK {xid}")).await?;
         outcome.note(format!(
             "XA transaction {xid} was prepared but not committed, and is not included"

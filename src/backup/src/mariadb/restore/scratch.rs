@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use mysql_async::OptsBuilder;
-use quorate_copy::{LONG, SHORT, Session, literal, tolerate};
+use quorate_copy::{LONG, SHORT, Session, tolerate};
 use quorate_mariadb::backup::{Tools, Unpack, prepare};
 use quorate_mariadb::binaries::Binaries;
 use quorate_mariadb::process::{Launch, ProcessError, Server};
 use quorate_mariadb::secrets::{Account, Password};
 use quorate_mariadb::{Connector, Layout};
+use quorate_sql::quote::literal;
 use tempfile::TempDir;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;

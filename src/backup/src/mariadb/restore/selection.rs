@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use quorate_copy::{identifier, qualified};
 use quorate_model::backup::TableName;
 use quorate_seaweedfs::store;
+use quorate_sql::quote::{identifier, qualified};
 
 use crate::{Error, Result};
 

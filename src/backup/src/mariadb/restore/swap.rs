@@ -8,7 +8,8 @@
 //! The one atomic `RENAME TABLE` is the commit point: applications can write to the restored tables right after it, so it is never
 //! reversed. It moves the old tables into a second schema, which is dropped only after the last step.
 
-use quorate_copy::{Kind, Program, Result, Session, alter_table, database_options, identifier, qualified};
+use quorate_copy::{Kind, Program, Result, Session, alter_table, database_options};
+use quorate_sql::quote::{identifier, qualified};
 use serde::{Deserialize, Serialize};
 
 use super::export::Export;

@@ -3,7 +3,8 @@
 //! A row event does not name the zone of its session. If that was not the default, MariaDB cannot find the row's entry in such an
 //! index and reports corruption. The replay then continues without these indexes, and they are rebuilt at its end.
 
-use quorate_copy::{LONG, Session, Table, alter_table, qualified};
+use quorate_copy::{LONG, Session, Table, alter_table};
+use quorate_sql::quote::qualified;
 
 use super::Outcome;
 use crate::Result;

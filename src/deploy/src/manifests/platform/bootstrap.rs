@@ -1,5 +1,6 @@
 //! The Job that creates the model registry's database and account. It runs in the tier's namespace, which has the admin password.
 
+use quorate_sql::quote::literal;
 use serde_json::{Value, json};
 
 use crate::manifests::objects::{self, MYSQL, container_security, pod_security};
@@ -15,12 +16,12 @@ pub(super) const SCRIPT: &str = "database.sql";
 /// The idempotent SQL script. A restored database may already have the account, with another password.
 pub(super) fn script(password: &str) -> String {
     let account = format!("'{DATABASE}'@'%'");
-    let password = password.replace('\\', "\\\\").replace('\'', "''");
+    let password = literal(password);
     format!(
         "SET sql_mode = '';\n\
          CREATE DATABASE IF NOT EXISTS {DATABASE};\n\
-         CREATE USER IF NOT EXISTS {account} IDENTIFIED BY '{password}';\n\
-         ALTER USER {account} IDENTIFIED BY '{password}';\n\
+         CREATE USER IF NOT EXISTS {account} IDENTIFIED BY {password};\n\
+         ALTER USER {account} IDENTIFIED BY {password};\n\
          GRANT ALL ON {DATABASE}.* TO {account};\n"
     )
 }

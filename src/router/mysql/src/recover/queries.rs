@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::Epoch;
 use quorate_model::mariadb::Gtid;
+use quorate_sql::quote::hex_lower;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::binlog::binlog_search::{BinlogSearch, Logged};
@@ -100,8 +101,8 @@ pub(super) async fn look_up<S: AsyncRead + AsyncWrite + Unpin>(
             "SELECT COLUMN_NAME, EXTRA LIKE '%auto_increment%', COLUMN_TYPE, COLUMN_KEY FROM information_schema.COLUMNS \
              WHERE TABLE_SCHEMA = CONVERT({} USING utf8mb3) AND TABLE_NAME = CONVERT({} USING utf8mb3) \
              ORDER BY ORDINAL_POSITION",
-            literal(schema),
-            literal(name)
+            hex_lower(schema),
+            hex_lower(name)
         );
         let rows = query(control, &sql).await?;
         columns.insert(key, table_info(&rows, count));
@@ -182,12 +183,6 @@ fn text(row: &Row, column: usize) -> Option<&str> {
 
 pub(super) fn owned((schema, name, count): (&[u8], &[u8], usize)) -> Key {
     (schema.to_vec(), name.to_vec(), count)
-}
-
-/// Formats a name as a hexadecimal literal, which needs no escaping.
-fn literal(name: &[u8]) -> String {
-    let digits: String = name.iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("X'{digits}'")
 }
 
 /// The names of all base tables, and of views and other objects that resemble tables.

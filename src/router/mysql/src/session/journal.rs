@@ -1,5 +1,6 @@
 //! An ordered log of a session's settings, which is replayed to give another connection the same state.
 
+use quorate_sql::quote::literal_in_any_mode;
 use thiserror::Error;
 
 /// The most settings kept. Applications use a handful; a session with more is pinned.
@@ -170,17 +171,8 @@ pub(crate) fn set_variable(name: &str, value: Option<&str>) -> String {
     match value {
         None => format!("SET SESSION {name}=NULL"),
         Some(value) if is_number(value) => format!("SET SESSION {name}={value}"),
-        Some(value) => format!("SET SESSION {name}={}", quoted(value)),
+        Some(value) => format!("SET SESSION {name}={}", literal_in_any_mode(value)),
     }
-}
-
-/// A string literal that is correct whether or not `sql_mode` has `NO_BACKSLASH_ESCAPES`.
-fn quoted(text: &str) -> String {
-    if text.contains('\\') {
-        let hex: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-        return format!("CONVERT(X'{hex}' USING utf8mb4)");
-    }
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 fn is_number(text: &str) -> bool {

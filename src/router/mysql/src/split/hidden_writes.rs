@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_sql::quote::hex_lower;
 use tokio::time::timeout;
 
 use super::failover::ATTEMPTS_MAX;
@@ -87,12 +88,8 @@ fn prepare(mut text: &[u8]) -> String {
         parts.extend([before, SHARED]);
         text = after;
     }
-    let digits = parts
-        .into_iter()
-        .chain([text])
-        .flatten()
-        .map(|byte| format!("{byte:02x}"));
-    format!("PREPARE quorate_probe FROM X'{}'", String::from_iter(digits))
+    parts.push(text);
+    format!("PREPARE quorate_probe FROM {}", hex_lower(&parts.concat()))
 }
 
 fn split_at_word<'a>(text: &'a [u8], word: &[u8]) -> Option<(&'a [u8], &'a [u8])> {

@@ -1,5 +1,7 @@
 //! Replays the open transaction on a new connection. It succeeds only if every reply equals the one that the client has seen.
 
+use quorate_sql::quote::hex_lower;
+
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::exchange::encode::{EncodeError, prepare, put};
 use crate::recover::failure::Failure;
@@ -144,10 +146,10 @@ impl<S: Stream> Replay<'_, S> {
         let Some(table) = table_of(logged_text(self.state, command)) else {
             return Ok(false);
         };
-        let digits: String = table.iter().map(|byte| format!("{byte:02x}")).collect();
+        let table = hex_lower(table);
         let sql = format!(
             "SELECT MIN(ACTION_TIMING='AFTER') FROM information_schema.TRIGGERS \
-             WHERE EVENT_MANIPULATION='INSERT' AND EVENT_OBJECT_TABLE=CONVERT(X'{digits}' USING utf8mb3)"
+             WHERE EVENT_MANIPULATION='INSERT' AND EVENT_OBJECT_TABLE=CONVERT({table} USING utf8mb3)"
         );
         Ok(self.number(&sql).await? == 1)
     }
