@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::migration::Migration;
 use crate::scope::databases;
 use crate::state::{Phase, Progress, State};
-use crate::{accounts, compare};
+use crate::{account_copy, compare};
 
 /// Replaces any earlier copy with a consistent one, and records its position.
 pub(crate) async fn copy(
@@ -46,7 +46,7 @@ pub(crate) async fn copy(
             .await?;
     }
     // A view cannot be created on another view whose definer is missing.
-    accounts::copy(source, tier, state).await?;
+    account_copy::copy(source, tier, state).await?;
 
     let before = Catalog::read(&mut outside, &names).await?;
     let applied = match &migration.backup {

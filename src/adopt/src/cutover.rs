@@ -12,7 +12,7 @@ use crate::follow::Follower;
 use crate::migration::{Migration, Outcome};
 use crate::scope::{Scope, databases};
 use crate::state::{Opened, Phase, Progress, State};
-use crate::{accounts, compare, events};
+use crate::{account_copy, accounts, compare, events};
 
 pub(crate) struct Cutover<'a> {
     pub(crate) migration: &'a Migration,
@@ -55,7 +55,7 @@ impl Cutover<'_> {
         self.follower.batch(None).await?;
         self.follower.catch_up(self.max_pause).await?;
         self.follower.accounts_changed = false;
-        accounts::copy(&mut self.follower.origin, &mut self.follower.target, &mut self.state).await?;
+        account_copy::copy(&mut self.follower.origin, &mut self.follower.target, &mut self.state).await?;
         fence::require_dedicated_account(&mut self.follower.origin, 1).await?;
         self.follower.catch_up(self.max_pause).await?;
         Ok((Fence::plan(&mut self.follower.origin).await?, unsettled))

@@ -7,9 +7,10 @@
 //!
 //! The way back, in `revert`, repeats the steps from `follow` on with the servers exchanged.
 //!
-//! Progress is stored in the tier, so every step can be interrupted and repeated. Start reading at `migration`.
+//! Progress is stored in the tier, so every step can be interrupted and repeated. Start reading at `run`.
 
 mod account_changes;
+mod account_copy;
 mod accounts;
 mod backup;
 mod binlog;
@@ -25,6 +26,7 @@ pub mod maxscale;
 mod migration;
 mod preflight;
 mod revert;
+mod run;
 mod scope;
 mod state;
 mod tier_fence;

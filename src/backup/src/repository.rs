@@ -5,12 +5,15 @@
 
 mod codec;
 mod config;
+mod entry;
 pub(crate) mod fence;
 mod file;
 mod folder;
 mod key;
 mod lineage;
+mod lineages;
 mod manifest;
+mod marker;
 mod root;
 mod segment;
 mod snapshot;
@@ -20,6 +23,7 @@ pub(crate) mod tests;
 
 pub(crate) use codec::{hex, sha256};
 pub use config::RepositoryConfig;
+pub(crate) use entry::Entry;
 pub use file::StoredFile;
 pub use key::{Key, generate_key};
 pub use lineage::Lineage;
@@ -28,4 +32,3 @@ pub use root::Repository;
 pub(crate) use segment::BINLOG;
 pub use segment::{Segment, SegmentRange};
 pub(crate) use snapshot::DATA;
-pub(crate) use store::Entry;

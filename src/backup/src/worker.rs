@@ -5,8 +5,10 @@
 mod access;
 mod coverage;
 mod endpoints;
+mod job_context;
 mod jobs;
 mod last_repository;
+mod restore_order;
 mod restores;
 mod routines;
 mod session;

@@ -5,11 +5,12 @@
 use mysql_async::Row;
 use quorate_sql::lex::Kind;
 
+use crate::column::{Column, Storage};
 use crate::error::Result;
 use crate::lists::{list, sample};
 use crate::session::{LONG, Session, bytes, text};
 use crate::syntax;
-use crate::table::{Column, Storage, Table};
+use crate::table::Table;
 
 /// Functions whose results differ between two reads, as the server prints them.
 const VOLATILE: &str = "CURRENT_TIMESTAMP CURDATE CURTIME SYSDATE UTC_DATE UTC_TIME UTC_TIMESTAMP UNIX_TIMESTAMP RAND RANDOM_BYTES \

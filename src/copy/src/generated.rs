@@ -5,10 +5,11 @@
 
 use quorate_sql::quote::{identifier, literal};
 
+use crate::column::{Column, Storage};
 use crate::error::Result;
 use crate::refusal::Refusal;
 use crate::session::{LONG, Session};
-use crate::table::{Column, Storage, Table};
+use crate::table::Table;
 use crate::{syntax, zone};
 
 /// Offsets in use that are not whole hours.

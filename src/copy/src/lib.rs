@@ -10,6 +10,7 @@
 
 mod catalog;
 mod checksum;
+mod column;
 mod error;
 mod generated;
 mod lists;

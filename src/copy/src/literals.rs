@@ -4,10 +4,10 @@
 
 use quorate_sql::quote::{hex_upper, identifier, literal, qualified};
 
+use crate::column::Column;
 use crate::error::Result;
 use crate::session::{LONG, Session};
 use crate::syntax;
-use crate::table::Column;
 
 /// Replaces doubtful literals in the column's definition with exact ones. `table` is qualified and quoted.
 pub(crate) async fn correct(session: &mut Session, table: &str, column: &mut Column) -> Result<()> {

@@ -4,11 +4,12 @@ use mysql_async::Row;
 use mysql_async::prelude::Queryable as _;
 use quorate_sql::quote::{literal, qualified};
 
+use crate::column::{Column, Storage};
 use crate::error::Result;
 use crate::generated::Loading;
 use crate::lists::list;
 use crate::session::{SHORT, Session, bounded, bytes};
-use crate::table::{Column, Storage, Table};
+use crate::table::Table;
 
 /// The size of one `INSERT`, unless a single row is larger. Small transactions keep replicas from lagging.
 const BATCH_BYTES: usize = 512 << 10;

@@ -13,8 +13,8 @@ use tempfile::TempPath;
 use tokio::sync::Semaphore;
 
 use super::codec::read_chunk;
-use super::root::MARKER;
-use super::store::{Entry, Inspect};
+use super::entry::{Entry, Inspect};
+use super::marker::MARKER;
 use crate::{Context as _, Result};
 
 /// Allows for the sync of a large file to a slow disk.

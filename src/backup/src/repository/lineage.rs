@@ -7,7 +7,8 @@ use quorate_model::UnixMillis;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::store::{Inspect, Store, to_json};
+use super::entry::Inspect;
+use super::store::{Store, to_json};
 use super::{Entry, Repository};
 use crate::Result;
 

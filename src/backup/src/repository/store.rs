@@ -1,11 +1,11 @@
 //! Plain files in a folder or under an S3 prefix. A file appears completely or not at all.
 
 use bytes::Bytes;
-use quorate_model::UnixMillis;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tempfile::TempPath;
 
+use super::entry::{Entry, Inspect};
 use super::folder::{Folder, FolderFile};
 use crate::s3::{Client, Download, Headers, Upload};
 use crate::{Context as _, Error, Result};
@@ -23,20 +23,6 @@ pub(super) enum Store {
         prefix: String,
     },
 }
-
-/// An entry of a directory.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Entry {
-    pub(crate) name: String,
-    pub(crate) is_directory: bool,
-    pub(crate) bytes: u64,
-    pub(crate) modified: Option<UnixMillis>,
-}
-
-/// Chooses by name the entries whose other fields a listing must fill. On a network file system, each costs a round trip.
-pub(crate) trait Inspect: Fn(&str) -> bool + Send + 'static {}
-
-impl<F: Fn(&str) -> bool + Send + 'static> Inspect for F {}
 
 pub(super) enum Reader {
     Folder(FolderFile),

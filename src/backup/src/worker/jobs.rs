@@ -1,41 +1,22 @@
 //! Runs one ordered job, and turns its progress and result into a report.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use quorate_model::backup::{JobOrder, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Task};
-use quorate_model::cluster::{JobId, JobState};
-use quorate_model::seaweedfs::PolicyFile;
+use quorate_model::cluster::JobState;
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
+use super::job_context::{Done, JobContext};
 use super::tier::Tier;
 use super::{restores, routines, tables};
 use crate::{Error, ErrorKind, Progress, ProgressState, Result, scratch_space};
 
 /// Time for a cancelled job to clean up before it is dropped.
 const CANCEL_GRACE: Duration = Duration::from_secs(3);
-
-/// What a job shares with the task that reports on it.
-pub(super) struct JobContext {
-    pub(super) id: JobId,
-    pub(super) tier: Arc<Tier>,
-    pub(super) progress: Progress,
-    /// Storage policies for the supervisors to commit, by cluster.
-    pub(super) policies: watch::Sender<BTreeMap<String, PolicyFile>>,
-    /// While the job holds the one permit, a cancellation does not drop it.
-    pub(super) uninterrupted: Semaphore,
-    outcome: OnceLock<JobOutcome>,
-}
-
-/// The result of a job that succeeded.
-pub(super) struct Done {
-    pub(super) summary: String,
-    pub(super) output: Value,
-}
 
 /// A running or finished job. Dropping it aborts the job.
 pub(super) struct Job {

@@ -11,7 +11,8 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use super::coverage::Catalog;
-use super::jobs::{Done, JobContext};
+use super::job_context::{Done, JobContext};
+use super::restore_order::{cluster, verb};
 use super::{access, tables};
 use crate::mariadb::restore::Selection;
 use crate::redis::Destination;
@@ -35,17 +36,6 @@ pub(super) async fn run(job: &JobContext, restore: &Restore) -> Result<Done> {
         Scope::NewTier => whole_tier(job, restore).boxed(),
     };
     work.await
-}
-
-pub(super) fn verb(restore: &Restore) -> &'static str {
-    if restore.dry_run { "would restore" } else { "restored" }
-}
-
-pub(super) fn cluster(restore: &Restore) -> Result<&str> {
-    restore
-        .cluster
-        .as_deref()
-        .ok_or_else(|| Error::invalid("select a cluster with --cluster"))
 }
 
 fn snapshot_time(restore: &Restore) -> Result<Option<UnixMillis>> {

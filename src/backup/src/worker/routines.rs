@@ -8,7 +8,7 @@ use quorate_model::backup::Find;
 use serde_json::json;
 
 use super::access;
-use super::jobs::{Done, JobContext};
+use super::job_context::{Done, JobContext};
 use super::tier::unknown_cluster;
 use crate::mariadb::archive::{self, Target};
 use crate::mariadb::restore::{self, Source};

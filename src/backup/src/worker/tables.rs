@@ -9,8 +9,8 @@ use quorate_model::cluster::JobId;
 use serde_json::json;
 
 use super::access;
-use super::jobs::{Done, JobContext};
-use super::restores::{cluster, verb};
+use super::job_context::{Done, JobContext};
+use super::restore_order::{cluster, verb};
 use crate::mariadb::archive;
 use crate::mariadb::restore::{self, Outcome, Request, Selection, Settings, Source, Staged, Tier};
 use crate::{Config, Result};

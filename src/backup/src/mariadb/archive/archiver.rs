@@ -17,9 +17,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::base::{self, Details};
-use super::chain::{Chain, Point, Span, Window, merge};
+use super::chain::{Chain, Span, Window, merge};
 use super::connection::{Connection, Dialer, PIECE_BYTES, Topology};
 use super::plan::Target;
+use super::point::Point;
 use super::segment::spool;
 use super::store::{Head, Index, Store};
 use crate::repository::{Lineage, Manifest};

@@ -3,22 +3,13 @@
 use std::fmt;
 
 use quorate_mariadb::archive::Jump;
-use quorate_model::UnixMillis;
 use quorate_model::mariadb::Gtid;
 use serde::{Deserialize, Serialize};
 
+use super::point::Point;
 use super::store::jumps;
+use crate::Result;
 use crate::repository::{Kind, Lineage, Manifest, SegmentRange};
-use crate::{Result, rfc3339};
-
-/// A restore point.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Point {
-    /// By the clock of the MariaDB node.
-    pub time: UnixMillis,
-    /// The last transaction that it includes.
-    pub gtid: Gtid,
-}
 
 /// A range in which every point can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,12 +18,6 @@ pub struct Window {
     pub from: Point,
     /// The end of the unbroken archive after it.
     pub to: Point,
-}
-
-impl fmt::Display for Point {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (GTID {})", rfc3339(self.time), self.gtid)
-    }
 }
 
 impl fmt::Display for Window {
@@ -206,6 +191,7 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
+    use quorate_model::UnixMillis;
     use quorate_testkit::Rng;
 
     use super::*;

@@ -13,6 +13,7 @@ mod connection;
 mod events;
 mod find;
 mod plan;
+mod point;
 mod rows;
 mod segment;
 #[cfg(test)]
@@ -21,8 +22,9 @@ mod store;
 
 pub use archiver::{ArchiveState, Archiver};
 pub use base::BASE_FILE;
-pub use chain::{Chain, Point, Window};
+pub use chain::{Chain, Window};
 pub use connection::Topology;
 pub use events::ChangeKind;
 pub use find::{Change, Filter, Found, find};
 pub use plan::{Extract, Plan, Target, plan, plan_unchecked};
+pub use point::Point;

@@ -9,7 +9,8 @@ use quorate_model::UnixMillis;
 use quorate_model::mariadb::{Gtid, GtidSet, HISTORY_DOMAIN};
 
 use super::base::Details;
-use super::chain::{Chain, Point, Span};
+use super::chain::{Chain, Span};
+use super::point::Point;
 use super::segment::{Scanner, Splicer, blocking, download, downloads, locate, locate_all};
 use super::store::Index;
 use crate::repository::{Kind, Lineage, Manifest, Segment, SegmentRange};

@@ -10,7 +10,7 @@ use quorate_model::UnixMillis;
 use quorate_model::mariadb::ServerVersion;
 use serde::{Deserialize, Serialize};
 
-use super::chain::Point;
+use super::point::Point;
 use super::segment::{Scanner, Splicer, blocking, download, locate, spool};
 use crate::repository::{Lineage, SegmentRange};
 use crate::{Context as _, Error, Progress, Result};
