@@ -38,6 +38,8 @@ pub struct Fleet {
     pub supervisors: watch::Sender<()>,
     /// Highest sequence number acknowledged to any session, or read on the primary.
     acknowledged: AtomicU64,
+    /// Upper bound for commits whose sequence number could not be read. No server need have reached it.
+    read_barrier: AtomicU64,
     /// Incremented when a route table is applied or a replica's lag becomes known.
     changes: watch::Sender<u64>,
 }
@@ -103,6 +105,7 @@ impl Fleet {
             index: ReadIndex::default(),
             supervisors: watch::Sender::new(()),
             acknowledged: AtomicU64::new(0),
+            read_barrier: AtomicU64::new(0),
             changes: watch::Sender::new(0),
         })
     }
@@ -222,9 +225,23 @@ impl Fleet {
         self.acknowledged.fetch_max(sequence, Ordering::AcqRel);
     }
 
-    /// The highest sequence number recorded by `acknowledged`. `global` causal reads wait for it.
-    pub(crate) fn watermark(&self) -> u64 {
+    /// Records a possible commit in `epoch` whose sequence number is unknown, and returns what a read must wait for
+    /// instead: the start of the next epoch. A server that has reached it has all of this one.
+    pub(crate) fn acknowledged_within(&self, epoch: Epoch) -> u64 {
+        let barrier = epoch.next().first_seq();
+        self.read_barrier.fetch_max(barrier, Ordering::AcqRel);
+        barrier
+    }
+
+    /// The highest sequence number that a server has reported. Any write that is sent later gets a higher one.
+    pub(crate) fn highest_seen(&self) -> u64 {
         self.acknowledged.load(Ordering::Acquire)
+    }
+
+    /// The sequence number that `global` causal reads wait for. It may lie in the future, so it is no lower bound for
+    /// later writes.
+    pub(crate) fn watermark(&self) -> u64 {
+        self.highest_seen().max(self.read_barrier.load(Ordering::Acquire))
     }
 }
 

@@ -115,3 +115,17 @@ async fn who_is_elected_leads_but_is_not_open() {
     fleet.follow(&table(2, Some("m2"), &["m3"]));
     assert!(Arc::ptr_eq(&fleet.open().await.0, &leader));
 }
+
+#[test]
+fn an_unknown_position_delays_reads_but_does_not_bound_later_writes() {
+    let fleet = Fleet::new();
+    let (seen, next_epoch) = (Epoch(3).first_seq() + 7, Epoch(4).first_seq());
+    fleet.acknowledged(seen);
+    assert_eq!(fleet.acknowledged_within(Epoch(3)), next_epoch);
+    assert_eq!((fleet.highest_seen(), fleet.watermark()), (seen, next_epoch));
+    fleet.acknowledged(next_epoch + 1);
+    assert_eq!(
+        (fleet.highest_seen(), fleet.watermark()),
+        (next_epoch + 1, next_epoch + 1)
+    );
+}

@@ -43,6 +43,7 @@ const PARTIAL: &str = "it changed a non-transactional table, possibly only in pa
 const FAILED: &str = "it failed after being partially applied";
 const FOREIGN: &str =
     "another cluster's binlog was imported, and its sequence numbers hide to which epoch a transaction belongs";
+const BOUND_BEYOND_EPOCH: &str = "the last position known before it was sent lies in a later epoch";
 const OTHER_FORM: &str = "it is logged in another form than expected";
 
 /// Runs one round against the primary, which is open in `epoch` or a later one.
@@ -175,6 +176,11 @@ fn decide(
     (columns, names): (&Columns, &TableNames),
 ) -> Result<Verdict, String> {
     let until = until(question);
+    // The search ignores markers up to `after`, so it has covered none of the write's epoch.
+    if question.after >= until {
+        let why = BOUND_BEYOND_EPOCH.to_owned();
+        return Ok(Verdict::Unprovable { why });
+    }
     let epoch_has_ended = binlog_search.last() >= until;
     if let Some(found) = binlog_search.found(question.marker()).filter(|found| found.seq < until) {
         // The next epoch's first transaction was acknowledged, which makes everything before it durable.
@@ -292,4 +298,41 @@ fn unreachable(error: &io::Error) -> String {
 /// The first sequence number of the next epoch, an exclusive upper bound for the write.
 const fn until(question: &OutcomeQuery) -> u64 {
     question.epoch.next().first_seq()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The verdict on a write of epoch 3, from a search that has reached epoch 4 without finding its marker.
+    fn verdict(after: u64) -> Result<Verdict, String> {
+        let question = OutcomeQuery {
+            key: Key::new(1),
+            after,
+            subject: Subject::Transaction,
+            target: Target::ANY,
+            epoch: Epoch(3),
+            thread: 1,
+        };
+        let mut position = Position::default();
+        position.last = Epoch(4).first_seq() + 1;
+        // The event's header, sequence number, domain and flags.
+        let gtid_event = [&[0, 0, 0, 0, 162][..], &[0; 14], &position.last.to_le_bytes(), &[0; 5]].concat();
+        let mut search = BinlogSearch::new([(question.marker(), after)]);
+        search.take(&gtid_event, false).unwrap();
+        decide(
+            &search,
+            &question,
+            &position,
+            0,
+            (&Columns::new(), &TableNames::default()),
+        )
+    }
+
+    #[test]
+    fn a_search_that_skips_the_whole_epoch_does_not_prove_that_a_write_was_lost() {
+        assert_eq!(verdict(Epoch(3).first_seq() + 7), Ok(Verdict::NotCommitted));
+        let why = BOUND_BEYOND_EPOCH.to_owned();
+        assert_eq!(verdict(Epoch(4).first_seq()), Ok(Verdict::Unprovable { why }));
+    }
 }

@@ -57,7 +57,7 @@ impl Session {
             self.reads().await_primary(side, &request).await;
             let had_primary = wait.is_some() && self.split.fleet.index.state().outage.is_none();
             // Read before the command is sent: it is the lower bound of a later binlog search for this write.
-            let seen = self.split.fleet.watermark();
+            let seen = self.split.fleet.highest_seen();
             match self.exchange(side, &request, wait, is_movable).await {
                 Ok(Response::Delivered {
                     outcome,

@@ -56,12 +56,13 @@ pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Re
     };
     if result.is_ok() && matches!(follow_up, FollowUp::Position | FollowUp::Failure) {
         let position = queries.position().await;
-        // If the position cannot be read, use the start of the next epoch: a server that has reached it has all of this
-        // one.
-        let next_epoch = queries.connection.epoch.next().first_seq();
-        let sequence = position.as_ref().map_or(next_epoch, |sequence| *sequence);
+        let sequence = if let Ok(sequence) = position {
+            session.split.fleet.acknowledged(sequence);
+            sequence
+        } else {
+            session.split.fleet.acknowledged_within(queries.connection.epoch)
+        };
         session.state.token = session.state.token.max(sequence);
-        session.split.fleet.acknowledged(sequence);
         result = position.map(drop);
     }
     if result.is_err() {
