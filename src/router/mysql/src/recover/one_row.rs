@@ -45,10 +45,11 @@ pub(super) fn matches_one_row(text: &[u8], key: &[KeyColumn]) -> bool {
     !key.is_empty() && key.iter().all(is_fixed)
 }
 
-/// The top-level `AND` operands of the `WHERE` clause; `None` unless it is a plain conjunction.
+/// The operands of the `WHERE` clause that are certainly joined by a top-level `AND`; `None` unless it is a plain
+/// conjunction.
 fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     let mut depth = 0_u32;
-    let mut words = Words::of(text).skip_while(|word| {
+    let mut words = with_qualified_names_quoted(text).skip_while(|word| {
         match word {
             Word::Sign(b'(') => depth = depth.saturating_add(1),
             Word::Sign(b')') => depth = depth.saturating_sub(1),
@@ -58,6 +59,7 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
     });
     words.next()?;
     let mut conditions = vec![Vec::new()];
+    let mut first_enclosed = None;
     let mut depth = 0_u32;
     for word in words {
         let is_top = depth == 0;
@@ -65,7 +67,8 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
             Word::Sign(b'(') => depth = depth.saturating_add(1),
             Word::Sign(b')') => depth = depth.saturating_sub(1),
             Word::Unreadable => return None,
-            Word::Sign(b'|' | b'&') if is_top => return None,
+            // `:=` takes the rest of the clause as its operand.
+            Word::Sign(b'|' | b'&' | b':') if is_top => return None,
             word if is_top && ["OR", "XOR", "BETWEEN", "NOT"].iter().any(|it| word.is(it)) => return None,
             word if is_top && ["ORDER", "LIMIT"].iter().any(|it| word.is(it)) => break,
             Word::Sign(b';') if is_top => break,
@@ -73,11 +76,31 @@ fn conditions(text: &[u8]) -> Option<Vec<Vec<Word<'_>>>> {
                 conditions.push(Vec::new());
                 continue;
             }
+            word if is_top && encloses_expressions(word) => first_enclosed = first_enclosed.or(Some(conditions.len())),
             _ => {}
         }
         conditions.last_mut()?.push(word);
     }
+    // Where such a construct ends is unknown, because `END` and `DAY` are valid column names. It has ended before a last
+    // operand of the form `column = constant`.
+    let last = conditions.pop();
+    conditions.truncate(first_enclosed.unwrap_or(usize::MAX));
+    conditions.extend(last);
     Some(conditions)
+}
+
+/// Whether `word` starts `CASE … END`, `INTERVAL … unit` or `{ name … }`, which may contain `AND` without parentheses.
+fn encloses_expressions(word: Word<'_>) -> bool {
+    word.is("CASE") || word.is("INTERVAL") || word == Word::Sign(b'{')
+}
+
+/// The statement's tokens. A word after a dot is a name even if it is reserved, as in `t.order`.
+fn with_qualified_names_quoted(text: &[u8]) -> impl Iterator<Item = Word<'_>> {
+    let mut previous = None;
+    Words::of(text).map(move |word| match (previous.replace(word), word) {
+        (Some(Word::Sign(b'.')), Word::Bare(name)) => Word::Quoted(name),
+        _ => word,
+    })
 }
 
 /// Whether a condition is `column = constant`, optionally in parentheses.
@@ -143,6 +166,29 @@ mod tests {
             "UPDATE t SET v = 1 WHERE (id = 5) AND (1) OR (v = 1)",
         ] {
             assert!(!meets(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_comparison_inside_another_expression_does_not_fix_the_key() {
+        let meets = |clause: &str| meets(&format!("UPDATE t SET v = 1 WHERE {clause}"));
+        for clause in [
+            "CASE WHEN a AND id = 1 AND b THEN 0 ELSE 1 END",
+            "CASE WHEN end AND id = 1 AND b THEN 0 ELSE 1 END",
+            "d < NOW() - INTERVAL a AND id = 1 AND b DAY",
+            "{ x a AND id = 1 AND b } = 0",
+            "0 = @x := a AND id = 1",
+            "id = 1 AND t.order = 2 OR v = 3",
+        ] {
+            assert!(!meets(clause), "{clause}");
+        }
+        for clause in [
+            "id = 1 AND CASE WHEN a AND b THEN 0 ELSE 1 END",
+            "d < NOW() - INTERVAL 1 DAY AND id = 1",
+            "(CASE WHEN a THEN 0 END) AND id = 1 AND b",
+            "t.order = 2 AND t.id = 1",
+        ] {
+            assert!(meets(clause), "{clause}");
         }
     }
 
