@@ -5,6 +5,7 @@
 //! again, only as far as needed. Invariant: a statement that is not understood, or that servers may parse differently,
 //! is classified as unknown and runs on the primary.
 
+use super::compound::is_one_compound_statement;
 use super::decision::{Decision, UNKNOWN};
 use super::lex::{Dialect, Kind, Lexer};
 use super::scan::{Scan, scan};
@@ -51,7 +52,7 @@ fn decide<'a>(text: &'a [u8], dialect: Dialect, scan: &mut Scan<'a>) -> Decision
     if scan.empty {
         return (Class::Unknown, "empty");
     }
-    if scan.several && !has_body(text, dialect) {
+    if scan.several && !is_one_compound_statement(text, dialect) {
         return (Class::Multi, "several statements");
     }
     if scan.facts.has(Facts::TAKES_USER_LOCK) || scan.facts.has(Facts::RELEASES_USER_LOCK) {
@@ -250,21 +251,6 @@ fn session_use<'a>(lexer: &mut Lexer<'a>) -> Decision<'a> {
     let name = lexer.next().and_then(|token| token.name());
     name.filter(|_| lexer.at_end())
         .map_or(UNKNOWN, |name| (Class::Use(name), "chooses a database"))
-}
-
-/// Whether the semicolons may belong to a body: stored programs, events, compound statements.
-fn has_body(text: &[u8], dialect: Dialect) -> bool {
-    let mut lexer = Lexer::new(text, dialect);
-    match lexer.next().map_or(0, |token| key(token.text)) {
-        CREATE | ALTER => lexer.take(12).any(|token| {
-            ["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT", "PACKAGE"]
-                .iter()
-                .any(|word| token.is(word))
-        }),
-        BEGIN => lexer.eat("NOT"),
-        IF | CASE | LOOP | WHILE | REPEAT | FOR => true,
-        _ => false,
-    }
 }
 
 #[cfg(test)]

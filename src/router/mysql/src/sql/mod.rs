@@ -20,6 +20,7 @@
 )]
 
 pub(crate) mod classify;
+mod compound;
 mod decision;
 pub(crate) mod diagnostics;
 pub(crate) mod digest;
