@@ -152,7 +152,6 @@ async fn exchange_auth<S: AsyncRead + AsyncWrite + Unpin>(
     secret: &Secret,
     mut scramble: Scramble,
 ) -> Result<(Vec<u8>, Scramble), LoginError> {
-    let mut unsupported = None;
     for _ in 0..ROUNDS_MAX {
         let packet = packets.read(HANDSHAKE_PACKET_MAX).await?;
         match packet.first() {
@@ -170,13 +169,11 @@ async fn exchange_auth<S: AsyncRead + AsyncWrite + Unpin>(
                 {
                     scramble = *fresh;
                 }
-                // The server tries an account's methods in turn, so a dummy response moves on to the next one.
+                // The server tries an account's methods in turn, so a dummy response moves on to the next one. If all
+                // fail, its refusal is the right error: the password for a supported method may be wrong.
                 let auth_response = secret
                     .auth_response(switch.plugin, switch.scramble)
-                    .unwrap_or_else(|error| {
-                        unsupported = Some(error);
-                        Zeroizing::new(vec![0; ed25519::ANSWER_LEN])
-                    });
+                    .unwrap_or_else(|_| Zeroizing::new(vec![0; ed25519::ANSWER_LEN]));
                 packets.write(&auth_response).await?;
             }
             _ => return Err(LoginError::Unexpected("neither OK, ERR nor a request to switch")),
