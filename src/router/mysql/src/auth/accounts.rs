@@ -7,22 +7,18 @@
 //! A login that fails against the snapshot waits for a fresh one, so a changed password works at the next login.
 //! Only the primary is authoritative. A replica is queried only while the router has no snapshot at all.
 
+mod snapshot;
 mod source;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_api::chain;
-use quorate_api::login::Proof;
-use thiserror::Error;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::account::Account;
-use super::pattern::Origin;
-use super::withheld::{Verifier, VerifierCache};
+pub use snapshot::AccountsUnavailable;
+pub(crate) use snapshot::Snapshot;
 use source::Failed;
 pub(crate) use source::Source;
 
@@ -30,18 +26,6 @@ pub(crate) use source::Source;
 const READ_EVERY_MIN: Duration = Duration::from_millis(500);
 /// How long a failure must last before it is reported to the supervisors. A switchover may break one read.
 const REPORTED_AFTER: Duration = Duration::from_secs(2);
-
-/// The accounts, at one moment.
-#[derive(Debug)]
-pub(crate) struct Snapshot {
-    /// The server version from the handshake.
-    pub(crate) version: String,
-    /// By user, in the server's order; the anonymous ones under the empty name.
-    accounts: HashMap<String, Vec<Arc<Account>>>,
-    /// The verifiers of accounts listed without hashes, by user and host.
-    withheld: HashMap<(String, String), Arc<VerifierCache>>,
-    begun: Instant,
-}
 
 /// A handle through which logins get the latest snapshot.
 #[derive(Debug, Clone)]
@@ -70,11 +54,6 @@ struct Failure {
     /// Whether the failure will persist until an operator intervenes.
     persistent: bool,
 }
-
-/// No sufficiently recent snapshot is available.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("the servers' accounts cannot be read: {0}")]
-pub struct AccountsUnavailable(String);
 
 /// Creates the handle and its refresh task.
 pub(crate) fn accounts() -> (Accounts, AccountRefresher) {
@@ -154,53 +133,6 @@ impl Accounts {
 fn unavailable(state: &State) -> AccountsUnavailable {
     let why = state.failure.as_ref().map(|failure| failure.why.clone());
     AccountsUnavailable(why.unwrap_or_else(|| "no server has answered yet".to_owned()))
-}
-
-impl Snapshot {
-    pub(crate) fn new(version: String, all: impl IntoIterator<Item = Account>, begun: Instant) -> Self {
-        let mut accounts: HashMap<String, Vec<Arc<Account>>> = HashMap::new();
-        for account in all {
-            accounts
-                .entry(account.user.clone())
-                .or_default()
-                .push(Arc::new(account));
-        }
-        for same in accounts.values_mut() {
-            same.sort_by_key(|account| account.order());
-        }
-        Self {
-            version,
-            accounts,
-            withheld: HashMap::new(),
-            begun,
-        }
-    }
-
-    /// Returns the verifier that accepts `proof` for an account listed without hashes, or `None` if the proof is wrong.
-    pub(super) async fn verifier(
-        &self,
-        account: &Account,
-        proof: &Proof,
-        limit: Duration,
-    ) -> Result<Option<Verifier>, AccountsUnavailable> {
-        let Some(withheld) = self.withheld.get(&(account.user.clone(), account.host.clone())) else {
-            return Ok(None);
-        };
-        let found = withheld.verifier(account, proof, limit).await;
-        found.map_err(|error| AccountsUnavailable(chain(&error)))
-    }
-
-    /// The account that the server would match.
-    pub(crate) fn find(&self, user: &str, origin: &Origin) -> Option<&Arc<Account>> {
-        let first = |name: &str| {
-            self.accounts
-                .get(name)?
-                .iter()
-                .find(|account| account.fits(user, origin))
-        };
-        let both = [first(user), first("")];
-        both.into_iter().flatten().min_by_key(|account| account.order())
-    }
 }
 
 impl AccountRefresher {

@@ -20,6 +20,7 @@ pub(crate) mod observed;
 pub(crate) mod pins;
 pub(crate) mod read_only;
 pub(crate) mod request;
+pub(crate) mod resource_change;
 pub(crate) mod resources;
 pub(crate) mod route;
 mod settings;

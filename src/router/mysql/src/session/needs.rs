@@ -7,7 +7,7 @@ use quorate_router_core::config::CausalLevel;
 
 use crate::recover::marker::{Mark, mark_of};
 use crate::session::pins::Pin;
-use crate::session::resources::ResourceChange;
+use crate::session::resource_change::ResourceChange;
 use crate::sql::hint::{Causal, RouteTo};
 use crate::sql::verdict::{Class, Completion, Facts, Verdict, WriteKind, Xa};
 

@@ -6,39 +6,11 @@
 
 use super::needs::{Effect, Needs};
 use super::pins::Pin;
+use super::resource_change::ResourceChange;
 use crate::sql::verdict::Facts;
 
 /// The most text-prepared statements tracked by name. Beyond that, their pin stays.
 const TEXTS_MAX: usize = 64;
-
-/// The resource that a statement acquires or releases if it succeeds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResourceChange {
-    /// No resource.
-    None,
-    /// With `true`, acquires one user lock if the result is 1. With `false`, may acquire an unknown number.
-    TakeLock(bool),
-    /// Releases one user lock if the result is 1.
-    ReleaseLock,
-    /// Releases all user locks.
-    ReleaseLocks,
-    /// Ends `LOCK TABLES`.
-    UnlockTables,
-    /// `HANDLER … OPEN`.
-    OpenHandler,
-    /// `HANDLER … CLOSE`.
-    CloseHandler,
-    /// `PREPARE name FROM`.
-    PrepareText,
-    /// `EXECUTE name`.
-    ExecuteText,
-    /// `DEALLOCATE PREPARE name`.
-    DeallocateText,
-    /// Ends the session's XA transaction. A session that has one cannot end another session's.
-    EndXa,
-    /// May acquire resources that its text does not show.
-    Opaque,
-}
 
 /// One session's resource counts.
 #[expect(clippy::struct_excessive_bools, reason = "independent kinds of state")]
@@ -63,13 +35,6 @@ struct Text {
     name: Box<[u8]>,
     /// Executing it may acquire resources that its text does not show.
     opaque: bool,
-}
-
-impl ResourceChange {
-    /// Whether the first value of the result is needed.
-    pub(crate) const fn needs_result_value(self) -> bool {
-        matches!(self, Self::TakeLock(true) | Self::ReleaseLock)
-    }
 }
 
 impl SessionResources {

@@ -1,12 +1,12 @@
 //! Runs the internal query that `session/follow_up.rs` requires, after the client has its reply. Of the diagnostics of
 //! the client's last statement, only `FOUND_ROWS()` is affected.
 
+use super::last_insert_id::read_last_insert_id;
 use super::session::Session;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::recover::transaction::{ReplayBlocker, TRANSACTION_BYTES, TransactionLog};
 use crate::session::backend_state::TRACKING;
 use crate::session::follow_up::{FollowUp, names_tracking};
-use crate::session::last_insert_id::LastInsertId;
 use crate::session::needs::Effect;
 use crate::session::pins::Pin;
 use crate::session::request::{ClientCommand, Request};
@@ -68,18 +68,6 @@ pub(super) async fn run(session: &mut Session, follow_up: FollowUp, request: &Re
     if result.is_err() {
         session.backends.lose(side, &mut session.state);
     }
-}
-
-/// Reads `LAST_INSERT_ID()` from the primary's connection.
-pub(super) async fn read_last_insert_id<S: Stream>(
-    connection: &mut Connection<S>,
-    state: &mut SessionState,
-) -> Result<(), ConnectionLost> {
-    if let Ok(outcome) = connection.query(b"SELECT LAST_INSERT_ID()").await? {
-        let id = outcome.first.and_then(|first| first.unsigned());
-        state.last_insert_id = LastInsertId::current(id.unwrap_or_default());
-    }
-    Ok(())
 }
 
 impl<S: Stream> Queries<'_, S> {

@@ -17,6 +17,7 @@ mod failover;
 mod follow_up;
 mod hidden_writes;
 mod kill;
+mod last_insert_id;
 mod local;
 mod login;
 mod outcome;

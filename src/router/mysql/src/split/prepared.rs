@@ -10,7 +10,7 @@ use crate::session::interrupted::CURSOR_LOST;
 use crate::session::needs::{Effect, Needs, Place, RoutingHints};
 use crate::session::pins::Pin;
 use crate::session::request::{Encoding, Request};
-use crate::session::resources::ResourceChange;
+use crate::session::resource_change::ResourceChange;
 use crate::session::route::Side;
 use crate::session::statements::{Context, OnServer, Statement, columns};
 use crate::session::transaction_log::{record_long_data, retain_closed};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_api::clock::Clock;
 use quorate_model::Moment;
 
-use super::follow_up::read_last_insert_id;
+use super::last_insert_id::read_last_insert_id;
 use crate::backend::connection::{Connection, ConnectionLost, Stream};
 use crate::backend::connector::Connector;
 use crate::backend::pair::Backends;

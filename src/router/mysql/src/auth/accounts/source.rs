@@ -8,7 +8,7 @@ use quorate_model::mariadb::Endpoint;
 use quorate_router_core::route::Access;
 use tokio::time::Instant;
 
-use super::Snapshot;
+use super::snapshot::Snapshot;
 use crate::auth::account::Account;
 use crate::auth::agents::{AgentRequestError, Agents};
 use crate::auth::rows::QueryError;
