@@ -68,11 +68,18 @@ impl S3 {
             hit.refresh(&head);
             return Response::from_parts(head, hit.into_body());
         }
-        let mut sink = Sink::new(self, request_info, &head, Some(ticket));
+        let mut sink = Sink::new(&self.sinks, request_info, &head, Some(ticket));
         if let Some(sink) = sink.take_if(|_| body.is_end_stream()) {
             let _empty_bodies_are_not_verified = sink.finish().await;
         }
-        let body = ResumableDownload::of(self, request_info, &head, body, sink, hit.map(Hit::into_body));
+        let body = ResumableDownload::of(
+            &self.downloads,
+            request_info,
+            &head,
+            body,
+            sink,
+            hit.map(Hit::into_body),
+        );
         Response::from_parts(head, body)
     }
 

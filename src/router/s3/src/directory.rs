@@ -17,8 +17,7 @@ use quorate_model::Moment;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::filers::{Filers, attribute};
-use super::hazard::{OBJECT_LOCK, VERSIONING};
+use super::filers::{Filers, OBJECT_LOCK, VERSIONING, attribute};
 use super::request::RequestInfo;
 
 /// From this version on, the key of an object can also be the prefix of other keys.

@@ -38,6 +38,9 @@ const VERSIONS_TIMEOUT: Duration = Duration::from_secs(1);
 const HIDDEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time a lookup moves on to the next filer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+/// Attributes of a bucket. Object Lock implies versioning.
+pub(super) const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
+pub(super) const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
 /// Attribute of the folder with an object's versions: the name of the newest.
 pub(super) const LATEST_VERSION: &str = "Seaweed-X-Amz-Latest-Version-File-Name";
 

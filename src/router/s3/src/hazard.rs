@@ -6,14 +6,12 @@ use http::{Method, Response, StatusCode};
 use percent_encoding::percent_decode_str;
 use tokio::time::{sleep, timeout};
 
-use super::filers::{Filers, LATEST_VERSION, attribute};
+use super::error_response::error;
+use super::filers::{Filers, LATEST_VERSION, OBJECT_LOCK, VERSIONING, attribute};
 use super::payload::Payload;
 use super::request::{COPY_SOURCE, Kind, RequestInfo, stored_name};
-use super::{S3, directory, error};
+use super::{S3, directory};
 
-/// Attributes of a bucket. Object Lock implies versioning.
-pub(super) const VERSIONING: &str = "Seaweed-X-Amz-Versioning";
-pub(super) const OBJECT_LOCK: &str = "Seaweed-X-Amz-Object-Lock-Enabled";
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

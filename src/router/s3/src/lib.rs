@@ -22,6 +22,8 @@ mod completion;
 mod connections;
 mod directory;
 mod drain;
+mod error_response;
+mod etag;
 mod filers;
 mod gateways;
 mod hazard;
@@ -46,7 +48,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
+use http::header::{CONNECTION, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -56,7 +58,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_api::clock::Clock;
 use quorate_api::log_limit::LogLimit;
 use quorate_api::tls::Tls;
-use quorate_router_core::config::{S3Side, S3Verify};
+use quorate_router_core::config::S3Side;
 use quorate_router_core::listener::ConnectionGuard;
 use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
@@ -67,13 +69,14 @@ use self::filers::Filers;
 pub use cache::Cache;
 use connections::HEADERS_MAX;
 use connections::PooledBody;
+use error_response::{bad_digest, error, truncated};
 use gateways::Gateways;
 use metrics::S3Metrics;
-use payload::{Payload, empty, full};
+use payload::{Payload, empty};
 use race::{Outcome, Race};
-use reading::{ResumableDownload, into_client_parts, once};
+use reading::{DownloadContext, ResumableDownload, into_client_parts, once};
 use request::{Kind, RequestInfo};
-use sink::Sink;
+use sink::{Sink, SinkContext};
 use upload::{BadBody, Spool, Upload};
 
 /// Timeout for reading a client's request headers.
@@ -92,7 +95,8 @@ pub struct S3 {
     metrics: Arc<S3Metrics>,
     failure_log: LogLimit<()>,
     wait: Duration,
-    verify: S3Verify,
+    downloads: Arc<DownloadContext>,
+    sinks: SinkContext,
     allow_unsafe_requests: bool,
     refuse_sse: bool,
     tasks: TaskTracker,
@@ -127,6 +131,16 @@ impl S3 {
             tasks.spawn(stop.clone().run_until_cancelled_owned(following));
         }
         Arc::new(Self {
+            downloads: Arc::new(DownloadContext {
+                gateways: gateways.clone(),
+                metrics: metrics.clone(),
+                wait: side.wait(),
+            }),
+            sinks: SinkContext {
+                verify: side.verify,
+                tasks: tasks.clone(),
+                mismatches: metrics.mismatches.clone(),
+            },
             gateways,
             parents: directory::Parents::default(),
             completions: completion::CompletionLocks::default(),
@@ -143,7 +157,6 @@ impl S3 {
             metrics,
             failure_log: LogLimit::new(FAILURE_LOG_INTERVAL),
             wait: side.wait(),
-            verify: side.verify,
             allow_unsafe_requests: side.allow_unsafe_requests,
             refuse_sse: side.refuse_sse,
             tasks: tasks.clone(),
@@ -198,14 +211,14 @@ impl S3 {
         let (head, body) = request.into_parts();
         let request_info = Arc::new(RequestInfo::new(head));
         let closes = request_info.expects_continue_without_body();
-        let mut respond_to = match completion::Completion::of(&request_info) {
+        let mut response = match completion::Completion::of(&request_info) {
             Some(completion) => Box::pin(self.complete_in_turn(completion, &request_info, body)).await,
             None => self.clone().execute(request_info.clone(), body).await,
         };
-        let (status, headers) = (respond_to.status(), respond_to.headers());
+        let (status, headers) = (response.status(), response.headers());
         if status == StatusCode::OK && directory::is_read_as_object(&self.gateways.filers, &request_info, headers).await
         {
-            respond_to = error(
+            response = error(
                 StatusCode::NOT_FOUND,
                 "NoSuchKey",
                 "the key is a prefix of other keys, not an object",
@@ -214,11 +227,11 @@ impl S3 {
         if closes {
             // botocore would take this response's status line for that of the next response on the connection, and hang
             // (botocore issue 3755).
-            respond_to
+            response
                 .headers_mut()
                 .insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        respond_to
+        response
     }
 
     /// A client that times out closes its connection and retries, while the gateway continues. So the first attempt is followed to
@@ -296,20 +309,20 @@ impl S3 {
         if upload.as_ref().is_some_and(Upload::is_corrupt) {
             return bad_digest();
         }
-        if let Outcome::Response(respond_to) = &ended {
-            if request_info.kind == Kind::Change && respond_to.status().is_success() {
+        if let Outcome::Response(response) = &ended {
+            if request_info.kind == Kind::Change && response.status().is_success() {
                 Box::pin(settings::propagate(&self.gateways, &request_info, upload.as_ref())).await;
             }
             if let (Some(cache), Some(upload)) = (&self.cache, &upload) {
-                cache.invalidate(&request_info, upload.small(), respond_to.status());
+                cache.invalidate(&request_info, upload.small(), response.status());
             }
         }
         self.respond(&request_info, ended)
     }
 
-    fn respond(self: &Arc<Self>, request_info: &Arc<RequestInfo>, ended: Outcome) -> Response<Payload> {
-        let respond_to = match ended {
-            Outcome::Response(respond_to) => respond_to,
+    fn respond(&self, request_info: &Arc<RequestInfo>, ended: Outcome) -> Response<Payload> {
+        let response = match ended {
+            Outcome::Response(response) => response,
             Outcome::Unavailable(last) => return self.failed(request_info, last),
             Outcome::NotRetryable => {
                 self.metrics.failed.increment(1);
@@ -328,9 +341,9 @@ impl S3 {
                 return error(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", text);
             }
         };
-        let (head, body) = into_client_parts(respond_to);
-        let sink = Sink::new(self, request_info, &head, None);
-        let body = ResumableDownload::of(self, request_info, &head, body.boxed_unsync(), sink, None);
+        let (head, body) = into_client_parts(response);
+        let sink = Sink::new(&self.sinks, request_info, &head, None);
+        let body = ResumableDownload::of(&self.downloads, request_info, &head, body.boxed_unsync(), sink, None);
         Response::from_parts(head, body)
     }
 
@@ -361,8 +374,8 @@ impl S3 {
             tracing::warn!(method = %request_info.head.method, path, status, left_out, "an S3 request failed on all gateways");
         }
         match last {
-            Some(respond_to) => {
-                let (head, body) = into_client_parts(respond_to);
+            Some(response) => {
+                let (head, body) = into_client_parts(response);
                 Response::from_parts(head, once(body.boxed_unsync(), None, self.wait))
             }
             None => self.unavailable(request_info),
@@ -374,41 +387,13 @@ impl S3 {
             "no S3 gateway with a working filer has answered within {:?} (s3.wait_ms)",
             self.wait
         );
-        let mut respond_to = error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", &text);
-        respond_to
+        let mut response = error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", &text);
+        response
             .headers_mut()
             .insert(RETRY_AFTER, HeaderValue::from_static("1"));
         if request_info.head.method == Method::HEAD {
-            *respond_to.body_mut() = empty();
+            *response.body_mut() = empty();
         }
-        respond_to
+        response
     }
-}
-
-fn bad_digest() -> Response<Payload> {
-    error(
-        StatusCode::BAD_REQUEST,
-        "BadDigest",
-        "the body does not match its x-amz-checksum header, and was not stored",
-    )
-}
-
-/// An S3 error response generated by the router. Clients act on `code`.
-fn error(status: StatusCode, code: &str, text: &str) -> Response<Payload> {
-    let xml = format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error><Code>{code}</Code><Message>quorate router: {text}</Message></Error>"
-    );
-    let mut respond_to = Response::new(full(xml.into()));
-    *respond_to.status_mut() = status;
-    let headers = respond_to.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));
-    respond_to
-}
-
-fn truncated() -> Response<Payload> {
-    error(
-        StatusCode::BAD_REQUEST,
-        "IncompleteBody",
-        "the request body was truncated",
-    )
 }

@@ -15,9 +15,10 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::{Body as _, Frame};
 use tokio::time::{sleep, timeout};
 
-use super::S3;
 use super::backoff::after_failures;
 use super::connections::PooledBody;
+use super::gateways::Gateways;
+use super::metrics::S3Metrics;
 use super::payload::Payload;
 use super::race::{Outcome, Race};
 use super::request::RequestInfo;
@@ -30,9 +31,17 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// hung server.
 const BREAKS_MAX: u32 = 24;
 
+/// The router-wide state that a download needs to resume.
+#[derive(Debug)]
+pub(super) struct DownloadContext {
+    pub(super) gateways: Arc<Gateways>,
+    pub(super) metrics: Arc<S3Metrics>,
+    pub(super) wait: Duration,
+}
+
 /// An object that is being read.
 pub(super) struct ResumableDownload {
-    s3: Arc<S3>,
+    context: Arc<DownloadContext>,
     request_info: Arc<RequestInfo>,
     body: Payload,
     etag: HeaderValue,
@@ -53,7 +62,7 @@ pub(super) struct ResumableDownload {
 impl ResumableDownload {
     /// Wraps a response body so that it can be resumed, if it is an object's content.
     pub(super) fn of(
-        s3: &Arc<S3>,
+        context: &Arc<DownloadContext>,
         request_info: &Arc<RequestInfo>,
         head: &http::response::Parts,
         body: Payload,
@@ -63,10 +72,10 @@ impl ResumableDownload {
         let Some((first, last, etag)) =
             extent(&head.headers, head.status).filter(|_| request_info.head.method == Method::GET)
         else {
-            return once(body, sink, s3.wait);
+            return once(body, sink, context.wait);
         };
         let reading = Self {
-            s3: s3.clone(),
+            context: context.clone(),
             request_info: request_info.clone(),
             body,
             etag,
@@ -95,7 +104,7 @@ impl ResumableDownload {
                 return None;
             }
             let stall_timeout = self
-                .s3
+                .context
                 .gateways
                 .hedge_delay(false, STALL_TIMEOUT)
                 .max(STALL_TIMEOUT * (self.breaks + 1));
@@ -122,7 +131,7 @@ impl ResumableDownload {
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
             if let Some(cached) = self.fallback.take() {
-                self.s3.metrics.cached.increment(1);
+                self.context.metrics.cached.increment(1);
                 (self.body, self.skip) = (cached, self.sent);
                 continue;
             }
@@ -146,12 +155,12 @@ impl ResumableDownload {
             extra_headers.extend(HeaderValue::from_str(&range).ok().map(|range| (RANGE, range)));
         }
         let race = Race {
-            gateways: &self.s3.gateways,
-            metrics: &self.s3.metrics,
+            gateways: &self.context.gateways,
+            metrics: &self.context.metrics,
             request_info: &self.request_info,
             upload: None,
             extra_headers: &extra_headers,
-            wait: self.s3.wait,
+            wait: self.context.wait,
         };
         let Outcome::Response(response) = race.run_confirming().await else {
             return false;
@@ -165,7 +174,7 @@ impl ResumableDownload {
         if found.is_none_or(|(first, last, etag)| (first, last) != (wanted, self.last) || etag != self.etag) {
             return false;
         }
-        self.s3.metrics.resumed.increment(1);
+        self.context.metrics.resumed.increment(1);
         self.body = response.into_body().boxed_unsync();
         self.skip = skip;
         true

@@ -5,28 +5,24 @@
 use std::io;
 
 use bytes::Bytes;
-use http::header::ETAG;
 use http::response::Parts;
-use md5::{Digest as _, Md5};
 use metrics::Counter;
+use quorate_router_core::config::S3Verify;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
-use super::S3;
 use super::cache::{Fill, Ticket};
+use super::etag::Checksum;
 use super::range::Extent;
 use super::request::RequestInfo;
 
-/// The MD5 that an object should have, and that of the bytes so far.
+/// The router-wide state that every sink needs.
 #[derive(Debug)]
-pub(super) struct Checksum {
-    expected: String,
-    actual: Md5,
+pub(super) struct SinkContext {
+    pub(super) verify: S3Verify,
+    pub(super) tasks: TaskTracker,
+    pub(super) mismatches: Counter,
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("the object's content does not match its ETag")]
-pub(super) struct Mismatch;
 
 /// Works on one piece at a time in the blocking pool, and holds no thread while the client is slow.
 pub(super) struct Sink {
@@ -42,33 +38,15 @@ struct Work {
     fill: Option<Fill>,
 }
 
-impl Checksum {
-    /// Returns `None` unless the `ETag` is the MD5 of the content, which it is not for multipart uploads and encrypted objects.
-    fn of(head: &Parts) -> Option<Self> {
-        let etag = head.headers.get(ETAG)?.to_str().ok()?.trim_matches('"');
-        let is_md5 = etag.len() == 32 && etag.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let mut names = head.headers.keys();
-        let is_encrypted = names.any(|name| name.as_str().starts_with("x-amz-server-side-encryption"));
-        (is_md5 && !is_encrypted).then(|| Self {
-            expected: etag.to_ascii_lowercase(),
-            actual: Md5::new(),
-        })
-    }
-
-    pub(super) fn update(&mut self, bytes: &[u8]) {
-        self.actual.update(bytes);
-    }
-
-    pub(super) fn verify(self) -> Result<(), Mismatch> {
-        let matches = format!("{:x}", self.actual.finalize()) == self.expected;
-        matches.then_some(()).ok_or(Mismatch)
-    }
-}
-
 impl Sink {
     /// Returns `None` if the response is neither verified nor cached. Reads of cached buckets have a `ticket`.
-    pub(super) fn new(s3: &S3, request_info: &RequestInfo, head: &Parts, ticket: Option<Ticket>) -> Option<Self> {
-        let verifies = s3.verify.covers(ticket.is_some());
+    pub(super) fn new(
+        context: &SinkContext,
+        request_info: &RequestInfo,
+        head: &Parts,
+        ticket: Option<Ticket>,
+    ) -> Option<Self> {
+        let verifies = context.verify.covers(ticket.is_some());
         if !verifies && ticket.is_none() {
             return None;
         }
@@ -79,10 +57,10 @@ impl Sink {
             fill: ticket.and_then(|ticket| Fill::new(ticket, request_info, head, checksum())),
         };
         (work.checksum.is_some() || work.fill.is_some()).then(|| Self {
-            work: s3.tasks.spawn(async { work }),
-            tasks: s3.tasks.clone(),
+            work: context.tasks.spawn(async { work }),
+            tasks: context.tasks.clone(),
             path: request_info.head.uri.path().to_owned(),
-            mismatches: s3.metrics.mismatches.clone(),
+            mismatches: context.mismatches.clone(),
         })
     }
 

@@ -11,9 +11,9 @@ use http::{Method, StatusCode};
 
 use super::record::{Integrity, Record};
 use super::{Cache, Draft, Ticket};
+use crate::etag::{Checksum, Mismatch};
 use crate::range::Extent;
 use crate::request::RequestInfo;
-use crate::sink::{Checksum, Mismatch};
 
 /// An entry whose body is being received. Its methods block.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 
 use super::record::Record;
 use super::{Cache, Ticket, key};
-use crate::error;
+use crate::error_response::error;
 use crate::payload::{Payload, empty, of_file};
 use crate::range::Extent;
 use crate::request::RequestInfo;
