@@ -1,27 +1,15 @@
 //! The router's own login at the nodes and its TLS settings. Both are reloaded while it serves.
 
 use std::fs;
-use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::future::join_all;
 use quorate_api::redis::RedisTls;
 use quorate_redis::{Account, Client, NodeQueryError, Tls};
 use quorate_router_core::Error;
 use quorate_router_core::config::RedisSide;
 use subtle::ConstantTimeEq as _;
-use tokio::task::spawn_blocking;
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
-use super::cluster::Cluster;
 use super::dial::Login;
-
-/// How often the settings and the password file are read. The file may change while the configuration does not.
-const READ_EVERY: Duration = Duration::from_secs(1);
-/// Known nodes at which changed settings are tried, beside those of `redis.nodes`.
-const TRIED_MAX: usize = 7;
 
 /// The router's credentials and TLS settings for connections to nodes. Replaced as a whole.
 pub(crate) struct Access {
@@ -96,64 +84,18 @@ impl Access {
     }
 
     /// As [`Access::load`], but returns `None` if the settings are unchanged.
-    fn changed(&self, side: &RedisSide) -> Result<Option<Self>, Error> {
+    pub(crate) fn changed(&self, side: &RedisSide) -> Result<Option<Self>, Error> {
         let source = Source::read(side)?;
         (source != self.source).then(|| Self::of(source)).transpose()
     }
 
     /// Checks that a node accepts these settings for `INFO`, `COMMAND` and `CLUSTER NODES`.
-    async fn try_at(&self, address: &str) -> Result<(), NodeQueryError> {
+    pub(crate) async fn try_at(&self, address: &str) -> Result<(), NodeQueryError> {
         let mut peer = self.client.peer(address).await?;
         peer.server_info().await?;
         peer.commands().await?;
         peer.nodes().await.map(drop)
     }
-}
-
-/// Applies changed settings until `stop`. A change waits until a node accepts it; otherwise the router could no longer
-/// poll the topology.
-pub(crate) async fn reload(cluster: Arc<Cluster>, stop: CancellationToken) {
-    let reloading = async {
-        let mut logged = None;
-        loop {
-            sleep(READ_EVERY).await;
-            let problem = apply_changes(&cluster).await.err();
-            if let Some(problem) = problem.as_ref().filter(|_| problem != logged) {
-                tracing::error!(
-                    problem,
-                    "the changed Redis login or TLS settings cannot be used yet; the present ones stay"
-                );
-            }
-            logged = problem;
-        }
-    };
-    stop.run_until_cancelled(reloading).await;
-}
-
-async fn apply_changes(cluster: &Cluster) -> Result<(), String> {
-    let side = cluster.config.load_full();
-    let (present, mut addresses) = (cluster.access(), side.nodes.clone());
-    let read = spawn_blocking(move || present.changed(&side)).await;
-    let read = read.map_err(|error| error.to_string())?;
-    let Some(next) = read.map_err(|error| error.to_string())? else {
-        return Ok(());
-    };
-    addresses.extend(
-        cluster
-            .map()
-            .all_nodes()
-            .take(TRIED_MAX)
-            .map(|node| node.address.clone()),
-    );
-    let answers = join_all(addresses.iter().map(|address| next.try_at(address))).await;
-    if !answers.iter().any(Result::is_ok)
-        && let Some(Err(error)) = answers.first()
-    {
-        return Err(format!("no node accepts them: {}", quorate_api::chain(error)));
-    }
-    cluster.set_access(next);
-    tracing::info!("the changed Redis login and TLS settings are in effect");
-    Ok(())
 }
 
 /// The error for an invalid configuration field.

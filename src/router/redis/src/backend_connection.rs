@@ -23,7 +23,7 @@ use bytes::Bytes;
 use quorate_model::Moment;
 
 use super::connection_task::PendingRequest;
-use super::map::Node;
+use super::node::Node;
 use super::replies::is_large;
 use super::ticket::Ticket;
 use super::wire::outgoing::Outgoing;

@@ -12,7 +12,7 @@ use std::task::{Poll, Waker};
 use futures_util::task::AtomicWaker;
 use metrics::Gauge;
 
-use super::connection_pool::locked;
+use super::lock::locked;
 
 /// Charges are multiples of this many bytes.
 pub(crate) const UNIT: usize = 16 * 1024;

@@ -22,8 +22,9 @@ use super::access::Access;
 use super::commands::Commands;
 use super::dial::{Lost, SILENCE_MAX};
 use super::durability::Monitors;
-use super::map::{Map, Node};
+use super::map::Map;
 use super::metrics::RedisMetrics;
+use super::node::Node;
 
 pub(crate) use watcher::Watcher;
 

@@ -15,7 +15,7 @@ mod admission;
 mod outcome;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use quorate_api::clock::Clock;
@@ -31,13 +31,16 @@ use super::circuit_breaker::CircuitBreaker;
 use super::cluster::Cluster;
 use super::dial::Login;
 use super::durability::Guard;
-use super::map::{Map, Node};
+use super::lock::locked;
+use super::map::Map;
 use super::metrics::RedisMetrics;
 use super::miss::Miss;
+use super::node::Node;
+use super::recipient::Recipient;
 use super::replicas::Replicas;
 use super::replies::{Replies, Reply};
 use super::scripts::Scripts;
-use super::ticket::{Cause, Destination, Recipient, Ticket};
+use super::ticket::{Cause, Destination, Ticket};
 use super::wait_connections::WaitConnections;
 
 /// Interval between retries of parked requests.
@@ -348,8 +351,4 @@ async fn run_retries(pool: Weak<ConnectionPool>, parked_notify: Arc<Notify>) {
             tokio::time::sleep(RETRY).await;
         }
     }
-}
-
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

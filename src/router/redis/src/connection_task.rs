@@ -1,4 +1,4 @@
-//! The socket and reply queue of a [`Line`], owned by its task.
+//! The socket and reply queue of a `BackendConnection`, owned by its task.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use tokio::io::AsyncReadExt as _;
 
 use super::budget::MIB;
 use super::dial::{Lost, NodeConnection};
-use super::map::{Map, Node};
+use super::map::Map;
+use super::node::Node;
 use super::refused::Refused;
 use super::ticket::Ticket;
 use super::wire::Extent;

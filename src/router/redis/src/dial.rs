@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
-use super::map::Node;
+use super::node::Node;
 use super::wire::compose::{Protocol, command};
 use super::wire::frame::{Framer, is_error, text};
 use super::wire::socket::Socket;

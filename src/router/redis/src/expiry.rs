@@ -12,10 +12,7 @@ use bytes::Bytes;
 use quorate_model::redis::Command;
 
 use super::commands::with_lowercase;
-use super::connection_pool::ConnectionPool;
-use super::dial::SILENCE_MAX;
 use super::miss::Miss;
-use super::ticket::{Destination, Recipient, Retry, Ticket};
 use super::wire::compose::command;
 use super::wire::frame::integer;
 use super::wire::request::Request;
@@ -72,24 +69,12 @@ impl Expiry {
         probed.map(|(key, probe)| (command(&[b"TTL", key]), probe)).collect()
     }
 
-    /// Sets the TTLs after the write. Unlike other cache requests, these wait for a failover.
-    pub(crate) fn apply(&self, pool: &Arc<ConnectionPool>, large: bool) {
+    /// The requests that set the TTLs after the write, each with the slot of its key.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (u16, Bytes)> {
         let seconds = self.ttl.as_secs().to_string();
-        let (map, until) = (pool.cluster.map(), pool.clock.now().after(SILENCE_MAX));
-        for (key, probe) in &self.keys {
-            if !probe.as_deref().is_some_and(Probe::is_persistent) {
-                let expire = command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"]);
-                let mut ticket = Ticket::new(
-                    expire,
-                    Destination::Slot(slot(key)),
-                    Retry::Idempotent,
-                    until,
-                    Recipient::Discard,
-                );
-                ticket.large = large;
-                pool.send(&map, ticket);
-            }
-        }
+        let keys = self.keys.iter();
+        keys.filter(|(_, probe)| !probe.as_deref().is_some_and(Probe::is_persistent))
+            .map(move |(key, _)| (slot(key), command(&[b"EXPIRE", key, seconds.as_bytes(), b"NX"])))
     }
 }
 

@@ -6,11 +6,12 @@
 //!                         cluster: polls the nodes, immediately on request
 //! ```
 //!
-//! Start with [`session`], then `ConnectionPool`. `ConnectionPool::judge` and `Line` implement the guarantees for a lost master: a command
-//! that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`; and a replaced master's late replies
-//! are not forwarded.
+//! Start with [`session`], then `ConnectionPool`. `connection_pool/outcome.rs` and `BackendConnection` implement the
+//! guarantees for a lost master: a command that was not sent, or is idempotent, is retried; any other gets `-UNCERTAIN`;
+//! and a replaced master's late replies are not forwarded.
 
 mod access;
+mod access_reload;
 mod backend_connection;
 mod blocking;
 mod budget;
@@ -24,10 +25,13 @@ pub mod durability;
 mod entry;
 mod expiry;
 mod gather;
+mod lock;
 mod map;
 pub mod metrics;
 mod miss;
+mod node;
 mod pools;
+mod recipient;
 mod refused;
 mod replicas;
 mod replies;
@@ -113,7 +117,7 @@ impl Redis {
         let watcher = Watcher::new(cluster.clone(), published);
         let replicas = Arc::new(Replicas::default());
         tasks.spawn(replicas.clone().watch(cluster.clone(), stop.clone()));
-        tasks.spawn(access::reload(cluster.clone(), stop.clone()));
+        tasks.spawn(access_reload::run(cluster.clone(), stop.clone()));
         if let Some(tls) = &files.clients {
             tasks.spawn(tls.clone().keep_fresh(stop.clone()));
         }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use quorate_model::redis::{NodeId, NodeLine, Role, SLOTS};
 
 use super::durability::{Barrier, Barriers};
+use super::node::Node;
 
 /// One node's `CLUSTER NODES` output, with the address that was polled and the node's run ID.
 #[derive(Debug, Clone)]
@@ -28,17 +29,6 @@ pub(crate) fn count_reporters(reported: &[impl Borrow<NodeReport>]) -> usize {
         .map(|reported| &reported.borrow().run)
         .collect::<BTreeSet<_>>()
         .len()
-}
-
-/// A node that requests can be sent to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Node {
-    pub(crate) id: NodeId,
-    pub(crate) address: String,
-    /// The config epoch of its claim on its slots.
-    pub(crate) epoch: u64,
-    /// Its run ID; empty if the node itself has not been polled.
-    pub(crate) run: String,
 }
 
 /// A snapshot, replaced as a whole.

@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex, Weak};
 
-use super::connection_pool::{ConnectionPool, PoolContext, locked};
+use super::connection_pool::{ConnectionPool, PoolContext};
 use super::dial::Login;
+use super::lock::locked;
 
 /// All connection pools. A pool lives for as long as it is referenced elsewhere.
 #[derive(Debug)]

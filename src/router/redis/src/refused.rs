@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use super::connection_pool::ConnectionPool;
 use super::connection_task::PendingRequest;
-use super::map::Node;
+use super::node::Node;
 use super::replies::Reply;
 use super::ticket::{Cause, Retry, Ticket};
 use super::wire::frame::lacks_replicas;

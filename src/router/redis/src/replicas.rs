@@ -20,7 +20,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::Cluster;
-use super::map::{Map, Node};
+use super::map::Map;
+use super::node::Node;
 
 /// Interval between polls. An eligible replica lags by at most this plus the duration of a poll, and usually by a
 /// millisecond.

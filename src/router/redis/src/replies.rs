@@ -7,7 +7,7 @@ use std::task::Waker;
 use bytes::Bytes;
 
 use super::budget::{Account, Charge};
-use super::map::Node;
+use super::node::Node;
 use super::wire::compose::OK;
 use super::wire::outgoing::{LARGE, Outgoing};
 

@@ -4,9 +4,11 @@
 //! fingerprint of the process. If another process serves the shard by then, the shard's scan restarts: a key may be
 //! returned twice, but none is missed.
 
+use std::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
 
-use super::map::{Map, Node};
+use super::node::Node;
 use super::wire::compose::{list, value};
 use super::wire::frame::{elements_of, text};
 
@@ -24,11 +26,10 @@ pub(crate) struct Shard {
 }
 
 /// Decodes a client's cursor into the shard and the server's cursor, which is 0 if the fingerprint has changed.
-pub(crate) fn resume(cursor: &[u8], map: &Map) -> Option<(Shard, u64)> {
+pub(crate) fn resume(cursor: &[u8], masters: &[Arc<Node>]) -> Option<(Shard, u64)> {
     let cursor: u64 = std::str::from_utf8(cursor).ok()?.parse().ok()?;
     let (rest, nth) = (cursor / SHARDS, cursor % SHARDS);
     let (inner, fingerprint) = (rest / FINGERPRINTS, rest % FINGERPRINTS);
-    let masters = map.masters();
     let master = masters.get(usize::try_from(nth).ok()?)?;
     let now = fingerprint_of(master);
     let shard = Shard {
@@ -94,13 +95,13 @@ mod tests {
     #[test]
     fn a_walk_goes_from_master_to_master_and_ends() {
         let map = example(&["run1", "run2"]);
-        let (first, inner) = resume(b"0", &map).unwrap();
+        let (first, inner) = resume(b"0", map.masters()).unwrap();
         assert_eq!((first.nth(), inner), (0, 0));
         let on = first.translate(b"*2\r\n$2\r\n17\r\n*1\r\n$1\r\na\r\n").unwrap();
         assert!(on.ends_with(b"*1\r\n$1\r\na\r\n"));
-        assert_eq!(resume(&cursor(&on), &map).unwrap(), (first, 17));
+        assert_eq!(resume(&cursor(&on), map.masters()).unwrap(), (first, 17));
         let next = first.translate(b"*2\r\n$1\r\n0\r\n*0\r\n").unwrap();
-        let (second, inner) = resume(&cursor(&next), &map).unwrap();
+        let (second, inner) = resume(&cursor(&next), map.masters()).unwrap();
         assert_eq!((second.nth(), inner), (1, 0));
         let end = second.translate(b"*2\r\n$1\r\n0\r\n*0\r\n").unwrap();
         assert_eq!(cursor(&end), b"0");
@@ -109,16 +110,21 @@ mod tests {
     #[test]
     fn another_process_is_walked_from_its_beginning() {
         let map = example(&["run1", "run2"]);
-        let on = resume(b"0", &map)
+        let on = resume(b"0", map.masters())
             .unwrap()
             .0
             .translate(b"*2\r\n$2\r\n17\r\n*0\r\n")
             .unwrap();
-        assert_eq!(resume(&cursor(&on), &example(&["restarted", "run2"])).unwrap().1, 0);
-        let restart = resume(b"0", &map).unwrap().0.restart();
+        assert_eq!(
+            resume(&cursor(&on), example(&["restarted", "run2"]).masters())
+                .unwrap()
+                .1,
+            0
+        );
+        let restart = resume(b"0", map.masters()).unwrap().0.restart();
         assert_ne!(cursor(&restart), b"0");
-        assert_eq!(resume(&cursor(&restart), &map).unwrap().1, 0);
-        assert_eq!(resume(b"900", &map), None);
-        assert_eq!(resume(b"x", &map), None);
+        assert_eq!(resume(&cursor(&restart), map.masters()).unwrap().1, 0);
+        assert_eq!(resume(b"900", map.masters()), None);
+        assert_eq!(resume(b"x", map.masters()), None);
     }
 }

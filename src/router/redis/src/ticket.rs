@@ -7,12 +7,11 @@ use bytes::Bytes;
 use quorate_model::Moment;
 
 use super::durability::{Barrier, Guard};
-use super::expiry::{Expiry, Probe};
-use super::gather::Gather;
-use super::map::Node;
+use super::expiry::Expiry;
 use super::miss::Miss;
-use super::replies::{Replies, Reply};
-use super::scan;
+use super::node::Node;
+use super::recipient::Recipient;
+use super::replies::Reply;
 use super::scripts::is_own_error;
 use super::wire::compose::error;
 use super::wire::frame::is_retryable_rejection;
@@ -88,48 +87,6 @@ pub(crate) enum Retry {
     Idempotent,
     /// A retry could apply it twice.
     Never,
-}
-
-/// The receiver of a reply.
-#[derive(Debug)]
-pub(crate) enum Recipient {
-    /// A client.
-    Client { replies: Arc<Replies>, number: u64 },
-    /// One part of a merged reply.
-    Part { gather: Arc<Gather>, part: usize },
-    /// A client's `SCAN`, whose cursor must be translated.
-    Scan {
-        replies: Arc<Replies>,
-        number: u64,
-        shard: scan::Shard,
-    },
-    /// The router, which checks the TTL of a key before a write.
-    Probe(Arc<Probe>),
-    /// The reply is discarded, as for the router's own requests.
-    Discard,
-}
-
-impl Recipient {
-    pub(crate) fn deliver(&self, reply: Reply<'_>) {
-        match self {
-            Self::Client { replies, number } => replies.deliver(*number, reply),
-            Self::Part { gather, part } => gather.deliver(*part, reply),
-            Self::Scan { replies, number, shard } => {
-                let translated = shard.translate(reply.bytes());
-                replies.deliver(*number, translated.map_or(reply, Reply::Large));
-            }
-            Self::Probe(probe) => probe.record(reply.bytes()),
-            Self::Discard => {}
-        }
-    }
-
-    pub(crate) fn replies(&self) -> Option<&Arc<Replies>> {
-        match self {
-            Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
-            Self::Part { gather, .. } => Some(gather.replies()),
-            Self::Probe(_) | Self::Discard => None,
-        }
-    }
 }
 
 impl Ticket {

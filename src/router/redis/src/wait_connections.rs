@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use futures_util::FutureExt as _;
 
 use super::dial::NodeConnection;
-use super::map::Node;
+use super::node::Node;
 
 /// Idle connections kept for one thread and login. The oldest is closed first.
 const IDLE_MAX: usize = 64;

@@ -17,8 +17,9 @@ use super::{BackendConnection, READONLY, Role};
 use crate::connection_pool::ConnectionPool;
 use crate::connection_task::ConnectionTask;
 use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
+use crate::recipient::Recipient;
 use crate::replies::{Reply, is_large};
-use crate::ticket::{Destination, Recipient, Retry, Ticket};
+use crate::ticket::{Destination, Retry, Ticket};
 use crate::wire::frame::is_error;
 
 /// The heartbeat interval. An idle connection sends `PING`.

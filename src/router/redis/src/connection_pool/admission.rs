@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{ConnectionPool, locked};
-use crate::durability::{Guard, Waiter};
+use super::ConnectionPool;
+use crate::durability::{Guard, Waiter, monitor};
+use crate::lock::locked;
 use crate::map::Map;
 use crate::replies::Reply;
 use crate::ticket::{Cause, Ticket};
@@ -19,7 +20,7 @@ impl ConnectionPool {
         }
         let client = ticket.to.replies().map_or(0, |replies| Arc::as_ptr(replies).addr());
         if writes {
-            self.cluster.monitors.request(address, self);
+            self.request_admission(address);
             if self.clock.now() >= ticket.until {
                 self.metrics.unreplicated.increment(1);
                 ticket.refuse(&self.cluster.monitors.refusal(address));
@@ -33,6 +34,14 @@ impl ConnectionPool {
         None
     }
 
+    /// Reports that a write waits for admission at `address`. Starts its monitor, or makes it poll now.
+    pub(crate) fn request_admission(&self, address: &str) {
+        if let Some(barrier) = self.cluster.monitors.wake_or_register(address, &self.metrics) {
+            self.tasks
+                .spawn(monitor::run(self.cluster.clone(), barrier, self.stop.clone()));
+        }
+    }
+
     /// Whether `reply` is an `ASK` that a replicated write cannot follow yet.
     pub(crate) fn awaits_importer(&self, ticket: &Ticket, reply: &[u8]) -> bool {
         if ticket.guard != Guard::Write || !reply.starts_with(b"-ASK ") || !ticket.is_redirected(reply) {
@@ -42,7 +51,7 @@ impl ConnectionPool {
         let address = reply.split_whitespace().nth(2).unwrap_or_default();
         let waits = self.cluster.map().barrier(address).is_none() && self.clock.now() < ticket.until;
         if waits {
-            self.cluster.monitors.request(address, self);
+            self.request_admission(address);
         }
         waits
     }

@@ -11,9 +11,11 @@ use quorate_model::redis::NodeId;
 
 use super::ConnectionPool;
 use crate::backend_connection::Role;
-use crate::dial::Lost;
+use crate::dial::{Lost, SILENCE_MAX};
 use crate::durability::Guard;
-use crate::map::Node;
+use crate::expiry::Expiry;
+use crate::node::Node;
+use crate::recipient::Recipient;
 use crate::replies::Reply;
 use crate::ticket::{Cause, Destination, Retry, Ticket};
 use crate::wire::frame::may_mean_absent;
@@ -93,7 +95,23 @@ impl ConnectionPool {
     /// Applies `cache_keep_s` after a request that may have been executed.
     fn set_ttls(self: &Arc<Self>, ticket: &Ticket) {
         if let Some(expiry) = &ticket.expiry {
-            expiry.apply(self, ticket.large);
+            self.apply_expiry(expiry, ticket.large);
+        }
+    }
+
+    /// Sets the TTLs of the keys that a write may have created. Unlike other cache requests, these wait for a failover.
+    pub(crate) fn apply_expiry(self: &Arc<Self>, expiry: &Expiry, large: bool) {
+        let (map, until) = (self.cluster.map(), self.clock.now().after(SILENCE_MAX));
+        for (slot, request) in expiry.commands() {
+            let mut ticket = Ticket::new(
+                request,
+                Destination::Slot(slot),
+                Retry::Idempotent,
+                until,
+                Recipient::Discard,
+            );
+            ticket.large = large;
+            self.send(&map, ticket);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Replies that wait for replication, from all clients of one master.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -9,13 +9,16 @@ use quorate_model::Moment;
 use tokio::sync::{Notify, oneshot};
 
 use crate::budget::Charge;
-use crate::connection_pool::locked;
+use crate::lock::locked;
 use crate::metrics::RedisMetrics;
+use crate::recipient::Recipient;
 use crate::replies::{Reply, is_large};
-use crate::ticket::Recipient;
 use crate::wire::compose::error;
 
 const REPLACED: &str = "it was lost or replaced before a replica confirmed it";
+
+/// The masters that admit replicated writes, by address.
+pub(crate) type Barriers = BTreeMap<String, Arc<Barrier>>;
 
 /// The withheld replies of one master under one replication ID. Each client's request window and `wait_ms` bound their number.
 #[derive(Debug)]

@@ -15,10 +15,10 @@ use quorate_router_core::config::Durability;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::barrier::Barrier;
+use super::monitors::Admission;
 use super::rule::{Replica, ReplicaState, Verdict, replicated_offset};
-use super::{Admission, Barrier};
 use crate::cluster::Cluster;
-use crate::connection_pool::locked;
 
 /// Between polls while no write waits.
 const IDLE: Duration = Duration::from_millis(500);
@@ -68,7 +68,7 @@ enum MasterState {
 }
 
 /// Serves `barrier` until its master is lost, and then removes it.
-pub(super) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: CancellationToken) {
+pub(crate) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: CancellationToken) {
     let polling = async {
         if let Some(monitor) = Monitor::start(&cluster, &barrier).await {
             monitor.poll().await;
@@ -89,7 +89,7 @@ pub(super) async fn run(cluster: Arc<Cluster>, barrier: Arc<Barrier>, stop: Canc
     publish(&cluster, &barrier.address, Admission::Unknown);
     barrier.close();
     sleep(RETRY).await;
-    locked(&cluster.monitors.0).remove(&barrier.address);
+    cluster.monitors.remove(&barrier.address);
 }
 
 fn publish(cluster: &Cluster, master: &str, admission: Admission) {

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Session;
 use crate::dial::NodeConnection;
-use crate::map::Node;
+use crate::node::Node;
 use crate::ticket::Destination;
 use crate::wire::compose::error;
 use crate::wire::frame::is_error;

@@ -16,7 +16,7 @@ use super::{ListenerMode, Session};
 use crate::blocking::{Timeout, dollar_id_positions, last_id};
 use crate::dial::{Lost, NodeConnection, SILENCE_MAX};
 use crate::expiry::Expiry;
-use crate::map::Node;
+use crate::node::Node;
 use crate::ticket::Destination;
 use crate::wire::compose::{command, error, nil, no_list};
 use crate::wire::frame::{integer, is_error, is_retryable_rejection, lacks_replicas};
@@ -260,7 +260,7 @@ impl Session {
         if let Some(expiry) = expiry
             && !reply.is_some_and(|reply| is_error(reply) || is_nil(reply))
         {
-            expiry.apply(&self.pool, self.large);
+            self.pool.apply_expiry(expiry, self.large);
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::Session;
 use super::dedicated_connection::RETRY;
 use crate::durability::{Barrier, Guard, Waiter, may_write};
-use crate::map::Node;
+use crate::node::Node;
 use crate::wire::compose::{error, nil, no_list};
 use crate::wire::frame::is_error;
 use crate::wire::request::Request;
@@ -40,7 +40,7 @@ impl Session {
         if let Some(barrier) = cluster.map().barrier(&node.address) {
             return Ok(Some(barrier.clone()));
         }
-        cluster.monitors.request(&node.address, &self.pool);
+        self.pool.request_admission(&node.address);
         Err(error(&cluster.monitors.refusal(&node.address)))
     }
 

@@ -18,9 +18,10 @@ use crate::durability::may_write;
 use crate::expiry::Expiry;
 use crate::gather::Gather;
 use crate::miss::{Miss, is_ttl_option};
+use crate::recipient::Recipient;
 use crate::replies::Reply;
 use crate::scan;
-use crate::ticket::{Destination, Recipient, Retry, Ticket};
+use crate::ticket::{Destination, Retry, Ticket};
 use crate::wire::compose::{Protocol, command, error};
 use crate::wire::request::Request;
 use crate::wire::slot;
@@ -279,7 +280,7 @@ impl Session {
     /// One step of a `SCAN` over all masters.
     pub(super) fn scan(&mut self, request: &Request, now: Moment) {
         let map = self.pool.cluster.map();
-        let found = scan::resume(request.get(1).unwrap_or_default(), &map);
+        let found = scan::resume(request.get(1).unwrap_or_default(), map.masters());
         let Some((shard, position)) = found else {
             return self.replies.push_reply(error("ERR invalid cursor"));
         };

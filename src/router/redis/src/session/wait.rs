@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::dedicated_connection::CONFIRM_AFTER;
 use super::{ListenerMode, Session};
 use crate::dial::{Lost, NodeConnection};
-use crate::map::Node;
+use crate::node::Node;
 use crate::replies::WaitStatus;
 use crate::wire::compose::{command, integer_reply};
 use crate::wire::frame::{integer, is_error};

@@ -1,0 +1,52 @@
+//! Delivers a reply to the client, merged reply or probe that awaits it.
+
+use std::sync::Arc;
+
+use super::expiry::Probe;
+use super::gather::Gather;
+use super::replies::{Replies, Reply};
+use super::scan;
+
+/// The receiver of a reply.
+#[derive(Debug)]
+pub(crate) enum Recipient {
+    /// A client.
+    Client { replies: Arc<Replies>, number: u64 },
+    /// One part of a merged reply.
+    Part { gather: Arc<Gather>, part: usize },
+    /// A client's `SCAN`, whose cursor must be translated.
+    Scan {
+        replies: Arc<Replies>,
+        number: u64,
+        shard: scan::Shard,
+    },
+    /// The router, which checks the TTL of a key before a write.
+    Probe(Arc<Probe>),
+    /// The reply is discarded, as for the router's own requests.
+    Discard,
+}
+
+impl Recipient {
+    /// Passes on the reply.
+    pub(crate) fn deliver(&self, reply: Reply<'_>) {
+        match self {
+            Self::Client { replies, number } => replies.deliver(*number, reply),
+            Self::Part { gather, part } => gather.deliver(*part, reply),
+            Self::Scan { replies, number, shard } => {
+                let translated = shard.translate(reply.bytes());
+                replies.deliver(*number, translated.map_or(reply, Reply::Large));
+            }
+            Self::Probe(probe) => probe.record(reply.bytes()),
+            Self::Discard => {}
+        }
+    }
+
+    /// The client's reply queue; `None` for the router's own requests.
+    pub(crate) fn replies(&self) -> Option<&Arc<Replies>> {
+        match self {
+            Self::Client { replies, .. } | Self::Scan { replies, .. } => Some(replies),
+            Self::Part { gather, .. } => Some(gather.replies()),
+            Self::Probe(_) | Self::Discard => None,
+        }
+    }
+}
