@@ -22,7 +22,7 @@ use super::connection_task::PendingRequest;
 use super::node::Node;
 use super::replies::Reply;
 use super::ticket::{Cause, Retry, Ticket};
-use super::wire::frame::lacks_replicas;
+use super::wire::server_error::lacks_replicas;
 
 /// Refused requests of one connection and the requests behind them, with their replies, by client.
 #[derive(Debug, Default)]

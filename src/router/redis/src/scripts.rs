@@ -11,13 +11,11 @@ use sha1::{Digest as _, Sha1};
 
 use super::wire::compose::command;
 use super::wire::request::Request;
+use super::wire::server_error::{ServerError, has_server_wording};
 
 /// Limits on the number of cached scripts and on their total size.
 const SCRIPTS_MAX: usize = 1000;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
-
-/// The reply of a server that refuses before it executes anything. An error from inside a script names the script as well.
-const REFUSED_AT_ONCE: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\r\n";
 
 /// Scripts by their digest in lower case.
 #[derive(Debug, Default)]
@@ -88,7 +86,7 @@ impl Scripts {
             return false;
         }
         if request.arg_is(0, "fcall") || request.arg_is(0, "fcall_ro") {
-            return reply == REFUSED_AT_ONCE;
+            return ServerError::of(reply) == Some(ServerError::NoReplicas { at_once: true });
         }
         if !request.arg_is(0, "eval") && !request.arg_is(0, "eval_ro") {
             return true;
@@ -106,28 +104,16 @@ impl Scripts {
 
 /// Whether an error that has the code of a redirection is a script's own. The script has run then, and must not run again.
 pub(crate) fn is_own_error(request: &Bytes, reply: &[u8]) -> bool {
-    /// Fragments of the servers' own messages with these error codes.
-    const SERVERS: [&str; 7] = [
-        "during rehashing of slot",
-        "The cluster is down",
-        "Hash slot not served",
-        "is loading the dataset",
-        "serve-stale-data",
-        "against a read only replica",
-        "on readonly replica",
-    ];
-    let text = String::from_utf8_lossy(reply);
-    let is_servers = match text.split(' ').collect::<Vec<_>>()[..] {
-        ["-MOVED" | "-ASK", slot, address] => slot.parse::<u16>().is_ok() && address.contains(':'),
-        _ => SERVERS.iter().any(|part| text.contains(part)),
-    };
     let calls = ["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"];
-    !is_servers && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))
+    !has_server_wording(reply)
+        && Request::read(request).is_some_and(|request| calls.iter().any(|name| request.arg_is(0, name)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const REFUSED_AT_ONCE: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\r\n";
 
     #[test]
     fn a_call_by_digest_becomes_a_call_with_the_script() {

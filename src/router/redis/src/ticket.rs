@@ -1,5 +1,6 @@
 //! A request in flight, with its destination, retry class, deadline and recipient.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ use super::recipient::Recipient;
 use super::replies::Reply;
 use super::scripts::is_own_error;
 use super::wire::compose::error;
-use super::wire::frame::is_retryable_rejection;
 use super::wire::request::Request;
+use super::wire::server_error::{ServerError, is_retryable_rejection};
 
 /// How often a request's deadline may be extended after its master was lost.
 const RENEWALS: u8 = 3;
@@ -140,7 +141,7 @@ impl Ticket {
 
     /// As `is_redirected`, excluding `ASK`, which is followed at once instead of waiting for a poll.
     pub(crate) fn must_wait(&self, reply: &[u8]) -> bool {
-        self.is_redirected(reply) && !reply.starts_with(b"-ASK")
+        self.is_redirected(reply) && !matches!(ServerError::of(reply), Some(ServerError::Ask(_)))
     }
 
     /// Delivers the reply.
@@ -153,14 +154,18 @@ impl Ticket {
     /// replicated write may have been executed.
     pub(crate) fn refuse(self, why: &str) {
         let is_part = self.guard == Guard::Write && matches!(self.to, Recipient::Part { .. });
-        let reply = if (self.in_doubt || is_part) && !why.starts_with("UNCERTAIN ") {
-            error(&format!(
-                "UNCERTAIN the command may have been executed, in whole or in part: {why}"
-            ))
+        if self.in_doubt || is_part {
+            self.fail_uncertain(format_args!(
+                "the command may have been executed, in whole or in part: {why}"
+            ));
         } else {
-            error(why)
-        };
-        self.answer(Reply::Small(&reply));
+            self.answer(Reply::Small(&error(why)));
+        }
+    }
+
+    /// Fails a request that may have been executed, with the error code `UNCERTAIN`.
+    pub(crate) fn fail_uncertain(self, why: impl Display) {
+        self.answer(Reply::Small(&error(&format!("UNCERTAIN {why}"))));
     }
 
     /// Fails a request whose deadline has passed.

@@ -8,7 +8,8 @@ use crate::lock::locked;
 use crate::map::Map;
 use crate::replies::Reply;
 use crate::ticket::{Cause, Ticket};
-use crate::wire::frame::{lacks_replicas, text};
+use crate::wire::frame::text;
+use crate::wire::server_error::{ServerError, lacks_replicas};
 
 impl ConnectionPool {
     /// Returns the request if it may be sent to the master at `address`. Otherwise parks or refuses it.
@@ -44,11 +45,12 @@ impl ConnectionPool {
 
     /// Whether `reply` is an `ASK` that a replicated write cannot follow yet.
     pub(crate) fn awaits_importer(&self, ticket: &Ticket, reply: &[u8]) -> bool {
-        if ticket.guard != Guard::Write || !reply.starts_with(b"-ASK ") || !ticket.is_redirected(reply) {
+        let Some(ServerError::Ask(address)) = ServerError::of(reply) else {
+            return false;
+        };
+        if ticket.guard != Guard::Write || !ticket.is_redirected(reply) {
             return false;
         }
-        let reply = String::from_utf8_lossy(reply);
-        let address = reply.split_whitespace().nth(2).unwrap_or_default();
         let waits = self.cluster.map().barrier(address).is_none() && self.clock.now() < ticket.until;
         if waits {
             self.request_admission(address);

@@ -19,6 +19,7 @@ use crate::recipient::Recipient;
 use crate::replies::Reply;
 use crate::ticket::{Cause, Destination, Retry, Ticket};
 use crate::wire::frame::may_mean_absent;
+use crate::wire::server_error::{Denied, ServerError};
 
 impl ConnectionPool {
     /// Forwards a reply, or retries the request if the reply redirects it. A `replaced` master is trusted only when it
@@ -32,26 +33,25 @@ impl ConnectionPool {
             ticket.place = Destination::Slot(*slot);
             return self.send(&self.cluster.map(), ticket);
         }
-        if reply.bytes().first() != Some(&b'-') {
+        let Some(error) = ServerError::of(reply.bytes()) else {
             if replaced && !ticket.publishes() {
                 return self.handle_lost(ticket, true, &Lost::Replaced);
             }
             self.note_writer(&ticket, by);
             self.set_ttls(&ticket);
             return self.finish(ticket, reply);
-        }
-        let line = reply.bytes().get(1..).unwrap_or_default();
-        let mut words = line.split(u8::is_ascii_whitespace);
-        match words.next().unwrap_or_default() {
+        };
+        match error {
             _ if ticket.must_wait(reply.bytes()) => self.retry(ticket, reply.bytes()),
-            b"ASK" if ticket.is_redirected(reply.bytes()) => {
+            ServerError::Ask(address) if ticket.is_redirected(reply.bytes()) => {
                 self.metrics.redirected.increment(1);
-                let address = words.nth(1).and_then(|word| std::str::from_utf8(word).ok());
-                self.follow_ask(ticket, address.unwrap_or_default());
+                self.follow_ask(ticket, address);
             }
             // Writes on the store port are held in `refused.rs` instead.
-            b"NOREPLICAS" if ticket.miss.is_some() || ticket.to.replies().is_none() => self.park(ticket),
-            b"NOSCRIPT" => match self.scripts.as_eval(&ticket.request) {
+            ServerError::NoReplicas { .. } if ticket.miss.is_some() || ticket.to.replies().is_none() => {
+                self.park(ticket)
+            }
+            ServerError::NoScript => match self.scripts.as_eval(&ticket.request) {
                 Some(request) => {
                     ticket.request = request;
                     self.send(&self.cluster.map(), ticket);
@@ -59,11 +59,11 @@ impl ConnectionPool {
                 None => ticket.answer(reply),
             },
             _ if replaced => self.handle_lost(ticket, true, &Lost::Replaced),
-            b"NOPERM" if ticket.replies_to_skip > 0 && words.any(|word| word == b"'multi'") => {
+            ServerError::NoPerm(Denied::Multi) if ticket.replies_to_skip > 0 => {
                 self.note_writer(&ticket, by);
                 self.set_ttls(&ticket);
-                ticket.refuse(
-                    "UNCERTAIN this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
+                ticket.fail_uncertain(
+                    "this user may not run MULTI, so the commands ran one by one; allow it +@transaction",
                 );
             }
             _ => {
@@ -78,17 +78,14 @@ impl ConnectionPool {
     /// Discards a reply and parks its request. The address in a `MOVED` is never followed; the next poll determines the
     /// slot's owner.
     pub(crate) fn retry(&self, ticket: Ticket, reply: &[u8]) {
-        let is_redirected = reply.starts_with(b"-MOVED ") || reply.starts_with(b"-READONLY ");
-        self.metrics.redirected.increment(is_redirected.into());
-        let cause = if is_redirected && reply.trim_ascii_end().ends_with(b":0") {
-            Cause::AddressLost
-        } else if reply.starts_with(b"-TRYAGAIN ") {
-            Cause::PartiallyMigrated
-        } else if ticket.guard != Guard::Off && reply.starts_with(b"-ASK ") {
-            Cause::NoReplica
-        } else {
-            Cause::NoMaster
+        let (is_redirected, cause) = match ServerError::of(reply) {
+            Some(ServerError::Moved | ServerError::ReadOnly) => (true, Cause::NoMaster),
+            Some(ServerError::MovedWithoutAddress) => (true, Cause::AddressLost),
+            Some(ServerError::TryAgain) => (false, Cause::PartiallyMigrated),
+            Some(ServerError::Ask(_)) if ticket.guard != Guard::Off => (false, Cause::NoReplica),
+            _ => (false, Cause::NoMaster),
         };
+        self.metrics.redirected.increment(is_redirected.into());
         self.park_for(ticket, cause);
     }
 
@@ -185,8 +182,8 @@ impl ConnectionPool {
         }
         if sent && ticket.retry == Retry::Never {
             self.metrics.uncertain.increment(1);
-            return ticket.refuse(&format!(
-                "UNCERTAIN {why} before it answered; the command may or may not have been carried out"
+            return ticket.fail_uncertain(format_args!(
+                "{why} before it answered; the command may or may not have been carried out"
             ));
         }
         ticket.renew(self.clock.now());

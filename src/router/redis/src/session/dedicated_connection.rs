@@ -19,8 +19,9 @@ use crate::expiry::Expiry;
 use crate::node::Node;
 use crate::ticket::Destination;
 use crate::wire::compose::{command, error, nil, no_list};
-use crate::wire::frame::{integer, is_error, is_retryable_rejection, lacks_replicas};
+use crate::wire::frame::{integer, is_error};
 use crate::wire::request::Request;
+use crate::wire::server_error::{ServerError, is_retryable_rejection, lacks_replicas};
 use crate::wire::slot;
 
 /// Interval between attempts to find a master.
@@ -29,8 +30,6 @@ pub(super) const RETRY: Duration = Duration::from_millis(20);
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 /// Interval at which a waiting request checks that its server is still the master.
 const CHECK: Duration = Duration::from_secs(1);
-/// The error that ends a blocking read when the server no longer has the stream.
-const STREAM_GONE: &[u8] = b"-UNBLOCKED the stream key no longer exists";
 
 /// A master's reply.
 enum Answer {
@@ -54,7 +53,7 @@ impl Session {
             if let Some(node) = self.pool.node(place) {
                 match self.request_node(&node, request).await {
                     Ok((connection, reply)) if !is_retryable_rejection(&reply) => return Ok((connection, reply)),
-                    Ok((_, reply)) if reply.starts_with(b"-ASK ") || reply.starts_with(b"-TRYAGAIN ") => {
+                    Ok((_, reply)) if is_migrating(&reply) => {
                         outcome = Some("this slot is partially migrated".to_owned());
                     }
                     Ok(_) => {}
@@ -118,7 +117,7 @@ impl Session {
                 }
             };
             match reply.or_else(|| exchange.as_mut().now_or_never()) {
-                Some(Ok(reply)) if is_retryable_rejection(&reply) || reply.starts_with(b"-EXECABORT") => {
+                Some(Ok(reply)) if is_retryable_rejection(&reply) || is_aborted(&reply) => {
                     return Ok(Answer::Current(reply));
                 }
                 Some(Ok(reply)) if !was_unresponsive => return Ok(Answer::Overtaken(reply)),
@@ -183,7 +182,7 @@ impl Session {
                     }
                 }
                 // Redis 7.0 also returns this when the stream is migrated to another master.
-                Ok(reply) if reply.starts_with(STREAM_GONE) && self.has_key(&place, request).await => {}
+                Ok(reply) if is_stream_gone(&reply) && self.has_key(&place, request).await => {}
                 Ok(reply) if !is_retryable_rejection(&reply) && !lacks_replicas(&reply) => {
                     if let Some(node) = node.filter(|_| slot.is_some()) {
                         self.replies.wrote(&node);
@@ -306,4 +305,19 @@ impl Session {
         known.command(request).keys_of(request, &mut keys);
         request.get(*keys.first()?)
     }
+}
+
+fn is_migrating(reply: &[u8]) -> bool {
+    matches!(
+        ServerError::of(reply),
+        Some(ServerError::Ask(_) | ServerError::TryAgain)
+    )
+}
+
+fn is_aborted(reply: &[u8]) -> bool {
+    matches!(ServerError::of(reply), Some(ServerError::ExecAbort { .. }))
+}
+
+fn is_stream_gone(reply: &[u8]) -> bool {
+    ServerError::of(reply) == Some(ServerError::StreamGone)
 }

@@ -17,8 +17,9 @@ use crate::connection_pool::ConnectionPool;
 use crate::dial::{Lost, NodeConnection};
 use crate::ticket::Destination;
 use crate::wire::compose::{command, error};
-use crate::wire::frame::{elements_of, is_error, is_retryable_rejection, text};
+use crate::wire::frame::{elements_of, is_error, text};
 use crate::wire::request::Request;
+use crate::wire::server_error::{Denied, ServerError, is_retryable_rejection};
 
 /// Timeout for the confirmation of one request.
 pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
@@ -181,7 +182,10 @@ impl Feed {
                 Err(End::Refused(reply)) => return Some(reply),
                 Err(End::Lost | End::Left) => return None,
             };
-            if reply.starts_with(b"-NOPERM") || reply.starts_with(b"-NOAUTH") {
+            if matches!(
+                ServerError::of(&reply),
+                Some(ServerError::NoPerm(_) | ServerError::NoAuth)
+            ) {
                 return Some(reply);
             }
         }
@@ -191,12 +195,15 @@ impl Feed {
     async fn connect(&self) -> Result<NodeConnection, End> {
         let node = self.pool.node(&self.place).ok_or(End::Lost)?;
         let opened = NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &self.pool.login, CONFIRM_MAX).await;
-        opened.map_err(|why| match why {
-            Lost::Refused(refusal) if refusal.starts_with("WRONGPASS") => End::Refused(error(&refusal)),
-            _ => {
-                self.pool.avoid(&node);
-                End::Lost
+        opened.map_err(|why| {
+            if let Lost::Refused(text) = why
+                && let reply = error(&text)
+                && ServerError::of(&reply) == Some(ServerError::WrongPass)
+            {
+                return End::Refused(reply);
             }
+            self.pool.avoid(&node);
+            End::Lost
         })
     }
 
@@ -281,7 +288,7 @@ fn is_unsubscribe(message: &[u8]) -> bool {
 
 fn is_pong(message: &[u8]) -> bool {
     // A user may lack the right to `PING`.
-    let is_refused = message.starts_with(b"-NOPERM") && message.windows(6).any(|word| word == b"'ping'");
+    let is_refused = ServerError::of(message) == Some(ServerError::NoPerm(Denied::Ping));
     is_refused || message == b"+PONG\r\n" || first_word(message).is_some_and(|word| word == b"pong")
 }
 

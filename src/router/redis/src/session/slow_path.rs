@@ -14,6 +14,7 @@ use crate::dial::{Login, Lost, NodeConnection};
 use crate::wire::compose::{OK, Protocol, error};
 use crate::wire::frame::elements_of;
 use crate::wire::request::Request;
+use crate::wire::server_error::ServerError;
 
 /// Timeout for a client's login at one master, before another is tried.
 const LOGIN_MAX: Duration = Duration::from_secs(1);
@@ -87,7 +88,7 @@ impl Session {
             };
             match timeout(BUSY_MAX, exchange).await {
                 Ok(Ok(reply)) if reply == OK || names_script(&reply) => return reply,
-                Ok(Ok(reply)) if !reply.starts_with(b"-NOTBUSY") => last = reply,
+                Ok(Ok(reply)) if ServerError::of(&reply) != Some(ServerError::NotBusy) => last = reply,
                 _ => {}
             }
         }

@@ -19,8 +19,9 @@ use crate::expiry::Expiry;
 use crate::recipient::Recipient;
 use crate::ticket::{Destination, Retry, Ticket};
 use crate::wire::compose::{OK, error, no_list};
-use crate::wire::frame::{is_error, is_retryable_rejection, lacks_replicas};
+use crate::wire::frame::is_error;
 use crate::wire::request::Request;
+use crate::wire::server_error::{is_retryable_rejection, lacks_replicas};
 use crate::wire::slot;
 
 /// Most bytes that a transaction may have before `EXEC`.

@@ -23,6 +23,7 @@ use crate::wire::compose::{command, integer_reply};
 use crate::wire::frame::{integer, is_error};
 use crate::wire::number;
 use crate::wire::request::Request;
+use crate::wire::server_error::ServerError;
 
 /// Pause between the first readings of the offsets. It doubles up to `PAUSE_MAX`.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -186,5 +187,8 @@ async fn request_acks(connection: &mut NodeConnection) -> std::io::Result<()> {
 
 /// Whether a reply to `WAIT` shows that the master has become a replica. The map reflects that a moment later.
 fn is_demoted(reply: &[u8]) -> bool {
-    reply.starts_with(b"-UNBLOCKED") || reply.starts_with(b"-ERR WAIT cannot be used with replica")
+    matches!(
+        ServerError::of(reply),
+        Some(ServerError::Demoted | ServerError::Unblocked | ServerError::WaitOnReplica)
+    )
 }

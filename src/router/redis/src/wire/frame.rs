@@ -154,27 +154,6 @@ pub(crate) fn is_error(reply: &[u8]) -> bool {
     reply.starts_with(b"-")
 }
 
-/// Whether the reply rejects a request that another node, or a later attempt, could serve.
-pub(crate) fn is_retryable_rejection(reply: &[u8]) -> bool {
-    /// Only this form means a demotion. A client also gets `UNBLOCKED` when its stream is deleted, or from an operator.
-    const DEMOTED: &[u8] = b"-UNBLOCKED force unblock";
-    const CODES: [&[u8]; 7] = [
-        b"-MOVED",
-        b"-ASK",
-        b"-TRYAGAIN",
-        b"-CLUSTERDOWN",
-        b"-LOADING",
-        b"-MASTERDOWN",
-        b"-READONLY",
-    ];
-    is_error(reply) && (CODES.iter().any(|code| reply.starts_with(code)) || reply.starts_with(DEMOTED))
-}
-
-/// Whether a master has refused a write or a whole transaction because of `min-replicas-to-write`.
-pub(crate) fn lacks_replicas(reply: &[u8]) -> bool {
-    reply.starts_with(b"-NOREPLICAS ") || reply.starts_with(b"-EXECABORT Transaction discarded because of: NOREPLICAS ")
-}
-
 /// Whether a whole reply is one that some read gives for a key that does not exist: an error, or nothing but empty values.
 pub(crate) fn may_mean_absent(reply: &[u8]) -> bool {
     let is_empty = |line: &[u8]| {

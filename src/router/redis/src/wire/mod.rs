@@ -6,6 +6,7 @@ pub(crate) mod frame;
 mod fuzz;
 pub(crate) mod outgoing;
 pub(crate) mod request;
+pub(crate) mod server_error;
 pub(crate) mod socket;
 
 pub(crate) use quorate_model::redis::key_slot as slot;
