@@ -183,6 +183,15 @@ impl Cluster {
         self.commands.load()
     }
 
+    /// Publishes `map` and an empty command table, as if every later poll confirmed them.
+    #[cfg(test)]
+    pub(crate) fn assume(&self, map: Map) {
+        self.map.store(Arc::new(map));
+        self.commands
+            .store(Some(Arc::new(Commands::new(BTreeMap::new(), String::new()))));
+        self.corroborated.store(u64::MAX, Ordering::Release);
+    }
+
     /// Requests a poll without waiting for it.
     pub(crate) fn request_poll(&self) {
         let done = *self.done.borrow();

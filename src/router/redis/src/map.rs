@@ -343,6 +343,14 @@ pub(crate) fn example_with_replicas(runs: &[&str]) -> Map {
     map
 }
 
+/// A map whose only master is at `address`.
+#[cfg(test)]
+pub(crate) fn example_at(address: String) -> Map {
+    let mut map = example(&["run"]);
+    Arc::make_mut(&mut map.masters[0]).address = address;
+    map
+}
+
 #[cfg(test)]
 #[path = "map_test.rs"]
 mod tests;

@@ -401,3 +401,7 @@ impl Session {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "outage_test.rs"]
+mod outage_tests;

@@ -2,7 +2,7 @@
 //!
 //! Inputs: the command table, the request's keys and the session state. Rule: keys of one slot go to that slot's owner
 //! or replica. Keys of several slots are split if the command allows it, and otherwise fail with `CROSSSLOT`. A command
-//! without keys goes to one master or to all. Invariant: a known command is retried after a lost reply only if it is a
+//! without keys goes to one master or to all. Invariant: a command is retried after a lost reply only if it is a
 //! read or is listed in `repeatable`.
 
 use std::collections::HashMap;
@@ -72,7 +72,7 @@ impl Session {
                 self.transaction.abort();
             }
             // It may be a write of a module that has just been loaded.
-            let route = Route::new(self.any_master(), Retry::ReadOnly, true);
+            let route = Route::new(self.any_master(), Retry::Never, true);
             self.send_one(&request, &route, now);
             return Dispatch::Done(request);
         };

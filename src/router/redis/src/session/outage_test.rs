@@ -1,0 +1,59 @@
+//! Sessions whose master fails at a moment that a real server cannot be made to choose.
+
+use arc_swap::ArcSwap;
+use quorate_api::clock::Clock;
+use quorate_router_core::config::RedisSide;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::task::TaskTracker;
+
+use super::*;
+use crate::access::Access;
+use crate::budget::Budget;
+use crate::cluster::Cluster;
+use crate::connection_pool::PoolContext;
+use crate::map::example_at;
+use crate::metrics::RedisMetrics;
+
+/// A session that routes by `map`, and its client.
+async fn session(map: Map) -> (Session, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let side = RedisSide::with_defaults(Vec::new(), listener.local_addr().unwrap());
+    let client = TcpStream::connect(side.listen).await.unwrap();
+    let (stream, _) = listener.accept().await.unwrap();
+    let (access, mode) = (Access::load(&side).unwrap(), ListenerMode::Store { wait: side.wait() });
+    let metrics = Arc::new(RedisMetrics::register());
+    let cluster = Cluster::new(Arc::new(ArcSwap::from_pointee(side)), access, metrics.clone());
+    cluster.assume(map);
+    let pools = PoolRegistry::new(PoolContext {
+        budget: Budget::new(metrics.buffered.clone()),
+        cluster,
+        replicas: Arc::default(),
+        scripts: Arc::default(),
+        metrics,
+        clock: Clock,
+        stop: CancellationToken::new(),
+        tasks: TaskTracker::new(),
+    });
+    (Session::new(Socket::Plain(stream), Arc::new(pools), mode, 1), client)
+}
+
+#[tokio::test]
+async fn an_unknown_command_is_not_sent_again_after_its_reply_is_lost() {
+    let master = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (session, mut client) = session(example_at(master.local_addr().unwrap().to_string())).await;
+    TaskTracker::new().spawn(session.run(CancellationToken::new(), CancellationToken::new()));
+    client.write_all(b"MODULE.INCR k\r\n").await.unwrap();
+    let (mut connection, _) = master.accept().await.unwrap();
+    let mut received = Vec::new();
+    while !received.windows(11).any(|word| word == b"MODULE.INCR") {
+        assert!(connection.read_buf(&mut received).await.unwrap() > 0);
+    }
+    drop(connection);
+    let mut code = [0; 11];
+    tokio::select! {
+        _ = master.accept() => panic!("the command is being retried"),
+        read = client.read_exact(&mut code) => read.unwrap(),
+    };
+    assert_eq!(&code, b"-UNCERTAIN ");
+}
