@@ -21,8 +21,8 @@ use crate::wire::frame::{elements_of, is_error, text};
 use crate::wire::request::Request;
 use crate::wire::server_error::{Denied, ServerError, is_retryable_rejection};
 
-/// Timeout for the confirmation of one request.
-pub(super) const CONFIRM_MAX: Duration = Duration::from_secs(5);
+/// Timeout for connecting and logging in.
+const LOGIN_MAX: Duration = Duration::from_secs(5);
 /// The `PING` interval. A server that is silent for more than two intervals is considered lost.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 /// Interval between attempts to reconnect.
@@ -71,7 +71,7 @@ pub(super) struct SubscriptionChange {
 
 impl SubscriptionChange {
     /// Adds or removes its names.
-    pub(super) fn apply(&self, names: &mut Names) {
+    fn apply(&self, names: &mut Names) {
         self.names.iter().for_each(|name| self.apply_to(name, names));
     }
 
@@ -194,7 +194,7 @@ impl Feed {
 
     async fn connect(&self) -> Result<NodeConnection, End> {
         let node = self.pool.node(&self.place).ok_or(End::Lost)?;
-        let opened = NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &self.pool.login, CONFIRM_MAX).await;
+        let opened = NodeConnection::open(self.pool.cluster.tls().as_ref(), &node, &self.pool.login, LOGIN_MAX).await;
         opened.map_err(|why| {
             if let Lost::Refused(text) = why
                 && let reply = error(&text)

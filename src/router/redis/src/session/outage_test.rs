@@ -57,3 +57,14 @@ async fn an_unknown_command_is_not_sent_again_after_its_reply_is_lost() {
     };
     assert_eq!(&code, b"-UNCERTAIN ");
 }
+
+#[tokio::test]
+async fn a_subscriber_whose_request_is_never_confirmed_is_disconnected() {
+    let (mut session, mut client) = session(Map::default()).await;
+    session
+        .subscribe(&Request::of(&[b"SUBSCRIBE", b"news"]), Duration::from_millis(20))
+        .await;
+    assert!(!session.is_subscribed());
+    session.run(CancellationToken::new(), CancellationToken::new()).await;
+    assert_eq!(client.read_to_end(&mut Vec::new()).await.unwrap(), 0);
+}

@@ -10,7 +10,7 @@ use super::acl::changes_users;
 use super::local::wrong_number;
 use super::{ListenerMode, Session};
 use crate::commands::{Special, with_lowercase};
-use crate::dial::{Login, Lost, NodeConnection};
+use crate::dial::{Login, Lost, NodeConnection, SILENCE_MAX};
 use crate::wire::compose::{OK, Protocol, error};
 use crate::wire::frame::elements_of;
 use crate::wire::request::Request;
@@ -54,7 +54,7 @@ impl Session {
                 () = self.disconnected() => return Err(()),
             },
             Some(Special::Subscribe | Special::Unsubscribe) => {
-                self.subscribe(&request).await;
+                self.subscribe(&request, SILENCE_MAX).await;
                 return Ok(());
             }
             None if changes_users(&request) => Box::pin(self.change_users(&request)).await,

@@ -5,13 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::Session;
-use super::feed::{CONFIRM_MAX, Feed, FeedMessage, Kind, Names, SubscriptionChange, is_confirmation};
+use super::feed::{Feed, FeedMessage, Kind, Names, SubscriptionChange, is_confirmation};
 use super::local::wrong_number;
 use crate::connection_pool::ConnectionPool;
 use crate::ticket::Destination;
@@ -107,8 +108,9 @@ impl Session {
         self.subscriptions.as_ref().is_some_and(|it| !it.is_empty())
     }
 
-    /// Handles `[P|S][UN]SUBSCRIBE` and forwards the server's confirmations.
-    pub(super) async fn subscribe(&mut self, request: &Request) {
+    /// Handles `[P|S][UN]SUBSCRIBE` and forwards the server's confirmations. A client whose request is not confirmed
+    /// `within` that time is disconnected, as after a gap: many libraries do not wait for confirmations.
+    pub(super) async fn subscribe(&mut self, request: &Request, within: Duration) {
         let listen = !request
             .name()
             .to_ascii_lowercase()
@@ -136,8 +138,14 @@ impl Session {
                 names,
                 quiet,
             };
-            if let Err(refusal) = self.change(feed, change).await {
-                return self.replies.push_reply(refusal);
+            match timeout(within, self.change(feed, change)).await {
+                Ok(Ok(())) => {}
+                Ok(Err(refusal)) => return self.replies.push_reply(refusal),
+                Err(_) => {
+                    self.pool.metrics.subscriptions_lost.increment(1);
+                    self.ending = true;
+                    return;
+                }
             }
         }
     }
@@ -156,7 +164,7 @@ impl Session {
         let _ = feed.send(change.clone()).await;
         let mut unconfirmed = change.names.iter().peekable();
         while let Some(name) = unconfirmed.peek()
-            && let Ok(Some(received)) = timeout(CONFIRM_MAX, subscriptions.messages.recv()).await
+            && let Some(received) = subscriptions.messages.recv().await
         {
             self.ending |= received.is_err();
             let (message, _) = received?;
@@ -173,7 +181,6 @@ impl Session {
             self.replies
                 .push_message(recounted(message, subscriptions.count(change.kind)));
         }
-        change.apply(&mut subscriptions.names);
         Ok(())
     }
 }
