@@ -11,14 +11,15 @@
 use super::lex::{Dialect, Kind, Lexer, Token};
 use super::word::{constant, key};
 
+mod sink;
 mod text;
 
+use sink::Sink;
+#[cfg(test)]
+pub(super) use sink::TEXT_MAX_BYTES;
 use text::Text;
 
-/// Longest readable shape, in bytes.
-pub(crate) const TEXT_MAX_BYTES: usize = 1024;
-
-/// The digest's readable text, at most [`TEXT_MAX_BYTES`] long.
+/// The digest's readable text, at most [`sink::TEXT_MAX_BYTES`] long.
 pub(crate) fn text(statement: &[u8], dialect: Dialect) -> Box<str> {
     let mut shaper = Shaper::<Text>::default();
     for token in Lexer::new(statement, dialect) {
@@ -36,25 +37,6 @@ pub(crate) fn hash(statement: &[u8], dialect: Dialect) -> u64 {
         shaper.push(&token, key(token.text));
     }
     shaper.finish()
-}
-
-/// Receives the readable text. `()` discards it when only the hash is needed.
-pub(super) trait Sink: Default {
-    /// A position in the text.
-    type Mark: Copy + Default + std::fmt::Debug;
-    /// The current position.
-    fn mark(&self) -> Self::Mark;
-    /// Truncates the text to the mark.
-    fn rewind(&mut self, mark: Self::Mark);
-    /// Appends a token.
-    fn put(&mut self, kind: Kind, text: &[u8]);
-}
-
-impl Sink for () {
-    type Mark = ();
-    fn mark(&self) -> Self::Mark {}
-    fn rewind(&mut self, (): Self::Mark) {}
-    fn put(&mut self, _: Kind, _: &[u8]) {}
 }
 
 /// Computes the digest from a stream of tokens.

@@ -1,6 +1,6 @@
 //! The readable text of a digest.
 
-use super::{Sink, TEXT_MAX_BYTES};
+use super::sink::{Sink, TEXT_MAX_BYTES};
 use crate::sql::lex::Kind;
 use crate::sql::word::is_any;
 
