@@ -114,21 +114,7 @@ impl Race<'_> {
     /// Runs the request to its outcome. `avoided` is tried first only if the other gateways have recently failed.
     pub(super) async fn run(self, avoided: Option<&Arc<Gateway>>) -> Outcome {
         self.wait_for_earlier_writes().await;
-        let mut history = History {
-            begun: Clock.now(),
-            tried: Vec::new(),
-            avoided: avoided.cloned(),
-            open: OpenAttempts::new(&self.gateways.late, self.request_info.head.uri.path()),
-            failures: 0,
-            errors: 0,
-            others_since: None,
-            isolated_failures: 0,
-            changed: 0,
-            backdates: self.may_backdate(),
-            rejected: 0,
-            unclear: false,
-            last: None,
-        };
+        let mut history = self.empty_history(avoided);
         let mut repeatable = true;
         let mut running = FuturesUnordered::new();
         running.extend(self.attempt(&mut history, 0));
@@ -185,6 +171,24 @@ impl Race<'_> {
                     .last
                     .map_or(Outcome::NotRetryable, |last| Outcome::Unavailable(Some(last)));
             }
+        }
+    }
+
+    fn empty_history(&self, avoided: Option<&Arc<Gateway>>) -> History<'_> {
+        History {
+            begun: Clock.now(),
+            tried: Vec::new(),
+            avoided: avoided.cloned(),
+            open: OpenAttempts::new(&self.gateways.late, self.request_info.head.uri.path()),
+            failures: 0,
+            errors: 0,
+            others_since: None,
+            isolated_failures: 0,
+            changed: 0,
+            backdates: self.may_backdate(),
+            rejected: 0,
+            unclear: false,
+            last: None,
         }
     }
 

@@ -47,16 +47,16 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
     peer: &Peer,
     stopping: &CancellationToken,
 ) -> Result<Greeted<S>, GreetError> {
-    let mut handshake_budget = HandshakeBudget::new(context.handshake());
+    let mut budget = HandshakeBudget::new(context.handshake());
     let known = stopping.run_until_cancelled(context.accounts.any(context.lookup_timeout()));
     let version = match known.await {
         Some(Ok(snapshot)) => snapshot.version.clone(),
         Some(Err(cause)) => {
-            refuse_and_close(&mut stream, 0, &unavailable(&cause), &mut handshake_budget).await;
+            refuse_and_close(&mut stream, 0, &unavailable(&cause), &mut budget).await;
             return Err(cause.into());
         }
         None => {
-            refuse_and_close(&mut stream, 0, &shutting_down(), &mut handshake_budget).await;
+            refuse_and_close(&mut stream, 0, &shutting_down(), &mut budget).await;
             return Err(GreetError::Stopping);
         }
     };
@@ -70,18 +70,12 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         plugin: native::PLUGIN.to_owned(),
     };
     let mut packets = Packets::new(&mut stream, 0);
-    handshake_budget.spend(packets.write(&hello.packet())).await?;
+    budget.spend(packets.write(&hello.packet())).await?;
     let Some(auth_response) = stopping
-        .run_until_cancelled(handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)))
+        .run_until_cancelled(budget.spend(packets.read(HANDSHAKE_PACKET_MAX)))
         .await
     else {
-        refuse_and_close(
-            &mut stream,
-            SEQUENCE_AFTER_RESPONSE,
-            &shutting_down(),
-            &mut handshake_budget,
-        )
-        .await;
+        refuse_and_close(&mut stream, SEQUENCE_AFTER_RESPONSE, &shutting_down(), &mut budget).await;
         return Err(GreetError::Stopping);
     };
     let mut packet = auth_response?;
@@ -90,23 +84,15 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         Some(tls) if response::is_tls_request(&packet) => {
             let acceptor = tls.acceptor();
             let accepted = async { acceptor.accept(stream).await.map_err(GreetError::Tls) };
-            let mut stream = ClientStream::Tls(Box::new(handshake_budget.spend(accepted).await?));
+            let mut stream = ClientStream::Tls(Box::new(budget.spend(accepted).await?));
             let mut packets = Packets::new(&mut stream, next);
-            packet = handshake_budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await?;
+            packet = budget.spend(packets.read(HANDSHAKE_PACKET_MAX)).await?;
             next = packets.next();
             stream
         }
         Some(_) | None => ClientStream::Plain(stream),
     };
-    let authenticated = receive(
-        &mut stream,
-        context,
-        peer,
-        (&packet, next),
-        &hello,
-        &mut handshake_budget,
-    )
-    .await;
+    let authenticated = receive(&mut stream, context, peer, (&packet, next), &hello, &mut budget).await;
     match authenticated {
         Ok((login, sequence)) => Ok(Greeted {
             stream,
@@ -117,10 +103,10 @@ pub(crate) async fn greet<S: AsyncRead + AsyncWrite + Unpin>(
         Err((error, sequence)) => {
             match &error {
                 GreetError::Refused(refusal) => {
-                    refuse_and_close(&mut stream, sequence, refusal, &mut handshake_budget).await
+                    refuse_and_close(&mut stream, sequence, refusal, &mut budget).await;
                 }
                 GreetError::AccountsUnavailable(cause) => {
-                    refuse_and_close(&mut stream, sequence, &unavailable(cause), &mut handshake_budget).await;
+                    refuse_and_close(&mut stream, sequence, &unavailable(cause), &mut budget).await;
                 }
                 GreetError::Disconnected(_) | GreetError::Timeout(_) | GreetError::Tls(_) | GreetError::Stopping => {}
             }

@@ -112,7 +112,7 @@ enum Committed {
     /// The client has part of the reply, and the rest is lost.
     ResultLost,
     /// A statement is durable although its transaction did not commit: it wrote a non-transactional table.
-    PartiallyCommitted,
+    Partially,
 }
 
 /// The step that follows a verdict.
@@ -184,12 +184,11 @@ pub(crate) fn after(resolution: Resolution, verdict: Verdict) -> Next {
         (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::RepeatOutside) => {
             return Next::Do(Action::RepeatOutside { seq });
         }
-        (
-            Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. },
-            Committed::PartiallyCommitted,
-        ) => Failure::Unknown {
-            why: format!("sequence number {seq} changed a table without transactions, the rest is rolled back"),
-        },
+        (Verdict::Committed { seq, .. } | Verdict::CommittedUnknownResult { seq, .. }, Committed::Partially) => {
+            Failure::Unknown {
+                why: format!("sequence number {seq} changed a table without transactions, the rest is rolled back"),
+            }
+        }
         (Verdict::Committed { seq, .. }, Committed::ResultLost) => Failure::ResultLost {
             seq,
             why: "the reply was cut off",
@@ -244,7 +243,7 @@ fn in_transaction(context: LossContext<'_>, log: &TransactionLog) -> Action {
             subject: Subject::Statement {
                 found_rows: context.found_rows,
             },
-            committed: Committed::PartiallyCommitted,
+            committed: Committed::Partially,
             if_not_committed: Box::new(if nothing_delivered && repeatable {
                 replay_or_fail()
             } else {

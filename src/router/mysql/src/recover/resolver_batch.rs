@@ -89,27 +89,11 @@ pub(super) async fn round<P: Primary>(
         .map(|pending| pending.question)
         .filter(is_ready)
         .collect();
-    let mut binlog_search = BinlogSearch::new(ready.iter().map(|question| (question.marker(), question.after)));
-    let first = ready.iter().min_by_key(|question| question.after);
-    let lowest = first.map_or(u64::MAX, |question| question.after);
-    let scanned = match first {
-        Some(question) if position.last > lowest => {
-            let start_candidates = position.start_candidates(lowest, question.epoch.first_seq());
-            let keys: Vec<Key> = ready.iter().map(|question| question.key).collect();
-            scan(
-                primary,
-                preopened,
-                limits,
-                (start_candidates, &keys),
-                &mut binlog_search,
-            )
-            .await
-        }
-        _ => Ok(()),
-    };
-    let columns = look_up(&mut control, &binlog_search, &ready).await.map_err(failed)?;
+    let lowest = ready.iter().map(|question| question.after).min();
+    let (search, scanned) = search_for(&ready, primary, preopened, limits, &position).await;
+    let columns = look_up(&mut control, &search, &ready).await.map_err(failed)?;
     let is_ambiguous = |question: &&OutcomeQuery| {
-        binlog_search
+        search
             .ambiguity_between(question.after, until(question), Target::ANY)
             .is_some()
     };
@@ -121,23 +105,13 @@ pub(super) async fn round<P: Primary>(
     for mut entry in std::mem::take(pending) {
         let question = &entry.question;
         let verdict = match &scanned {
-            _ if !is_ready(question) => Err(if running.is_some() {
-                THREAD_STILL_ACTIVE
-            } else {
-                NO_PROCESS_PRIVILEGE
-            }
-            .to_owned()),
+            _ if !is_ready(question) && running.is_some() => Err(THREAD_STILL_ACTIVE.to_owned()),
+            _ if !is_ready(question) => Err(NO_PROCESS_PRIVILEGE.to_owned()),
             // A failed scan is final only for the questions that needed its start position. The others can retry from a
             // later one.
-            Err(why) if question.after == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
+            Err(why) if Some(question.after) == lowest => Ok(Verdict::Unprovable { why: why.clone() }),
             Err(why) => Err(why.clone()),
-            Ok(()) => decide(
-                &binlog_search,
-                question,
-                &position,
-                primary.replicated(),
-                (&columns, &names),
-            ),
+            Ok(()) => decide(&search, question, &position, primary.replicated(), (&columns, &names)),
         };
         match verdict {
             Ok(verdict) => drop(entry.answer.send(verdict)),
@@ -148,6 +122,26 @@ pub(super) async fn round<P: Primary>(
         }
     }
     Ok(())
+}
+
+/// Searches the binlog for the markers of `questions`, from the earliest position that any of them needs. Also returns
+/// whether the scan succeeded.
+async fn search_for<P: Primary>(
+    questions: &[OutcomeQuery],
+    primary: &P,
+    preopened: Option<Binlog<P::Stream>>,
+    limits: Limits,
+    position: &Position,
+) -> (BinlogSearch, Result<(), String>) {
+    let mut search = BinlogSearch::new(questions.iter().map(|question| (question.marker(), question.after)));
+    let first = questions.iter().min_by_key(|question| question.after);
+    let Some(first) = first.filter(|first| position.last > first.after) else {
+        return (search, Ok(()));
+    };
+    let start_candidates = position.start_candidates(first.after, first.epoch.first_seq());
+    let keys: Vec<Key> = questions.iter().map(|question| question.key).collect();
+    let scanned = scan(primary, preopened, limits, (start_candidates, &keys), &mut search).await;
+    (search, scanned)
 }
 
 /// Answers every question with `Unprovable`.

@@ -150,7 +150,7 @@ impl Session {
         };
         match (&response, wait) {
             (Response::Delivered { .. } | Response::Declined { .. }, Some(sequence)) => {
-                backend.server.advance_applied(sequence)
+                backend.server.advance_applied(sequence);
             }
             // A `START TRANSACTION` pipelined after the wait has run and would keep the session on this replica, so
             // that case closes below.

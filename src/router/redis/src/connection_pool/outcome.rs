@@ -49,7 +49,7 @@ impl ConnectionPool {
             }
             // Writes on the store port are held in `refused.rs` instead.
             ServerError::NoReplicas { .. } if ticket.miss.is_some() || ticket.to.replies().is_none() => {
-                self.park(ticket)
+                self.park(ticket);
             }
             ServerError::NoScript => match self.scripts.as_eval(&ticket.request) {
                 Some(request) => {
