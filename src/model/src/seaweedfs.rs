@@ -16,6 +16,7 @@ mod record;
 mod repair;
 mod repair_slots;
 mod topology;
+mod volume_id;
 mod volume_map;
 
 pub use agent::{AgentOrder, AgentReport, DataDisk, ServerRole};
@@ -35,5 +36,6 @@ pub use record::{
 };
 pub use repair::{Allocation, Fence, Growth, HealthReport, Step, StorageFinding};
 pub use repair_slots::RepairSlots;
-pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeId, VolumeServer, WriteCounters};
+pub use topology::{Damage, Disk, LastSeen, Topology, Volume, VolumeServer, WriteCounters};
+pub use volume_id::VolumeId;
 pub use volume_map::VolumeMap;

@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectId, Place, Placement, VolumeMap};
-
-/// The id of a volume.
-pub type VolumeId = u32;
+use super::{ObjectId, Place, Placement, VolumeId, VolumeMap};
 
 /// One copy of a volume, as its server reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
