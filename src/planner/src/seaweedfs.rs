@@ -11,19 +11,18 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use quorate_model::seaweedfs::{
-    HealthReport, Policies, Step, StorageFinding, Topology, Volume, VolumeId, VolumeServer,
-};
-use quorate_model::{Finding, FindingCode, Severity};
+use quorate_model::seaweedfs::{HealthReport, Policies, Step, StorageFinding, Topology, Volume, VolumeId};
 
 mod anti_entropy;
 mod audit;
+mod copies;
 mod coverage;
 mod damage;
 mod deltas;
 mod drain;
 mod failover;
 mod filer_rules;
+mod forecast;
 mod grace;
 mod hang_detector;
 mod incidents;
@@ -33,11 +32,17 @@ mod lost;
 mod operations;
 mod plan;
 mod policy;
+mod problems;
+mod refusal;
 mod schedule;
 mod scrub;
 mod servers;
 mod shards;
+mod text;
 mod withheld;
+
+use copies::{Slots, copy};
+use problems::{Irregular, ServerProblem, VolumeProblem, repairable, reported};
 
 pub use anti_entropy::{AntiEntropyState, differ};
 pub use audit::{Violation, audit, audit_rules};
@@ -45,33 +50,24 @@ pub use coverage::growth;
 pub use deltas::{DELTA_BYTES_MAX, VolumeFacts, deltas};
 pub use drain::{Restrictions, drain_steps};
 pub use failover::{FailureDetector, abandoned};
-pub use filer_rules::{RuleAdjustment, describe_rules, in_force, policy_gaps, rule_changes};
+pub use filer_rules::{RuleAdjustment, in_force, policy_gaps, rule_changes};
+pub use forecast::Forecast;
 pub use grace::{Grace, Limits};
 pub use hang_detector::HangDetector;
 pub use incidents::{Change, OpenIncidents};
-use irregular::Irregular;
 pub use lost::{VolumeInventory, safe_id, spare_id};
-pub use operations::{Compliance, Forecast, Rejection, compliance, forecast, policy_edit};
+pub use operations::{Compliance, compliance, forecast, policy_edit};
 pub use plan::{History, Plan, RETRY_AFTER, Situation, SpaceBudget, Wait, plan};
 pub use policy::{default_rule, rules};
+pub use refusal::Rejection;
 pub use schedule::{Estimate, duration, estimate};
 pub use scrub::{Check, Depth, Scrub};
 pub use servers::{
     FilerReadError, FrontendKind, disks, exhausted, filers, gateways, gone_servers, hangs, masters, new_leader,
     scripts, single_frontend, unregistered_finding,
 };
+pub use text::describe_rules;
 pub use withheld::{released, withheld};
-
-/// The free volume slots of each server, less those reserved by planned steps.
-type Slots<'a> = BTreeMap<&'a String, u64>;
-
-/// Reserves a slot on the server in `fit` that has the most free slots.
-fn reserve<'a>(free: &mut Slots<'a>, fit: impl Iterator<Item = &'a String>) -> Option<&'a String> {
-    let server = fit.max_by_key(|address| (free.get(address).copied(), Reverse(*address)))?;
-    let slots = free.get_mut(server)?;
-    *slots = slots.checked_sub(1)?;
-    Some(server)
-}
 
 /// Checks all volumes, and whether each bucket meets its policy. `anti_entropy` must have been updated with the same
 /// topology.
@@ -90,7 +86,7 @@ pub fn examine_with(
 ) -> HealthReport {
     if topology.servers.is_empty() {
         return HealthReport {
-            findings: vec![servers::none_registered()],
+            findings: vec![reported(ServerProblem::NoneRegistered)],
             ..HealthReport::default()
         };
     }
@@ -158,75 +154,14 @@ fn missing_copies<'a>(
     for (_, id) in lacking {
         match copy(topology, *id, free) {
             Some(step) => steps.push(step),
-            None => stuck.extend(topology.volume(*id).map(|volume| (id, volume.placement))),
+            None => stuck.extend(topology.volume(*id).map(|volume| (*id, volume.placement))),
         }
     }
-    let problem = match fewest {
-        1 => format!("{} too few copies, down to a single one", volumes_have(lacking.len())),
-        fewest => format!("{} too few copies, but {fewest} at least", volumes_have(lacking.len())),
-    };
-    let remedy = stuck.first().map_or_else(String::new, |(id, placement)| {
-        format!(
-            "for {} of them no server has room in the right place, for example for {id} with the replication {placement}: start the lost one, \
-             add another, free space where a disk is nearly full, or raise `-max`",
-            stuck.len()
-        )
-    });
-    Some(StorageFinding {
-        finding: Finding::new(
-            FindingCode::VolumesCopies,
-            if *fewest == 1 {
-                Severity::Critical
-            } else {
-                Severity::Warning
-            },
-            problem,
-            remedy,
-        ),
+    let (volumes, fewest) = (lacking.len(), *fewest);
+    Some(repairable(
+        VolumeProblem::TooFewCopies { volumes, fewest, stuck },
         steps,
-    })
-}
-
-/// Chooses the source for a new copy. A damaged copy is used only if there is no other.
-fn source(topology: &Topology, id: VolumeId) -> Option<(&String, &Volume)> {
-    let copies = topology.copies(id).map(|(address, _, copy)| (address, copy));
-    // Hashing the id spreads ties over the servers. Otherwise one server would send most copies while the others are
-    // idle.
-    let turn = (id.wrapping_mul(0x9E37_79B9) >> 16) as usize % topology.copies(id).count().max(1);
-    let best = copies.enumerate().max_by_key(|(nth, (_, copy))| {
-        (
-            !copy.is_torn(),
-            copy.damage.is_none(),
-            !copy.read_only,
-            copy.size,
-            *nth == turn,
-        )
-    });
-    best.map(|(_, copy)| copy)
-}
-
-/// Plans the next copy of a volume, on the server with the most free slots that has no copy and satisfies the
-/// placement.
-fn copy<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
-    let (from, volume) = source(topology, id)?;
-    // Torn copies will be removed, so they do not count for the placement unless there are no others.
-    let copies: Vec<_> = topology
-        .copies(id)
-        .filter(|(_, _, copy)| volume.is_torn() || !copy.is_torn())
-        .collect();
-    let fits = |server: &VolumeServer| {
-        let places = copies.iter().map(|(_, server, _)| &server.place);
-        let places: Vec<_> = places.chain([&server.place]).collect();
-        !server.volumes.contains_key(&id) && volume.placement.allows(&places)
-    };
-    let fit = topology.servers.iter().filter(|(_, server)| fits(server));
-    let to = reserve(free, fit.map(|(address, _)| address))?;
-    Some(Step::Copy {
-        volume: id,
-        from: from.clone(),
-        to: to.clone(),
-        size: volume.size,
-    })
+    ))
 }
 
 fn surplus_copies(
@@ -239,18 +174,7 @@ fn surplus_copies(
         .iter()
         .filter_map(|id| quarantine_step(topology, *id, compared, restrictions));
     let steps: Vec<Step> = steps.collect();
-    (!surplus.is_empty()).then(|| StorageFinding {
-        finding: Finding::new(
-            FindingCode::VolumesSurplus,
-            Severity::Warning,
-            format!(
-                "{} too many copies, which stops writes there",
-                volumes_have(surplus.len())
-            ),
-            String::new(),
-        ),
-        steps,
-    })
+    (!surplus.is_empty()).then(|| repairable(VolumeProblem::TooManyCopies { volumes: surplus.len() }, steps))
 }
 
 /// Plans to quarantine one surplus copy whose removal leaves a valid placement. It prefers a draining server, then the
@@ -292,21 +216,4 @@ fn quarantine_step(
         candidate_servers: candidates.into_iter().map(|(_, address)| address.clone()).collect(),
         protected: compared.protected_servers(id).into_iter().cloned().collect(),
     })
-}
-
-/// The start of a finding's text: "1 volume has" or "N volumes have".
-fn volumes_have(count: usize) -> String {
-    match count {
-        1 => "1 volume has".to_owned(),
-        _ => format!("{count} volumes have"),
-    }
-}
-
-/// Joins the first few names, and counts the rest.
-fn listed(names: &[String]) -> String {
-    const NAMED_MAX: usize = 8;
-    match names.split_at_checked(NAMED_MAX) {
-        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
-        _ => names.join(", "),
-    }
 }

@@ -12,13 +12,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use quorate_model::Moment;
 use quorate_model::seaweedfs::{
     Step, StorageFinding, Topology, Volume, VolumeId, VolumeMap, VolumeServer, WriteCounters,
 };
-use quorate_model::{Finding, FindingCode, Moment, Severity};
 
-use super::irregular::Irregular;
-use super::volumes_have;
+use super::problems::{Irregular, VolumeProblem, repairable};
 
 /// How long volume servers cache the locations of copies, plus a margin.
 const LOCATION_CACHE_TTL: Duration = Duration::from_secs(610);
@@ -219,18 +218,11 @@ fn counters_match(copies: &[(&String, &VolumeServer, &Volume)]) -> bool {
 #[must_use]
 pub fn differ(mismatch: Vec<(Step, usize)>) -> Option<StorageFinding> {
     let objects: usize = mismatch.iter().map(|(_, objects)| objects).sum();
-    (objects > 0).then(|| StorageFinding {
-finding: Finding::new(
-FindingCode::VolumesDiffer,
-Severity::Critical,
-format!(
-            "{} copies that lack objects, {objects} altogether: a server came back with an old copy, or some were written while copies moved",
-            volumes_have(mismatch.len())
-        ),
-String::new(),
-),
-steps: mismatch.into_iter().map(|(step, _)| step).collect(),
-})
+    let problem = VolumeProblem::CopiesDiffer {
+        volumes: mismatch.len(),
+        missing_objects: objects,
+    };
+    (objects > 0).then(|| repairable(problem, mismatch.into_iter().map(|(step, _)| step).collect()))
 }
 
 /// Whether repairs must skip a volume: merging its copies would mix two buckets' objects, or modify a volume that is

@@ -5,7 +5,6 @@
 //! overwrites an intact copy, removes the last intact one, or quarantines a copy that the replication requires.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use quorate_model::seaweedfs::{Damage, Policies, PolicyEdit, RuleChanges, Step, Topology, Volume, VolumeId};
 
@@ -32,22 +31,6 @@ pub enum Violation {
     LastIntactCopy,
     /// New data would get fewer copies than its policy's minimum.
     BelowMinimum,
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::StaleTopology => "the step does not match the volume's copies",
-            Self::ForeignData => "the volume id is shared or being erasure-coded",
-            Self::Overwrite => "the target already has an intact copy",
-            Self::ClosedTarget => "the target takes no new copies",
-            Self::DiskSpace => "the target would fall below its minimum free space",
-            Self::TornSource => "the source is torn",
-            Self::TooFewCopies => "too few copies would remain",
-            Self::LastIntactCopy => "the only intact copy could be removed",
-            Self::BelowMinimum => "new data would get fewer copies than the policy's minimum",
-        })
-    }
 }
 
 fn require(condition: bool, otherwise: Violation) -> Result<(), Violation> {

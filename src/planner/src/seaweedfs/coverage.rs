@@ -9,15 +9,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer, label,
+    Allocation, Growth, Placement, Policies, StorageFinding, Topology, VolumeId, VolumeServer,
 };
-use quorate_model::{Finding, FindingCode, Severity};
 
-use super::Slots;
+use super::copies::Slots;
 use super::policy::{has_room, rules};
+use super::problems::{ServerProblem, reported};
 
-/// The remedy for a lack of volume slots.
-const CAPACITY_REMEDY: &str = "start volume servers that are down, add one, free space where a disk is nearly full, raise their `-max`, or lower the masters' `-volumeSizeLimitMB`";
 /// A bucket with this many writable volumes gets no more. The masters choose servers at random, and may pick the wrong
 /// one every time.
 const WRITABLE_MAX: usize = 12;
@@ -189,15 +187,10 @@ fn slots(topology: &Topology) -> Option<StorageFinding> {
         .map(lacking)
         .max()
         .filter(|(count, _)| *count > 0)?;
-    Some(StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersSlots,
-            Severity::Warning,
-            format!("if {server} were lost, the other servers would lack the slots to repair {count} of its volumes"),
-            CAPACITY_REMEDY.to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    Some(reported(ServerProblem::NoSlotsForRepair {
+        server: &server,
+        volumes: count,
+    }))
 }
 
 /// Reports if a new bucket could not be written to: its first volumes need a server with a free slot for each copy.
@@ -217,23 +210,18 @@ fn servers_full_finding(topology: &Topology, policies: &Policies) -> Option<Stor
         .max_by_key(|((is_default, _), volumes)| (*is_default, *volumes))?;
     let usual = policies.default.map_or(usual, |policy| policy.minimum);
     let with_free_slots = topology.servers.values().filter(|server| server.free > 0).count();
-    (with_free_slots < usual).then(|| StorageFinding {
-finding: Finding::new(
-FindingCode::ServersFull,
-Severity::Critical,
-format!(
-            "{with_free_slots} of {} volume servers have room for further volumes, and {usual} copies need {usual}: new buckets cannot be written to",
-            topology.servers.len()
-        ),
-format!("{CAPACITY_REMEDY}, or delete buckets"),
-),
-steps: Vec::new(),
-})
+    (with_free_slots < usual).then(|| {
+        reported(ServerProblem::NoSlotsForNewBuckets {
+            with_free_slots,
+            servers: topology.servers.len(),
+            copies: usual,
+        })
+    })
 }
 
 /// Reports the buckets that could not be written to after the loss of one server.
 fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<StorageFinding> {
-    let fatal = |(collection, bucket): (&str, Bucket)| {
+    let fatal_loss = |collection: &str, bucket: &Bucket| {
         // Under a policy, new volumes may fall back to its minimum.
         let lowest = policies.get(collection).map(|policy| policy.placements(policy.minimum));
         let placements: Vec<Placement> = lowest.into_iter().flatten().chain([bucket.placement]).collect();
@@ -242,25 +230,19 @@ fn write_redundancy_finding(topology: &Topology, policies: &Policies) -> Option<
                 .iter()
                 .any(|it| has_room(topology, *it, |server| server != lost))
         };
-        let lost = topology
+        topology
             .servers
             .keys()
-            .find(|lost| bucket.depends_on(lost) && !grows(lost))?;
-        let name = label(collection);
-        Some(format!("{name}, for example, without {lost}"))
+            .find(|lost| bucket.depends_on(lost) && !grows(lost))
     };
-    let at_risk: Vec<String> = buckets(topology, policies).into_iter().filter_map(fatal).collect();
-    Some(StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersRoom,
-            Severity::Warning,
-            format!(
-                "if one more server were lost, {} of the buckets could not be written to: {}",
-                at_risk.len(),
-                at_risk.first()?
-            ),
-            CAPACITY_REMEDY.to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    let at_risk: Vec<_> = buckets(topology, policies)
+        .into_iter()
+        .filter_map(|(collection, bucket)| Some((collection, fatal_loss(collection, &bucket)?)))
+        .collect();
+    let (collection, server) = at_risk.first()?;
+    Some(reported(ServerProblem::WritesDependOnServer {
+        buckets: at_risk.len(),
+        collection,
+        server,
+    }))
 }

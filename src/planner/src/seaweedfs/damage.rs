@@ -5,11 +5,11 @@
 //! torn copy is removed only if a copy that is not torn exists.
 
 use quorate_model::seaweedfs::{Damage, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, FindingCode, Severity};
 
+use super::AntiEntropyState;
 use super::anti_entropy::is_unrepairable;
-use super::volumes_have;
-use super::{AntiEntropyState, Slots, copy, source};
+use super::copies::{Slots, copy, source};
+use super::problems::{VolumeProblem, repairable};
 
 pub(super) fn has_intact_copy(topology: &Topology, id: VolumeId) -> bool {
     topology.copies(id).any(|(_, _, copy)| !copy.is_torn())
@@ -27,35 +27,19 @@ pub(super) fn torn<'a>(
     compared: &AntiEntropyState,
     free: &mut Slots<'a>,
 ) -> Option<StorageFinding> {
-    let (repairable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
+    let (replaceable, stuck): (Vec<VolumeId>, Vec<VolumeId>) =
         volumes.iter().partition(|id| has_intact_copy(topology, **id));
-    let example = *stuck.first().or_else(|| repairable.first())?;
-    let remedy = if stuck.is_empty() {
-        String::new()
-    } else {
-        format!(
-            "{} of them have no intact copy, so nothing is changed; they can be read. Start servers that are down, or drop \
-             the unfinished writes in `weed shell`: `volume.mark -writable -volumeId {example} -node ADDRESS` for each copy, then \
-             `volume.vacuum -garbageThreshold 0 -volumeId {example}`",
-            stuck.len()
-        )
+    let example = *stuck.first().or_else(|| replaceable.first())?;
+    let problem = VolumeProblem::TornCopies {
+        volumes: volumes.len(),
+        stuck: stuck.len(),
+        example,
+        at: torn_copies(topology, example),
     };
-    Some(StorageFinding {
-        finding: Finding::new(
-            FindingCode::VolumesTorn,
-            Severity::Warning,
-            format!(
-                "{} a copy whose files are broken or gone, after a crash or on a bad disk, for example {example} at {}",
-                volumes_have(volumes.len()),
-                torn_copies(topology, example).join(", ")
-            ),
-            remedy,
-        ),
-        steps: repairable
-            .into_iter()
-            .filter_map(|id| replace(topology, id, compared, free))
-            .collect(),
-    })
+    let steps = replaceable
+        .into_iter()
+        .filter_map(|id| replace(topology, id, compared, free));
+    Some(repairable(problem, steps.collect()))
 }
 
 /// The next step for a torn copy: first an additional copy, then quarantine of the torn one. If no other server can
@@ -113,16 +97,10 @@ pub(super) fn corrupt(topology: &Topology) -> Option<StorageFinding> {
             holders,
         })
     });
-    Some(StorageFinding {
-finding: Finding::new(
-FindingCode::VolumesCorrupt,
-Severity::Critical,
-format!(
-            "{} objects do not match their checksums, for example in volume {example} at {at}",
-            found.iter().map(|(_, _, objects)| objects.len()).sum::<usize>()
-        ),
-"check that disk. What no other copy has must be uploaded again; `fs.verify` in `weed shell` names the files".to_owned(),
-),
-steps: steps.collect(),
-})
+    let problem = VolumeProblem::CorruptObjects {
+        objects: found.iter().map(|(_, _, objects)| objects.len()).sum(),
+        example: *example,
+        at,
+    };
+    Some(repairable(problem, steps.collect()))
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, FindingCode, Severity};
 
-use super::operations::{Rejection, reject};
-use super::{Slots, reserve, source, volumes_have};
+use super::copies::{Slots, reserve, source};
+use super::problems::{VolumeProblem, repairable};
+use super::refusal::{Refusal, Rejection};
 
 /// Volume servers that get no new copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -50,21 +50,12 @@ pub(super) fn examine<'a>(
         .iter()
         .filter_map(|(id, server)| relocate(topology, *id, server, free))
         .collect();
-    let problem = format!(
-        "{} a copy on a draining server, for example on {example}",
-        volumes_have(leaving.len())
-    );
-    let (severity, remedy) = match leaving.len() - steps.len() {
-        0 => (Severity::Notice, String::new()),
-        stuck => (
-            Severity::Warning,
-            format!("{stuck} of them fit on no other server: add one, or raise `-max`"),
-        ),
+    let problem = VolumeProblem::OnDrainingServer {
+        volumes: leaving.len(),
+        stuck: leaving.len() - steps.len(),
+        server: example,
     };
-    Some(StorageFinding {
-        finding: Finding::new(FindingCode::ServersDraining, severity, problem, remedy),
-        steps,
-    })
+    Some(repairable(problem, steps))
 }
 
 fn relocate<'a>(topology: &'a Topology, id: VolumeId, leaving: &str, free: &mut Slots<'a>) -> Option<Step> {
@@ -94,19 +85,11 @@ fn relocate<'a>(topology: &'a Topology, id: VolumeId, leaving: &str, free: &mut 
 /// The copy steps needed to drain `server`.
 pub fn drain_steps(topology: &Topology, server: &str, restrictions: &Restrictions) -> Result<Vec<Step>, Rejection> {
     let Some(drained) = topology.servers.get(server) else {
-        return reject(
-            format!("`{}` is not a running volume server", server.escape_debug()),
-            "`quorate explain` lists the servers; `quorate storage repair` replaces the copies of a dead one",
-        );
+        return Err(Refusal::ServerNotRunning { server }.into());
     };
     if !drained.shards.is_empty() {
-        return reject(
-            format!(
-                "{server} has shards of {} erasure-coded volumes, which Quorate does not move",
-                drained.shards.len()
-            ),
-            "move them with `volumeServer.evacuate` in `weed shell`",
-        );
+        let volumes = drained.shards.len();
+        return Err(Refusal::ServerHasShards { server, volumes }.into());
     }
     let (mut free, mut steps) = (restrictions.slots(topology), Vec::new());
     let needed = drained
@@ -115,13 +98,13 @@ pub fn drain_steps(topology: &Topology, server: &str, restrictions: &Restriction
         .filter(|(id, copy)| topology.copies(**id).count() <= copy.placement.copies());
     for (id, copy) in needed {
         let Some(step) = relocate(topology, *id, server, &mut free) else {
-            return reject(
-                format!(
-                    "{server} cannot be drained: no other server can take volume {id} with replication {}",
-                    copy.placement
-                ),
-                "add a volume server, free disk space, or raise `-max`",
-            );
+            let (volume, placement) = (*id, copy.placement);
+            return Err(Refusal::NoTargetForVolume {
+                server,
+                volume,
+                placement,
+            }
+            .into());
         };
         steps.push(step);
     }

@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
+use quorate_model::Finding;
 use quorate_model::seaweedfs::{
     DefaultPolicy, FilerConfig, PLACEHOLDER, PathRule, Placement, Policies, PolicyEdit, PolicyFile, RuleChanges,
     Topology, collection_of, label,
 };
-use quorate_model::{Finding, FindingCode, Severity};
 
-use super::listed;
 use super::policy::{default_rule, rules};
+use super::problems::PolicyProblem;
 
 /// A rule with a replication that no policy has written.
 struct Override<'a> {
@@ -137,29 +137,6 @@ pub fn rule_changes(
     changes
 }
 
-/// Describes the changes for operators.
-#[must_use]
-pub fn describe_rules(changes: &RuleChanges) -> Vec<String> {
-    let set = changes.set.iter().map(|(key, rule)| {
-        let name = if key == PolicyEdit::DEFAULT_KEY {
-            "buckets without their own policy".to_owned()
-        } else {
-            label(key)
-        };
-        match rule {
-            Some(rule) => format!("new data of {name} gets {} copies ({rule})", rule.copies()),
-            None => format!("new data of {name} gets the default replication"),
-        }
-    });
-    let inherit = changes.inherit.iter().map(|prefix| {
-        format!(
-            "the lifecycle rule for {} follows its bucket's replication",
-            prefix.escape_debug()
-        )
-    });
-    set.chain(inherit).collect()
-}
-
 /// Findings for the ways to store data that no policy covers.
 #[must_use]
 pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
@@ -170,32 +147,13 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         !rule.is_lifecycle && (has_own || policies.default.is_some() && is_in_buckets)
     };
     let overriding = overrides(config, policies).into_iter().filter(is_covered);
-    let prefixes: Vec<String> = overriding.map(|rule| rule.prefix.escape_debug().to_string()).collect();
+    let prefixes: Vec<&str> = overriding.map(|rule| rule.prefix).collect();
     if !prefixes.is_empty() {
-        let problem = format!(
-            "filer.conf overrides the policy under {}: uploads there can fail while a volume server is down",
-            listed(&prefixes)
-        );
-        let remedy = "run `fs.configure -locationPrefix PREFIX -delete -apply` in `weed shell`, and set the copies with `quorate storage policy`";
-        findings.push(Finding::new(
-            FindingCode::PolicyOverridden,
-            Severity::Warning,
-            problem,
-            remedy.to_owned(),
-        ));
+        findings.push(PolicyProblem::Overridden(prefixes).into());
     }
     if policies.default.is_none() {
-        let problem = format!(
-            "the default policy is off: uploads to buckets without their own policy fail while replication {} cannot be met",
-            config.configured
-        );
-        let remedy = "run `quorate storage policy --default`".to_owned();
-        findings.push(Finding::new(
-            FindingCode::PolicyNoDefault,
-            Severity::Notice,
-            problem,
-            remedy,
-        ));
+        let configured = config.configured;
+        findings.push(PolicyProblem::NoDefault { configured }.into());
     }
     // Gateways assign these writes by the request's URL, which matches only the rule for `/`.
     let fixed = config.configured.copies();
@@ -204,19 +162,16 @@ pub fn policy_gaps(policies: &Policies, config: &FilerConfig) -> Vec<Finding> {
         .own
         .iter()
         .filter(|(name, it)| label(name) == **name && (it.copies > copies || it.minimum != minimum));
-    let buckets: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
+    let buckets: Vec<&str> = differing.map(|(name, _)| name.as_str()).collect();
     if !buckets.is_empty() {
-        let problem = format!(
-            "UploadPartCopy and SSE-C CopyObject bypass the policy of {}: their data gets {copies} copies, minimum {minimum}",
-            listed(&buckets)
+        findings.push(
+            PolicyProblem::BypassedByCopies {
+                buckets,
+                copies,
+                minimum,
+            }
+            .into(),
         );
-        let remedy = "upload such objects instead of copying them, or match the policy with `quorate storage policy --default --copies N --minimum N`";
-        findings.push(Finding::new(
-            FindingCode::PolicyBypassed,
-            Severity::Notice,
-            problem,
-            remedy.to_owned(),
-        ));
     }
     findings
 }

@@ -7,23 +7,9 @@
 use std::collections::BTreeSet;
 
 use quorate_model::seaweedfs::{Place, Step, StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, FindingCode, Severity};
 
-use super::{Slots, reserve, volumes_have};
-
-/// A problem of a volume other than its number of copies.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Irregular {
-    /// Two volumes have the same id: masters that lost their state reused it, or a disk from another cluster was added.
-    Duplicate,
-    /// The volume has both shards and copies: it is being erasure-coded or decoded, which removes its copies one by
-    /// one.
-    Encoded,
-    /// A change of its replication was interrupted after reaching only some servers.
-    ReplicationMismatch,
-    /// It has all its copies, but one rack or data centre failure would destroy more than one.
-    Misplaced,
-}
+use super::copies::{Slots, reserve, source};
+use super::problems::{Irregular, VolumeProblem, repairable};
 
 impl Irregular {
     pub(super) fn of(topology: &Topology, id: VolumeId) -> Option<Self> {
@@ -55,32 +41,6 @@ impl Irregular {
         volumes: &[VolumeId],
         free: &mut Slots<'a>,
     ) -> StorageFinding {
-        let (code, severity, what, remedy) = match self {
-            Self::Duplicate => (
-                FindingCode::VolumesDuplicate,
-                Severity::Critical,
-                "the id of another bucket's volume",
-                "they are not repaired. Copy the objects of one of the buckets elsewhere, then `volume.unmount` its copies in `weed shell`",
-            ),
-            Self::Encoded => (
-                FindingCode::VolumesEncoded,
-                Severity::Warning,
-                "both copies and erasure-coded shards",
-                "they are not repaired. If that lasts, repeat `ec.encode` or `ec.decode` in `weed shell`",
-            ),
-            Self::ReplicationMismatch => (
-                FindingCode::VolumesUnsettled,
-                Severity::Warning,
-                "copies that disagree on their replication",
-                "there are too few servers for the higher one: start servers that are down, or set the right one with `volume.configure.replication` in `weed shell`",
-            ),
-            Self::Misplaced => (
-                FindingCode::VolumesMisplaced,
-                Severity::Warning,
-                "copies that must not share a rack or data center, but do",
-                "add capacity in another one, and check each server's `-rack`; `volume.move` in `weed shell` moves a copy",
-            ),
-        };
         let step = |id: &VolumeId| match self {
             Self::Duplicate | Self::Encoded => None,
             Self::ReplicationMismatch => unify_replication(topology, *id),
@@ -88,19 +48,14 @@ impl Irregular {
         };
         let steps: Vec<Step> = volumes.iter().filter_map(step).collect();
         let example = volumes.first().copied().unwrap_or_default();
-        StorageFinding {
-            finding: Finding::new(
-                code,
-                severity,
-                format!(
-                    "{} {what}, for example {example} at {}",
-                    volumes_have(volumes.len()),
-                    topology.holders(example).join(", ")
-                ),
-                if steps.len() < volumes.len() { remedy } else { "" }.to_owned(),
-            ),
-            steps,
-        }
+        let problem = VolumeProblem::Irregular {
+            kind: self,
+            volumes: volumes.len(),
+            stuck: volumes.len() - steps.len(),
+            example,
+            at: topology.holders(example),
+        };
+        repairable(problem, steps)
     }
 }
 
@@ -120,7 +75,7 @@ fn unify_replication(topology: &Topology, id: VolumeId) -> Option<Step> {
 
 /// Plans an additional copy that makes a misplaced one surplus. The next poll quarantines that one.
 fn spread<'a>(topology: &'a Topology, id: VolumeId, free: &mut Slots<'a>) -> Option<Step> {
-    let (from, volume) = super::source(topology, id)?;
+    let (from, volume) = source(topology, id)?;
     let fixes_placement = |new: &Place| {
         topology.copies(id).any(|(without, _, _)| {
             let others = topology.copies(id).filter(|(address, _, _)| *address != without);

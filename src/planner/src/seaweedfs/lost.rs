@@ -7,15 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap, label};
-use quorate_model::{Finding, FindingCode, Moment, Severity};
+use quorate_model::Moment;
+use quorate_model::seaweedfs::{LastSeen, StorageFinding, Topology, VolumeId, VolumeMap};
 
-use super::volumes_have;
+use super::problems::{VolumeProblem, reported};
 
 /// How long a lost volume is reported.
 const REPORT_DURATION: Duration = Duration::from_hours(24);
-/// The most volumes, buckets or servers that the finding names.
-const NAMED_MAX: usize = 5;
 
 /// The number of volume ids to skip after the masters have forgotten theirs, since volumes may have been created after
 /// the last poll.
@@ -170,31 +168,13 @@ impl VolumeInventory {
             .iter()
             .flat_map(|(_, last)| last.holders.iter().map(String::as_str))
             .collect();
-        let buckets: Vec<String> = lost.iter().map(|(_, last)| label(&last.collection)).collect();
-        let back = holders.iter().all(|holder| topology.servers.contains_key(*holder));
-        let named = |names: BTreeSet<&str>| names.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-        let ids: Vec<String> = lost.iter().take(NAMED_MAX).map(|(id, _)| id.to_string()).collect();
-        (!lost.is_empty()).then(|| StorageFinding {
-finding: Finding::new(
-FindingCode::VolumesLost,
-Severity::Critical,
-format!(
-                "{} no copy left, for example {}: objects in {} cannot be read",
-                volumes_have(lost.len()),
-                ids.join(", "),
-                named(buckets.iter().map(String::as_str).collect())
-            ),
-if back {
-                format!(
-                    "{} came back without them: bring back the old disk, or restore these buckets from elsewhere. Other servers may have \
-                     older, unmounted copies: look for BUCKET_ID.dat in their directories, which a restart loads",
-                    named(holders)
-                )
-            } else {
-                format!("restart {} with its data", named(holders))
-            },
-),
-steps: Vec::new(),
-})
+        (!lost.is_empty()).then(|| {
+            reported(VolumeProblem::NoCopyLeft {
+                volumes: lost.iter().map(|(id, _)| **id).collect(),
+                collections: lost.iter().map(|(_, last)| last.collection.as_str()).collect(),
+                are_holders_up: holders.iter().all(|holder| topology.servers.contains_key(*holder)),
+                holders,
+            })
+        })
     }
 }

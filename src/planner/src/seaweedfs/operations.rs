@@ -7,24 +7,11 @@ use quorate_model::seaweedfs::{
     collection_of, label, path_of,
 };
 
+use super::forecast::Forecast;
 use super::policy::{WritableLayouts, default_rule, has_room, rules};
-use super::{AntiEntropyState, Estimate, Limits, estimate, examine};
-
-/// Why a request is refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rejection {
-    /// The problem.
-    pub why: String,
-    /// The next step.
-    pub hint: String,
-}
-
-pub(super) fn reject<T>(why: impl Into<String>, hint: impl Into<String>) -> Result<T, Rejection> {
-    Err(Rejection {
-        why: why.into(),
-        hint: hint.into(),
-    })
-}
+use super::refusal::{Caveat, Refusal, Rejection};
+use super::text::{DEFAULT_NAME, warning};
+use super::{AntiEntropyState, Limits, estimate, examine};
 
 /// The edit that gives a bucket, a directory, or else the default policy these settings. Disabled settings remove the policy.
 ///
@@ -41,10 +28,7 @@ pub fn policy_edit(name: Option<&str>, settings: DefaultPolicy) -> Result<Policy
     };
     let collection = collection(name)?;
     if settings.enabled && settings.copies.is_none() {
-        return reject(
-            format!("the policy of {name} has no number of copies"),
-            "give --copies, or --remove",
-        );
+        return Err(Refusal::CopiesNotGiven { name }.into());
     }
     let minimum = settings
         .minimum
@@ -60,16 +44,7 @@ fn collection(name: &str) -> Result<String, Rejection> {
     {
         return Ok(name.to_owned());
     }
-    let hint = "a bucket name has 3 to 63 of a-z, 0-9, `-` and `.`; a directory starts with `/` and has up to 100 letters, digits and `/._-`";
-    collection_of(name).map_or_else(
-        || {
-            reject(
-                format!("`{}` is not a valid bucket or directory name", name.escape_debug()),
-                hint,
-            )
-        },
-        Ok,
-    )
+    collection_of(name).ok_or_else(|| Refusal::InvalidName { name }.into())
 }
 
 fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
@@ -80,58 +55,10 @@ fn check_numbers(policy: &Policy) -> Result<(), Rejection> {
         return Ok(());
     }
     if copies > 0 && !(1..=copies).contains(&minimum) {
-        return reject(
-            format!("--minimum {minimum} is not valid with --copies {copies}"),
-            format!("use a minimum from 1 to {copies}"),
-        );
+        return Err(Refusal::MinimumOutOfRange { minimum, copies }.into());
     }
     let most = if apart == FailureDomain::Centers { 3 } else { COPIES_MAX };
-    reject(
-        format!("SeaweedFS cannot have {copies} copies on different {apart}"),
-        format!("use 1 to {most} copies"),
-    )
-}
-
-/// The effect of a policy edit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Forecast {
-    /// The bucket, the directory, or `(default)`.
-    pub name: String,
-    /// The replication of new data; none after a removal.
-    pub rule: Option<Placement>,
-    /// Volumes that get further copies.
-    pub volumes: usize,
-    /// Volumes that need further copies and cannot get them yet.
-    pub waiting: usize,
-    /// The cost of the copies.
-    pub estimate: Estimate,
-    /// Consequences that the operator may not expect.
-    pub warnings: Vec<String>,
-}
-
-/// The name of the default policy in lists.
-const DEFAULT_NAME: &str = "(default)";
-
-impl Forecast {
-    /// Describes the effect, without the warnings.
-    #[must_use]
-    pub fn lines(&self) -> Vec<String> {
-        let gets = self.rule.map_or_else(
-            || "the default replication".to_owned(),
-            |rule| format!("{} copies ({rule})", rule.copies()),
-        );
-        let mut lines = vec![
-            format!("new data of {} would get {gets}", self.name),
-            format!("{} volumes would get further copies: {}", self.volumes, self.estimate),
-        ];
-        lines.extend((self.waiting > 0).then(|| {
-            format!(
-                "{} volumes would wait for a server with room, or for their repair",
-                self.waiting
-            )
-        }));
-        lines
-    }
+    Err(Refusal::CopiesOutOfRange { copies, apart, most }.into())
 }
 
 /// Checks an edit against the cluster. `before` and `after` are the policies in force without and with it.
@@ -161,10 +88,7 @@ pub fn forecast(
         check_placement(key, &name, &policy, rule, config, topology)?;
     } else if !is_default && !before.own.contains_key(key) && config.rule(key).is_none() {
         // An interrupted removal leaves the rule, and can be repeated.
-        return reject(
-            format!("{name} has no policy"),
-            "`quorate storage policy` lists the policies",
-        );
+        return Err(Refusal::NoPolicyToRemove { name: &name }.into());
     }
     let is_affected = |collection: &str| {
         if is_default {
@@ -192,19 +116,17 @@ pub fn forecast(
         .map(|it| it.placement.copies())
         .collect();
     let below = |target: usize| copies.iter().filter(|copies| **copies < target).count();
-    let usual = config.configured.copies();
-    let mut warnings = policy.map(|policy| warnings(&name, &policy, usual)).unwrap_or_default();
+    let configured = config.configured.copies();
+    let mut caveats = policy.map(|policy| caveats(&policy, configured)).unwrap_or_default();
     if policy.is_some() && path_of(key).is_some() {
-        warnings.push(format!(
-            "existing files in {name} keep their replication until they are rewritten"
-        ));
+        caveats.push(Caveat::ExistingFilesUnchanged);
     } else if policy.is_some() && !is_default && copies.is_empty() {
-        warnings.push(format!(
-            "{name} has no volumes yet: check the name if it should have data"
-        ));
-    } else if policy.is_none() && after.default.is_none() && below(usual) > 0 {
-        warnings.push(format!("warning: {} volumes of {name} keep fewer than {usual} copies; `quorate storage policy --default` tops them up", below(usual)));
+        caveats.push(Caveat::NoVolumesYet);
+    } else if policy.is_none() && after.default.is_none() && below(configured) > 0 {
+        let volumes = below(configured);
+        caveats.push(Caveat::VolumesStayBelowConfigured { volumes, configured });
     }
+    let warnings = caveats.into_iter().map(|caveat| warning(&name, caveat)).collect();
     Ok(Forecast {
         name,
         rule,
@@ -228,27 +150,16 @@ fn check_placement(
     check_path(key, config)?;
     let is_unchanged = key == PolicyEdit::DEFAULT_KEY && rule == config.configured;
     if !is_unchanged && !WritableLayouts::of(topology).accepts(key, rule) {
-        return reject(
-            format!(
-                "nothing could be written to {name}: there is no room for {} copies on different {}",
-                policy.minimum, policy.apart
-            ),
-            "start more volume servers, raise `-max` of those without free slots, or relax --minimum or --apart",
-        );
+        let Policy { minimum, apart, .. } = *policy;
+        return Err(Refusal::WouldStopWrites { name, minimum, apart }.into());
     }
     Ok(())
 }
 
-fn warnings(name: &str, policy: &Policy, usual: usize) -> Vec<String> {
-    let fewer = (policy.copies < usual).then(|| {
-        format!(
-            "warning: new data of {name} gets {} copies, and the configured replication has {usual}",
-            policy.copies
-        )
-    });
-    let single = (policy.minimum == 1).then(|| {
-        format!("warning: with a minimum of 1, data of {name} can have a single copy and be lost with one disk")
-    });
+fn caveats(policy: &Policy, configured: usize) -> Vec<Caveat> {
+    let copies = policy.copies;
+    let fewer = (copies < configured).then_some(Caveat::FewerCopiesThanConfigured { copies, configured });
+    let single = (policy.minimum == 1).then_some(Caveat::SingleCopyAllowed);
     fewer.into_iter().chain(single).collect()
 }
 
@@ -257,20 +168,10 @@ fn check_path(collection: &str, config: &FilerConfig) -> Result<(), Rejection> {
     let Some(path) = path_of(collection) else { return Ok(()) };
     let buckets = &config.buckets_dir;
     if path.starts_with(buckets) || buckets.starts_with(&path) {
-        return reject(
-            format!(
-                "{path} cannot have a policy: buckets are in {buckets}, and multipart uploads follow only the rule of a whole bucket"
-            ),
-            "name the bucket, or give that data a bucket of its own",
-        );
+        return Err(Refusal::DirectoryOverlapsBuckets { path: &path, buckets }.into());
     }
     match config.rules.get(&path).and_then(|rule| rule.collection.as_deref()) {
-        Some(other) if other != collection => reject(
-            format!(
-                "a rule in filer.conf puts {path} into the collection `{other}`, and a policy needs one of its own"
-            ),
-            format!("delete that rule in `weed shell`: `fs.configure -locationPrefix {path} -delete -apply`"),
-        ),
+        Some(other) if other != collection => Err(Refusal::DirectoryInOtherCollection { path: &path, other }.into()),
         _ => Ok(()),
     }
 }

@@ -8,12 +8,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{
-    Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer, label,
+    Place, Placement, Policies, Policy, Step, StorageFinding, Topology, VolumeId, VolumeServer,
 };
-use quorate_model::{Finding, FindingCode, Severity};
 
-use super::irregular::Irregular;
-use super::{Slots, listed, reserve, volumes_have};
+use super::copies::{Slots, reserve};
+use super::problems::{Irregular, PolicyProblem, Shortfall, VolumeProblem, repairable, reported};
 
 /// The placements in which each collection has a writable volume.
 pub(super) struct WritableLayouts<'a> {
@@ -143,40 +142,23 @@ fn degraded(
     rules: &BTreeMap<String, Placement>,
     policies: &Policies,
 ) -> Vec<StorageFinding> {
-    let fewer = |(bucket, rule): (&String, &Placement)| {
-        let (copies, target) = (rule.copies(), policies.get(bucket)?.copies);
-        (copies < target).then(|| format!("{} {copies} instead of {target}", label(bucket)))
-    };
-    let lowered: Vec<String> = rules.iter().filter_map(fewer).collect();
-    let mut findings = Vec::new();
+    let lowered = rules.iter().filter_map(|(collection, rule)| {
+        let (copies, target) = (rule.copies(), policies.get(collection)?.copies);
+        (copies < target).then_some(Shortfall {
+            collection,
+            copies,
+            target,
+        })
+    });
+    let lowered: Vec<_> = lowered.collect();
     let unwritable = rules.iter().filter(|(bucket, rule)| !layouts.accepts(bucket, **rule));
-    let unwritable: Vec<String> = unwritable.map(|(bucket, _)| label(bucket)).collect();
+    let unwritable: Vec<&str> = unwritable.map(|(bucket, _)| bucket.as_str()).collect();
+    let mut findings = Vec::new();
     if !unwritable.is_empty() {
-        findings.push(StorageFinding {
-finding: Finding::new(
-FindingCode::BucketUnwritable,
-Severity::Critical,
-format!(
-                "nothing can be written to {}: too few volume servers have free slots for the minimum number of copies",
-                listed(&unwritable)
-            ),
-"start the missing volume servers or raise their `-max`. To accept single copies, run \
- `quorate storage policy --default --minimum 1`, or relax the bucket's own policy"
-                .to_owned(),
-),
-steps: Vec::new(),
-});
+        findings.push(reported(PolicyProblem::Unwritable(unwritable)));
     }
     if !lowered.is_empty() {
-        findings.push(StorageFinding {
-            finding: Finding::new(
-                FindingCode::BucketFewerCopies,
-                Severity::Warning,
-                format!("new data gets fewer copies than wanted: {}", listed(&lowered)),
-                "start the missing volume servers or add capacity; the data is then topped up".to_owned(),
-            ),
-            steps: Vec::new(),
-        });
+        findings.push(reported(PolicyProblem::NewDataBelowTarget(lowered)));
     }
     findings
 }
@@ -211,22 +193,8 @@ fn below_policy<'a>(
         .iter()
         .filter_map(|(_, id, rule)| raise(topology, *id, *rule, free))
         .collect();
-    (!lacking.is_empty()).then(|| StorageFinding {
-finding: Finding::new(
-FindingCode::VolumesBelowPolicy,
-Severity::Warning,
-format!(
-                "{} fewer copies than the policy's target",
-                volumes_have(lacking.len())
-            ),
-if steps.len() < lacking.len() {
-                "for some there is no server with room in the right place: add one, free space where a disk is nearly full, or raise `-max`".to_owned()
-            } else {
-                String::new()
-            },
-),
-steps,
-})
+    let (volumes, stuck) = (lacking.len(), lacking.len() - steps.len());
+    (volumes > 0).then(|| repairable(VolumeProblem::BelowPolicy { volumes, stuck }, steps))
 }
 
 /// Plans all additional copies in one step, because the volume takes no writes from its start until all of them exist.

@@ -1,15 +1,13 @@
 //! Estimates the duration of repair steps.
 
-use std::fmt;
 use std::time::Duration;
 
-use quorate_model::Bytes;
 use quorate_model::seaweedfs::{RepairSlots, Step};
 
 /// The most steps that an estimate simulates, since the cost is quadratic.
 const SAMPLE_MAX: usize = 512;
 /// The assumed rate of a copy without a limit, in MiB/s: a network of 1 Gbit/s.
-const ASSUMED_MIB: u64 = 100;
+pub(super) const ASSUMED_MIB: u64 = 100;
 
 /// The cost of some steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +16,7 @@ pub struct Estimate {
     pub bytes: u64,
     /// The expected duration.
     pub seconds: u64,
-    is_rate_assumed: bool,
+    pub(super) is_rate_assumed: bool,
 }
 
 /// Estimates steps with these limits in bytes a second; 0: no limit. A long list is extrapolated from an even sample.
@@ -31,21 +29,6 @@ pub fn estimate(steps: &[&Step], limit: impl Fn(&Step) -> u64) -> Estimate {
         bytes: steps.iter().map(|step| step.bytes()).sum(),
         seconds: duration(&sample, rate).mul_f64(stride as f64).as_secs(),
         is_rate_assumed: sample.iter().any(|step| limit(step) == 0),
-    }
-}
-
-impl fmt::Display for Estimate {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (amount, unit) = match self.seconds {
-            seconds @ ..120 => (seconds, "s"),
-            seconds @ 120..7200 => (seconds / 60, "min"),
-            seconds => (seconds / 3600, "h"),
-        };
-        write!(f, "{} to copy, for about {amount} {unit}", Bytes(self.bytes))?;
-        if self.is_rate_assumed {
-            write!(f, " at {ASSUMED_MIB} MiB/s per server")?;
-        }
-        Ok(())
     }
 }
 

@@ -4,52 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_model::seaweedfs::{Disk, StorageFinding, Topology};
-use quorate_model::{Bytes, Finding, FindingCode, Severity};
 
-pub(super) fn none_registered() -> StorageFinding {
-    StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersUnheard,
-            Severity::Critical,
-            "no volume server is registered with the leading master".to_owned(),
-            "they register within a minute of an election; otherwise start them".to_owned(),
-        ),
-        steps: Vec::new(),
-    }
-}
+use super::problems::{ServerProblem, ServiceProblem, reported};
 
 /// The finding for hung volume servers, which count as lost.
 #[must_use]
 pub fn hangs(silent: &BTreeSet<String>) -> Option<StorageFinding> {
-    let names: Vec<&str> = silent.iter().map(String::as_str).collect();
-    (!silent.is_empty()).then(|| StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersHang,
-            Severity::Warning,
-            format!("volume servers that do not answer: {}", names.join(", ")),
-            "check their hosts and disks; `quorate storage serve` restarts a frozen server".to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    (!silent.is_empty()).then(|| reported(ServerProblem::Hung(silent)))
 }
 
 /// The finding for unresponsive masters. `all` is the number of masters.
 #[must_use]
 pub fn masters(silent: &BTreeSet<String>, all: usize) -> Option<StorageFinding> {
-    let names: Vec<&str> = silent.iter().map(String::as_str).collect();
-    (!silent.is_empty()).then(|| {
-        StorageFinding {
-finding: Finding::new(
-FindingCode::MastersHang,
-Severity::Warning,
-format!("{} of {all} masters do not answer: {}", names.len(), names.join(", ")),
-"check their hosts and restart them. Servers that do not run under `quorate storage serve` stay with a hung master for \
-                 over a minute, and their uploads wait"
-            .to_owned(),
-),
-steps: Vec::new(),
-}
-    })
+    (!silent.is_empty()).then(|| reported(ServiceProblem::MastersHung { hung: silent, all }))
 }
 
 /// Commands of `weed shell` that copy, move or delete copies independently of Quorate.
@@ -70,72 +37,26 @@ pub fn scripts(text: &str, servers: usize) -> Option<StorageFinding> {
     // With three servers, one holds five of the 14 shards, but only four may be lost.
     let harms = |command: &&str| COMPETING.contains(command) || *command == "ec.encode" && servers < 4;
     let found: Vec<&str> = commands.filter(harms).collect();
-    (!found.is_empty()).then(|| {
-        StorageFinding {
-finding: Finding::new(
-FindingCode::MastersScripts,
-Severity::Warning,
-format!(
-            "the masters' maintenance scripts move or delete copies without a grace period or quarantine: {}",
-            found.join(", ")
-        ),
-"take these lines out of `[master.maintenance]` in master.toml, and restart the masters one after the other"
-                .to_owned(),
-),
-steps: Vec::new(),
-}
-    })
+    (!found.is_empty()).then(|| reported(ServiceProblem::HarmfulScripts(found)))
 }
 
 /// The finding for known volume servers that have disappeared. Their volumes are re-replicated after `grace_s` seconds.
 #[must_use]
 pub fn gone_servers(gone: &BTreeSet<String>, grace_s: u32) -> Option<StorageFinding> {
-    let names: Vec<&str> = gone.iter().map(String::as_str).collect();
-    (!gone.is_empty()).then(|| StorageFinding {
-finding: Finding::new(
-FindingCode::ServersGone,
-Severity::Warning,
-format!("volume servers that are gone: {}", names.join(", ")),
-format!(
-            "restart them with their data. Missing copies are replaced after {grace_s} s or their bucket's grace; a server that is gone \
-             for good is forgotten after an hour"
-        ),
-),
-steps: Vec::new(),
-})
+    (!gone.is_empty()).then(|| reported(ServerProblem::Gone { servers: gone, grace_s }))
 }
 
 /// The finding for running volume servers that have not registered with the leading master. After an election they
 /// register one by one.
 #[must_use]
 pub fn unregistered_finding(running: &BTreeSet<String>) -> StorageFinding {
-    let names: Vec<&str> = running.iter().map(String::as_str).collect();
-    StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersUnheard,
-            Severity::Warning,
-            format!(
-                "running volume servers have not registered with the leading master: {}",
-                names.join(", ")
-            ),
-            "wait: they register within a minute of an election, and repairs are suspended until then".to_owned(),
-        ),
-        steps: Vec::new(),
-    }
+    reported(ServerProblem::Unregistered(running))
 }
 
 /// The equivalent for a one-off check, which cannot know which servers are running.
 #[must_use]
 pub fn new_leader() -> StorageFinding {
-    StorageFinding {
-        finding: Finding::new(
-            FindingCode::MastersNew,
-            Severity::Notice,
-            "the leading master was just elected, and may not list all volume servers".to_owned(),
-            "if copies seem to be missing, check again in 15 seconds".to_owned(),
-        ),
-        steps: Vec::new(),
-    }
+    reported(ServiceProblem::LeaderJustElected)
 }
 
 /// Volume servers with less than their minimum free space. SeaweedFS stops writing there too, but checks only once a
@@ -152,22 +73,12 @@ pub fn exhausted(disks_by_server: &BTreeMap<String, Disk>) -> BTreeSet<String> {
 pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) -> Option<StorageFinding> {
     let volumes = topology.servers.values().flat_map(|server| server.volumes.values());
     let largest = volumes.map(|volume| volume.size).max().unwrap_or_default();
-    let full = disks_by_server
+    let full: Vec<_> = disks_by_server
         .iter()
-        .filter(|(_, disk)| disk.usable() < largest.max(1));
-    let named: Vec<String> = full
-        .clone()
-        .map(|(server, disk)| {
-            format!(
-                "{server} ({} of {} free, minimum {})",
-                Bytes(disk.free),
-                Bytes(disk.total),
-                Bytes(disk.reserve)
-            )
-        })
+        .filter(|(_, disk)| disk.usable() < largest.max(1))
         .collect();
     let exhausted = exhausted(disks_by_server);
-    for (server, _) in full {
+    for &(server, _) in &full {
         if let Some(known) = topology.servers.get_mut(server) {
             known.free = 0;
             let is_exhausted = exhausted.contains(server);
@@ -177,15 +88,7 @@ pub fn disks(topology: &mut Topology, disks_by_server: &BTreeMap<String, Disk>) 
                 .for_each(|copy| copy.read_only |= is_exhausted);
         }
     }
-    (!named.is_empty()).then(|| StorageFinding {
-        finding: Finding::new(
-            FindingCode::ServersDisk,
-            Severity::Warning,
-            format!("volume servers without room for another volume: {}", named.join(", ")),
-            "free space there or enlarge the file system; no copies are made there until then".to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    (!full.is_empty()).then(|| reported(ServerProblem::DisksFull(full)))
 }
 
 /// A failed read from the filers, with its error.
@@ -203,40 +106,15 @@ pub enum FilerReadError {
 pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerReadError>) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
-    let machines = "check their hosts and logs, and restart them";
-    let (code, severity, problem, remedy) = if responsive.is_empty() {
-        let problem = "no filer is running: all S3 requests fail";
-        (
-            FindingCode::FilersNone,
-            Severity::Critical,
-            problem.to_owned(),
-            machines,
-        )
-    } else if silent.len() == responsive.len() {
-        let problem = format!("no filer answers, and so no S3 gateway: {} hang", silent.join(", "));
-        (FindingCode::FilersHang, Severity::Critical, problem, machines)
-    } else if let Some(FilerReadError::Names(why)) = read_error {
-        let problem = format!("the filers cannot query their metadata store: {why}");
-        let remedy = "check that database and the filers' logs";
-        (FindingCode::FilersNames, Severity::Critical, problem, remedy)
-    } else if let Some(FilerReadError::Rules(why)) = read_error {
-        let problem = format!("the replication settings in the filers are unreadable: {why}");
-        (
-            FindingCode::FilersRules,
-            Severity::Warning,
-            problem,
-            "correct or delete that file; policies cannot be edited until then",
-        )
-    } else if silent.is_empty() {
-        return None;
-    } else {
-        let problem = format!("filers that do not answer: {}", silent.join(", "));
-        (FindingCode::FilersHang, Severity::Warning, problem, machines)
+    let problem = match read_error {
+        _ if responsive.is_empty() => ServiceProblem::NoFiler,
+        _ if silent.len() == responsive.len() => ServiceProblem::AllFilersHung(silent),
+        Some(FilerReadError::Names(error)) => ServiceProblem::MetadataStoreUnavailable { error },
+        Some(FilerReadError::Rules(error)) => ServiceProblem::SettingsUnreadable { error },
+        None if silent.is_empty() => return None,
+        None => ServiceProblem::SomeFilersHung(silent),
     };
-    Some(StorageFinding {
-        finding: Finding::new(code, severity, problem, remedy.to_owned()),
-        steps: Vec::new(),
-    })
+    Some(reported(problem))
 }
 
 /// The finding for the S3 gateways. `responsive`: whether each gateway that the masters list responds. Having none is a
@@ -245,30 +123,13 @@ pub fn filers(responsive: &BTreeMap<String, bool>, read_error: Option<&FilerRead
 pub fn gateways(responsive: &BTreeMap<String, bool>, existed_before: bool) -> Option<StorageFinding> {
     let silent = responsive.iter().filter(|(_, responds)| !**responds);
     let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
-    let (code, severity, problem) = match (responsive.len(), silent.len()) {
-        (0, _) if existed_before => {
-            let problem = "no S3 gateway is running".to_owned();
-            (FindingCode::GatewaysNone, Severity::Critical, problem)
-        }
+    let problem = match (responsive.len(), silent.len()) {
+        (0, _) if existed_before => ServiceProblem::NoGateway,
         (_, 0) => return None,
-        (all, hang) if all == hang => {
-            let problem = format!("no S3 gateway answers: {} hang", silent.join(", "));
-            (FindingCode::GatewaysHang, Severity::Critical, problem)
-        }
-        _ => {
-            let problem = format!("S3 gateways that do not answer: {}", silent.join(", "));
-            (FindingCode::GatewaysHang, Severity::Warning, problem)
-        }
+        (all, hung) if all == hung => ServiceProblem::AllGatewaysHung(silent),
+        _ => ServiceProblem::SomeGatewaysHung(silent),
     };
-    Some(StorageFinding {
-        finding: Finding::new(
-            code,
-            severity,
-            problem,
-            "check their hosts and logs, and restart them".to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    Some(reported(problem))
 }
 
 /// A kind of stateless server, of which any one can do the work of all.
@@ -291,25 +152,13 @@ pub fn single_frontend(
     let (left, _) = responsive
         .first_key_value()
         .filter(|_| responsive.len() == 1 && largest_set.len() > 1)?;
-    let lost: Vec<&str> = largest_set
+    let gone: Vec<&str> = largest_set
         .iter()
         .filter(|it| *it != left)
         .map(String::as_str)
         .collect();
-    let (code, what) = match front {
-        FrontendKind::Filers => (FindingCode::FilersOne, "filers"),
-        FrontendKind::Gateways => (FindingCode::GatewaysOne, "S3 gateways"),
-    };
-    Some(StorageFinding {
-        finding: Finding::new(
-            code,
-            Severity::Warning,
-            format!(
-                "{what} that are gone: {}. Only {left} is left, and its failure would stop S3",
-                lost.join(", ")
-            ),
-            "restart them; a server that was removed on purpose is forgotten after a day".to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    Some(reported(match front {
+        FrontendKind::Filers => ServiceProblem::OneFilerLeft { left, gone },
+        FrontendKind::Gateways => ServiceProblem::OneGatewayLeft { left, gone },
+    }))
 }

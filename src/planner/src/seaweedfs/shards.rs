@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use quorate_model::seaweedfs::{StorageFinding, Topology, VolumeId};
-use quorate_model::{Finding, FindingCode, Severity};
+
+use super::problems::{VolumeProblem, reported};
 
 /// Of its 14 shards a volume needs any 10.
 const NEEDED: u32 = 10;
@@ -27,19 +28,12 @@ pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
         .filter(|(_, holders)| left(holders, None) < NEEDED)
         .collect();
     if let Some((example, holders)) = unreadable.first() {
-        return Some(StorageFinding {
-            finding: Finding::new(
-                FindingCode::ShardsLost,
-                Severity::Critical,
-                format!(
-                    "{} erasure-coded volumes lack shards and cannot be read: {example}, for example, has {} and needs {NEEDED}",
-                    unreadable.len(),
-                    left(holders, None)
-                ),
-                "start the volume servers that are down, with their data".to_owned(),
-            ),
-            steps: Vec::new(),
-        });
+        return Some(reported(VolumeProblem::TooFewShards {
+            volumes: unreadable.len(),
+            example: **example,
+            shards: left(holders, None),
+            needed: NEEDED,
+        }));
     }
     let at_risk = volumes.iter().filter_map(|(id, holders)| {
         let (lost, _) = holders.iter().find(|(lost, _)| left(holders, Some(lost)) < NEEDED)?;
@@ -47,17 +41,9 @@ pub(super) fn examine(topology: &Topology) -> Option<StorageFinding> {
     });
     let at_risk: Vec<_> = at_risk.collect();
     let (example, lost) = at_risk.first()?;
-    Some(StorageFinding {
-        finding: Finding::new(
-            FindingCode::ShardsRisk,
-            Severity::Warning,
-            format!(
-                "{} erasure-coded volumes would be lost with one server: {example}, for example, with {lost}",
-                at_risk.len()
-            ),
-            "in `weed shell`: `ec.rebuild` and `ec.balance` with four volume servers or more, `ec.decode` with fewer"
-                .to_owned(),
-        ),
-        steps: Vec::new(),
-    })
+    Some(reported(VolumeProblem::ShardsDependOnServer {
+        volumes: at_risk.len(),
+        example: **example,
+        server: lost,
+    }))
 }
