@@ -2,10 +2,13 @@
 
 mod findings;
 mod jobs;
+mod problem;
 mod schedule;
 #[cfg(test)]
 mod tests;
+mod text;
 
-pub use findings::{Problem, findings, scratch_space, unreadable_objects};
+pub use findings::{findings, scratch_space, unreadable_objects};
 pub use jobs::{blocker, outcome};
+pub use problem::Problem;
 pub use schedule::{due, is_covered, is_restoring, next_backup};

@@ -5,6 +5,9 @@ use std::time::Duration;
 use quorate_model::backup::{ATTEMPTS_MAX, Backup, JobOutcome, JobReport, OUTPUT_BYTES_MAX, Routine, Task};
 use quorate_model::cluster::{Job, JobId, JobState, Record};
 
+use super::problem::Abort;
+use super::text;
+
 /// How long a job waits for a lost worker.
 const WORKER_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long a cancellation waits for it.
@@ -59,32 +62,22 @@ pub fn outcome(
     }
     let is_cancelling = job.state == JobState::Cancelling;
     let restarts = record.state.activations.iter().filter(|index| **index > job.id).count();
-    let (state, detail) = if is_cancelling && blocker(record, job).is_some() {
-        (JobState::Cancelled, "it had not started".to_owned())
+    let abort = if is_cancelling && blocker(record, job).is_some() {
+        Abort::CancelledInQueue
     } else if is_cancelling && absence >= CANCEL_TIMEOUT {
-        (
-            JobState::Cancelled,
-            "the backup worker is unreachable; if it still runs the job, it stops when it reconnects".to_owned(),
-        )
+        Abort::CancelledWithoutWorker
     } else if absence >= WORKER_TIMEOUT {
-        (
-            JobState::Failed,
-            format!(
-                "the backup worker has not reported for {} s; restart it and repeat the job",
-                WORKER_TIMEOUT.as_secs()
-            ),
-        )
+        Abort::WorkerSilent {
+            timeout: WORKER_TIMEOUT,
+        }
     } else if restarts >= ATTEMPTS_MAX {
-        (
-            JobState::Failed,
-            format!("the backup worker restarted {restarts} times during this job; check its log and memory limit"),
-        )
+        Abort::WorkerKeepsRestarting { restarts }
     } else {
         return None;
     };
     Some(JobOutcome {
-        state,
-        detail,
+        state: abort.state(),
+        detail: abort.to_string(),
         output: None,
     })
 }
@@ -98,10 +91,7 @@ fn bounded(mut outcome: JobOutcome) -> JobOutcome {
         .take_if(|output| output.len() > OUTPUT_BYTES_MAX)
         .is_some()
     {
-        outcome.detail = format!(
-            "{} (the full result exceeds {OUTPUT_BYTES_MAX} bytes and was dropped)",
-            outcome.detail
-        );
+        outcome.detail = text::without_output(&outcome.detail);
     }
     outcome
 }
