@@ -17,6 +17,7 @@ use crate::call::Server;
 use crate::messages::filer::{Assign, Assigned, Attributes, CreateEntry, Entry, FilerConfiguration, LookedUp, Lookup};
 use crate::messages::master::{ClusterNodes, ListNodes};
 use crate::messages::{Empty, ErrorReply};
+use crate::refusal::Refusal;
 use crate::rules::{Rules, placement};
 use crate::{Client, Error, watch};
 
@@ -32,8 +33,6 @@ const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the rules are written before a filer that does not apply them counts as an error.
 const WRITES_MAX: u32 = 2;
-/// A filer's error text for a path whose rule forbids writes.
-const READ_ONLY: &str = "read only";
 /// The directory and name of the filers' rules.
 const RULES: (&str, &str) = ("/etc/seaweedfs", "filer.conf");
 /// The policy file.
@@ -280,7 +279,10 @@ async fn have_read(filers: &[Server], probe: Option<&str>) -> bool {
     // A filer with the old rules forwards the request to the master. The invalid replication keeps that from creating a
     // volume.
     let replies = join_all(filers.iter().map(|filer| assign(filer, probe, "invalid"))).await;
-    replies.iter().flatten().all(|it| it.error.contains(READ_ONLY))
+    replies
+        .iter()
+        .flatten()
+        .all(|it| Refusal::of("AssignVolume", &it.error) == Some(Refusal::PathReadOnly))
 }
 
 /// Removes the probe rules. It reads the file again, since other writers may have changed it.
@@ -376,7 +378,7 @@ async fn read(filer: &Server, (folder, name): (&str, &str)) -> Result<Option<Vec
             }
             Ok(Some(entry.content))
         }
-        Err(Error::Refused { reason, .. }) if reason.contains("no entry is found") => Ok(None),
+        Err(error) if Refusal::NoSuchEntry.matches(&error) => Ok(None),
         Err(error) => Err(error),
     }
 }

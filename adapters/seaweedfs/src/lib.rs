@@ -25,6 +25,7 @@ mod notices;
 mod one_machine;
 mod policies;
 mod pool;
+mod refusal;
 mod replicas;
 mod round;
 mod rules;

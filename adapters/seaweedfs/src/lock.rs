@@ -6,6 +6,7 @@ use crate::Error;
 use crate::call::Server;
 use crate::messages::Empty;
 use crate::messages::master::{LeaseToken, Leased};
+use crate::refusal::Refusal;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -49,7 +50,7 @@ impl Lock {
     pub async fn renew(&mut self) -> Result<(), Error> {
         let call = "/master_pb.Seaweed/LeaseAdminToken";
         self.lease = match self.master.unary(call, self.token(), CALL_TIMEOUT).await {
-            Err(Error::Refused { reason, .. }) if reason.contains("already locked") => {
+            Err(Error::Refused { call, reason, .. }) if Refusal::of(call, &reason) == Some(Refusal::LockHeld) => {
                 return Err(Error::Locked(reason));
             }
             leased => leased?,

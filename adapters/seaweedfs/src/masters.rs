@@ -13,6 +13,7 @@ use crate::cluster_status::StatusClient;
 use crate::messages::Empty;
 use crate::messages::master::{Grow, LookupVolume, MasterConfiguration};
 use crate::messages::volume::{AllocateVolume, DeleteVolume};
+use crate::refusal::Refusal;
 use crate::{Client, Error};
 
 /// The timeout for a master to name the leader.
@@ -78,7 +79,7 @@ impl Client {
         let reply = leader
             .unary::<_, Empty>("/master_pb.Seaweed/LookupVolume", unknown, REPLY_TIMEOUT)
             .await;
-        matches!(reply, Err(Error::Refused { reason, .. }) if reason.contains("warming up"))
+        reply.is_err_and(|error| Refusal::MasterWarmingUp.matches(&error))
     }
 
     /// Requests an empty volume from the masters.

@@ -13,6 +13,7 @@ use crate::messages::Empty;
 use crate::messages::volume::{
     CopyFile, Delete, FilePiece, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus, WriteObject,
 };
+use crate::refusal::Refusal;
 use crate::scrub::ReadResult;
 use crate::{Client, Error};
 
@@ -60,7 +61,7 @@ impl Replicas<'_> {
     /// The status of a copy; none if the server has no mounted one.
     pub(crate) async fn status_if_any(&self, at: &str) -> Result<Option<VolumeStatus>, Error> {
         match self.status(at).await {
-            Err(Error::Refused { reason, .. }) if reason.contains("not found") => Ok(None),
+            Err(error) if Refusal::VolumeNotMounted.matches(&error) => Ok(None),
             status => status.map(Some),
         }
     }
@@ -96,7 +97,7 @@ impl Replicas<'_> {
             .streaming(COPY_FILE, request, CALL_TIMEOUT, add)
             .await
         {
-            Err(Error::Refused { reason, .. }) if reason.ends_with("no such file or directory") => Ok(false),
+            Err(error) if Refusal::NoSuchFile.matches(&error) => Ok(false),
             read => read.map(|()| true),
         }
     }

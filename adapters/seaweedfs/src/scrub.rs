@@ -7,6 +7,7 @@ use crate::Error;
 use crate::index::{self, Entry, State};
 use crate::indexes::KEPT_ENTRIES;
 use crate::messages::volume::{ObjectStatus, OneObject};
+use crate::refusal::Refusal;
 use crate::replicas::{OBJECT_MAX, Replicas};
 
 /// The number of concurrent reads when there is no rate limit.
@@ -15,17 +16,6 @@ const READ_AT_ONCE: usize = 8;
 const SEEK: u64 = 64 << 10;
 /// A check stops at this many corrupt objects. The next one finds more.
 const CORRUPT_MAX: usize = 1000;
-/// Parts of the server's error messages for an object that cannot be read as its index describes it.
-const CORRUPT: [&str; 6] = [
-    "CRC",
-    "EOF",
-    "size mismatch",
-    "entry not found",
-    "out of range",
-    "input/output error",
-];
-/// The server's error messages for a deleted or expired object. 4.48 appends the id: `needle not found 7`.
-const GONE: [&str; 3] = ["not found", "needle not found", "already deleted"];
 
 /// The result of reading an object on its server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,10 +62,8 @@ impl Replicas<'_> {
         match self.server(at).await?.unary(call, request, OBJECT_MAX).await {
             Ok(ObjectStatus { object: found }) if found == object => Ok(ReadResult::Intact),
             Ok(ObjectStatus { object: found }) => Ok(ReadResult::Other(found)),
-            Err(Error::Refused { reason, .. }) if GONE.contains(&without_number(&reason)) => Ok(ReadResult::Gone),
-            Err(Error::Refused { reason, .. }) if CORRUPT.iter().any(|word| reason.contains(word)) => {
-                Ok(ReadResult::Corrupt)
-            }
+            Err(error) if Refusal::ObjectGone.matches(&error) => Ok(ReadResult::Gone),
+            Err(error) if Refusal::ObjectCorrupt.matches(&error) => Ok(ReadResult::Corrupt),
             Err(error) => Err(error),
         }
     }
@@ -166,8 +154,4 @@ impl Replicas<'_> {
         }
         Ok(false)
     }
-}
-
-fn without_number(reason: &str) -> &str {
-    reason.trim_end_matches(|last: char| last.is_ascii_digit()).trim_end()
 }

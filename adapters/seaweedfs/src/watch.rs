@@ -12,6 +12,7 @@ use crate::call::Server;
 use crate::messages::master::{MarkReadOnly, VolumeList};
 use crate::messages::volume::VolumeServerStatus;
 use crate::messages::{Empty, Ping};
+use crate::refusal::Refusal;
 use crate::{Client, Error};
 
 /// The timeout of a ping. A server that is merely slow is pinged again.
@@ -95,8 +96,7 @@ impl Client {
             .collect();
         // Newer masters ping only the servers that are registered with them, and abstain otherwise. One miss is then
         // enough, unless another master reaches the server.
-        let abstains =
-            |error: &&Error| matches!(error, Error::Refused { reason, .. } if reason.contains("unknown ping target"));
+        let abstains = |error: &&Error| Refusal::UnknownPingTarget.matches(error);
         let (abstained, missed): (Vec<_>, Vec<_>) =
             answers.iter().filter_map(|it| it.as_ref().err()).partition(abstains);
         let is_unopposed = !abstained.is_empty() && !missed.is_empty() && answers.iter().all(Result::is_err);
