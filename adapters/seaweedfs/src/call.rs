@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use prost::Message;
+use quorate_model::seaweedfs::Topology;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
@@ -11,6 +12,7 @@ use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::Error;
+use crate::address::{grpc_address, with_grpc};
 use crate::pool::Pool;
 
 /// The maximum message size in bytes. A topology can list many thousands of volumes.
@@ -27,13 +29,19 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) const fn new(address: String, channel: Channel, pool: Pool) -> Self {
-        Self {
+    /// Connects to the gRPC `host:port`, or reuses the pool's connection.
+    pub(crate) async fn connect(pool: &Pool, address: String) -> Result<Self, Error> {
+        Ok(Self {
+            channel: pool.channel(&address).await?,
             address,
-            channel,
-            pool,
+            pool: pool.clone(),
             name: None,
-        }
+        })
+    }
+
+    /// Connects to a volume server, by its `host:port` in the topology.
+    pub(crate) async fn connect_listed(pool: &Pool, topology: &Topology, address: &str) -> Result<Self, Error> {
+        Self::connect(pool, grpc_address(&with_grpc(topology, address))?).await
     }
 
     /// Makes calls fail while this server is marked as hung. `name` is its address in the topology.

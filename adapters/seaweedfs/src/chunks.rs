@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::call::Server;
 use crate::messages::filer::{Chunk, ChunkedEntry};
-use crate::scrub::ReadResult;
+use crate::replicas::ReadResult;
 use crate::walk::{Walk, list, path};
 use crate::{Client, Error};
 

@@ -8,7 +8,8 @@ use quorate_model::seaweedfs::{Copies, ObjectId};
 use crate::Error;
 use crate::digest::Selection;
 use crate::index::{Entry, State};
-use crate::indexes::{Index, WINDOW_ENTRIES};
+use crate::indexes::Index;
+use crate::limits::WINDOW_ENTRIES;
 use crate::replicas::Replicas;
 
 const PAGE_OBJECTS: usize = 4096;

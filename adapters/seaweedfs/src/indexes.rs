@@ -10,16 +10,11 @@ use tokio::sync::SemaphorePermit;
 use crate::Error;
 use crate::digest::{Digest, Selection};
 use crate::index::{Decoder, Entry, State};
+use crate::limits::{BUDGET_ENTRIES, KEPT_ENTRIES, OBJECT_MAX, WINDOW_ENTRIES};
 use crate::messages::volume::{FileStatus, Served, Volumes};
-use crate::replicas::{OBJECT_MAX, Replicas};
+use crate::replicas::Replicas;
 use crate::window::Window;
 
-/// The entries of one copy that are held at a time: 6 MiB.
-pub(crate) const WINDOW_ENTRIES: usize = 1 << 18;
-/// The same for a window that is kept during slow work, outside the budget.
-pub(crate) const KEPT_ENTRIES: usize = 1 << 15;
-/// The entries that may be read at a time. This also limits the transport's buffers.
-pub(crate) const BUDGET_ENTRIES: usize = 3 * WINDOW_ENTRIES;
 /// The offset at which a read of a whole file stops.
 const WHOLE: u64 = i64::MAX as u64;
 const ENTRY_BYTES_MIN: u64 = 16;

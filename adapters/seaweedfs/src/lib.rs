@@ -1,4 +1,4 @@
-//! The SeaweedFS client over gRPC: reads the topology ([`Client::look`]) and executes repair steps
+//! The SeaweedFS client over gRPC: reads the topology ([`Client::poll_topology`]) and executes repair steps
 //! ([`Client::execute_all`]).
 //!
 //! The messages are SeaweedFS's own, declared in `messages.rs` with only the needed fields; since 3.55, fields have
@@ -7,6 +7,7 @@
 
 mod address;
 mod call;
+mod checks;
 mod chunks;
 mod client;
 mod cluster_status;
@@ -17,6 +18,7 @@ mod filer;
 mod index;
 mod indexes;
 mod leftovers;
+mod limits;
 mod lock;
 mod masters;
 mod members;

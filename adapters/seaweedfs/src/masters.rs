@@ -40,7 +40,7 @@ impl Client {
                     return Ok((master, reported));
                 }
                 Ok((master, reported)) if reported.leader.is_empty() => {
-                    why.push(format!("{} knows no leader", master.address))
+                    why.push(format!("{} knows no leader", master.address));
                 }
                 Ok((_, reported)) => named = Some(reported.leader),
                 Err(error) => why.push(error.with_cause()),
@@ -54,7 +54,7 @@ impl Client {
     }
 
     async fn configuration(&self, master: &str) -> Result<(Server, MasterConfiguration), Error> {
-        let master = self.pool.server(grpc_address(master)?).await?;
+        let master = Server::connect(&self.pool, grpc_address(master)?).await?;
         let reported = master
             .unary("/master_pb.Seaweed/GetMasterConfiguration", Empty {}, REPLY_TIMEOUT)
             .await?;
@@ -117,7 +117,7 @@ impl Client {
             version: VERSION,
         };
         let make = async |at: &String| {
-            let server = self.pool.volume_server(topology, at).await?;
+            let server = Server::connect_listed(&self.pool, topology, at).await?;
             server.unary::<_, Empty>(ALLOCATE, empty.clone(), CALL_TIMEOUT).await
         };
         try_join_all(allocation.servers.iter().map(make)).await.map(drop)
@@ -139,7 +139,7 @@ impl Client {
     /// # Errors
     /// The server refuses.
     pub async fn skip_ids(&self, topology: &Topology, at: &str, volume: VolumeId) -> Result<(), Error> {
-        let server = self.pool.volume_server(topology, at).await?;
+        let server = Server::connect_listed(&self.pool, topology, at).await?;
         let placeholder = AllocateVolume {
             volume,
             collection: PLACEHOLDER.to_owned(),

@@ -7,15 +7,12 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use quorate_dns::Freshness;
-use quorate_model::seaweedfs::Topology;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
-use crate::address::{grpc_address, with_grpc};
-use crate::call::Server;
 use crate::{Error, Tls};
 
 /// The timeout for connecting, including the handshake.
@@ -39,19 +36,13 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// Returns a connection to the gRPC `host:port`.
-    pub(crate) async fn server(&self, address: String) -> Result<Server, Error> {
-        let known = self.open().get(&address).cloned();
-        let channel = match known {
-            Some((channel, _)) => channel,
-            None => self.dial(&address).await?,
-        };
-        Ok(Server::new(address, channel, self.clone()))
-    }
-
-    /// Returns a connection to a volume server, by its `host:port` in the topology.
-    pub(crate) async fn volume_server(&self, topology: &Topology, address: &str) -> Result<Server, Error> {
-        self.server(grpc_address(&with_grpc(topology, address))?).await
+    /// Returns a channel to the gRPC `host:port`.
+    pub(crate) async fn channel(&self, address: &str) -> Result<Channel, Error> {
+        let known = self.open().get(address).cloned();
+        match known {
+            Some((channel, _)) => Ok(channel),
+            None => self.dial(address).await,
+        }
     }
 
     /// Aborts `call` as soon as the volume server `at` is marked as hung.

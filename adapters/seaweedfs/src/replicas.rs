@@ -2,26 +2,34 @@
 
 use std::time::Duration;
 
-use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectLocation, Topology, VolumeId, missing};
+use quorate_model::seaweedfs::{Access, Copies, Missing, ObjectId, ObjectLocation, Topology, VolumeId, missing};
 use tokio::time::sleep;
 
 use crate::address::CALL_TIMEOUT;
 use crate::call::Server;
-use crate::comparison::Comparison;
 use crate::index;
+use crate::limits::OBJECT_MAX;
 use crate::messages::Empty;
 use crate::messages::volume::{
     CopyFile, Delete, FilePiece, ObjectMeta, ObjectRead, OneObject, OneVolume, ReadObject, VolumeStatus, WriteObject,
 };
 use crate::refusal::Refusal;
-use crate::scrub::ReadResult;
 use crate::{Client, Error};
 
-/// The timeout for reading or writing one object.
-pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
 /// A write in progress has reached all copies within this time, or never will.
 const WRITE_SETTLE_TIME: Duration = Duration::from_secs(1);
 const COPY_FILE: &str = "/volume_server_pb.VolumeServer/CopyFile";
+
+/// The result of reading an object on its server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadResult {
+    Intact,
+    /// The object is deleted, has expired, or never existed.
+    Gone,
+    Corrupt,
+    /// The record has this other id: a bit has flipped in the index or in the data file.
+    Other(ObjectId),
+}
 
 /// A handle for the copies of one volume.
 #[derive(Debug, Clone, Copy)]
@@ -35,9 +43,28 @@ pub(crate) struct Replicas<'a> {
     pub(crate) unmounted: Option<&'a str>,
 }
 
+impl Client {
+    pub(crate) const fn replicas<'a>(
+        &'a self,
+        topology: &'a Topology,
+        volume: VolumeId,
+        bytes_per_second: u64,
+    ) -> Replicas<'a> {
+        Replicas {
+            client: self,
+            topology,
+            volume,
+            bytes_per_second,
+            unmounted: None,
+        }
+    }
+}
+
 impl Replicas<'_> {
     pub(crate) async fn server(&self, at: &str) -> Result<Server, Error> {
-        Ok(self.client.pool.volume_server(self.topology, at).await?.named(at))
+        Ok(Server::connect_listed(&self.client.pool, self.topology, at)
+            .await?
+            .named(at))
     }
 
     /// A call whose request is only the volume id.
@@ -129,18 +156,6 @@ impl Replicas<'_> {
         sleep(WRITE_SETTLE_TIME).await;
         self.without_corrupt(self.look_up(&holders, &objects).await?, missing)
             .await
-    }
-
-    /// The number of objects that individual copies lack.
-    pub(crate) async fn count_missing(&self, holders: &[String]) -> Result<usize, Error> {
-        let (mut comparison, mut count) = (Comparison::new(holders), 0);
-        while let Some(page) = comparison
-            .next_page(self, &|copies| !missing(copies).is_empty())
-            .await?
-        {
-            count += missing(&self.settled(page).await?).len();
-        }
-        Ok(count)
     }
 
     /// Removes from `copies` the objects that `wanted` would read from a copy in which they are unreadable. They then

@@ -5,10 +5,10 @@ use quorate_model::seaweedfs::ObjectId;
 
 use crate::Error;
 use crate::index::{self, Entry, State};
-use crate::indexes::KEPT_ENTRIES;
+use crate::limits::{KEPT_ENTRIES, OBJECT_MAX};
 use crate::messages::volume::{ObjectStatus, OneObject};
 use crate::refusal::Refusal;
-use crate::replicas::{OBJECT_MAX, Replicas};
+use crate::replicas::{ReadResult, Replicas};
 
 /// The number of concurrent reads when there is no rate limit.
 const READ_AT_ONCE: usize = 8;
@@ -16,17 +16,6 @@ const READ_AT_ONCE: usize = 8;
 const SEEK: u64 = 64 << 10;
 /// A check stops at this many corrupt objects. The next one finds more.
 const CORRUPT_MAX: usize = 1000;
-
-/// The result of reading an object on its server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReadResult {
-    Intact,
-    /// The object is deleted, has expired, or never existed.
-    Gone,
-    Corrupt,
-    /// The record has this other id: a bit has flipped in the index or in the data file.
-    Other(ObjectId),
-}
 
 /// The damage that a scrub found in a copy.
 #[derive(Debug, Default)]

@@ -44,7 +44,7 @@ impl Client {
     pub async fn disks(&self, topology: &Topology) -> BTreeMap<String, (u64, u64)> {
         let call = "/volume_server_pb.VolumeServer/VolumeServerStatus";
         let ask = async |address: &String| {
-            let server = self.pool.volume_server(topology, address).await.ok()?;
+            let server = Server::connect_listed(&self.pool, topology, address).await.ok()?;
             let status: VolumeServerStatus = server.unary(call, Empty {}, CALL_TIMEOUT).await.ok()?;
             Some((
                 address.clone(),
@@ -106,7 +106,7 @@ impl Client {
     /// Pings a server, and returns the connection if it replies. An error reply also proves that it is alive.
     /// `address`: `host:port` or `host:port.grpcport`.
     pub(crate) async fn ping(&self, address: &str, call: &'static str, limit: Duration) -> Option<Server> {
-        let dialling = self.pool.server(grpc_address(address).ok()?);
+        let dialling = Server::connect(&self.pool, grpc_address(address).ok()?);
         let server = tokio::time::timeout(limit, dialling).await.ok()?.ok()?;
         let answer = server.unary::<_, Empty>(call, Ping::default(), limit).await;
         matches!(answer, Ok(_) | Err(Error::Refused { .. })).then_some(server)

@@ -1,0 +1,12 @@
+//! The memory and time limits that repairs and scrubs share.
+
+use std::time::Duration;
+
+/// The entries of one copy that are held at a time: 6 MiB.
+pub(crate) const WINDOW_ENTRIES: usize = 1 << 18;
+/// The same for a window that is kept during slow work, outside the budget.
+pub(crate) const KEPT_ENTRIES: usize = 1 << 15;
+/// The entries that may be read at a time. This also limits the transport's buffers.
+pub(crate) const BUDGET_ENTRIES: usize = 3 * WINDOW_ENTRIES;
+/// The timeout for reading or writing one object.
+pub(crate) const OBJECT_MAX: Duration = Duration::from_secs(60);
