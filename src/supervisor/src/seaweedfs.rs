@@ -8,6 +8,7 @@
 //! ```
 //! Only `observer`, `executor`, `checks`, `lock` and `local` do IO. `direct` runs the same operations without a quorum.
 
+mod active_jobs;
 mod checks;
 mod controller;
 mod direct;
@@ -31,6 +32,7 @@ mod server_list;
 mod status;
 mod survey;
 mod versions;
+mod waits;
 
 pub use controller::SeaweedfsController;
 pub use direct::{Direct, DirectError, DirectOptions, Inspection};
@@ -39,3 +41,4 @@ pub use messages::{Action, Frontends, LocalState, Observation, Outcome, Poll, Re
 pub use requests::{policy_view, requested_edit};
 
 type Context<'a> = crate::runner::Context<'a, SeaweedfsController>;
+type Effect = crate::runner::Effect<SeaweedfsController>;

@@ -12,7 +12,7 @@ use super::effects::{Effects, Purpose, is_pending};
 use super::fencing::Fencing;
 use super::frontends::FrontendHealth;
 use super::inventory::Inventory;
-use super::jobs::{self, Jobs};
+use super::jobs::Jobs;
 use super::journal::Journal;
 use super::members::Members;
 use super::policies::PolicySync;
@@ -20,7 +20,9 @@ use super::repairs::Repairs;
 use super::scrubber::Scrubber;
 use super::status::StatusCache;
 use super::survey::{ClusterView, audited_plan};
-use super::{Action, Context, LocalState, Observation, Outcome, Poll, Request, Survey, requests, server_list};
+use super::{
+    Action, Context, LocalState, Observation, Outcome, Poll, Request, Survey, active_jobs, requests, server_list,
+};
 use crate::runner::{ActionId, Controller, Denied, Effect, Input, Prepared};
 
 /// The state and decisions for one SeaweedFS cluster.
@@ -144,7 +146,7 @@ impl SeaweedfsController {
                 topology: &view.usable,
                 disks: &disks,
                 policies: &view.policies,
-                limits: Limits::new(cx.record.spec.grace_s, jobs::rate_mib(cx)),
+                limits: Limits::new(cx.record.spec.grace_s, active_jobs::rate_mib(cx)),
                 restrictions: &view.restrictions,
                 running: &running,
                 unverified: &self.scrubber.unverified,

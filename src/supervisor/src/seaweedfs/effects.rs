@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorate_model::cluster::{JobId, Note, RecordChange};
 use quorate_model::seaweedfs::{Change, VolumeId};
 
-use super::{Action, Context, SeaweedfsController};
-use crate::runner::{ActionId, Effect};
+use super::{Action, Context, Effect};
+use crate::runner::ActionId;
 
 /// The purpose of an action. At most one action runs for each purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,13 +28,13 @@ pub(super) enum Purpose {
 
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    queued: Vec<Effect<SeaweedfsController>>,
+    queued: Vec<Effect>,
     running: BTreeMap<Purpose, ActionId>,
     last_id: ActionId,
 }
 
 impl Effects {
-    pub(super) fn push(&mut self, effect: Effect<SeaweedfsController>) {
+    pub(super) fn push(&mut self, effect: Effect) {
         self.queued.push(effect);
     }
 
@@ -74,7 +74,7 @@ impl Effects {
             .map(|(purpose, _)| purpose)
     }
 
-    pub(super) fn take(&mut self) -> Vec<Effect<SeaweedfsController>> {
+    pub(super) fn take(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.queued)
     }
 }

@@ -10,13 +10,14 @@ use std::time::Duration;
 use quorate_model::Moment;
 use quorate_model::cluster::{Job, JobId, JobState, RecordChange};
 use quorate_model::seaweedfs::{BrokenObjects, Change, Goal, Step, Task, VolumeId};
-use quorate_planner::seaweedfs::{Restrictions, Wait};
+use quorate_planner::seaweedfs::Wait;
 
-use super::effects::{Effects, Purpose, is_automatic, is_pending};
+use super::active_jobs::running;
+use super::effects::{Effects, Purpose, is_pending};
 use super::repairs::Repairs;
 use super::scrubber::Scrubber;
-use super::status::{describe_lock_error, describe_wait};
 use super::survey::ClusterView;
+use super::waits::{describe_lock_error, describe_wait};
 use super::{Action, Context};
 use crate::runner::Effect;
 
@@ -28,56 +29,6 @@ const SCRUB_ATTEMPTS_MAX: u32 = 5;
 const SCRUB_RETRY_AFTER: Duration = Duration::from_secs(3);
 /// A step that has run for this long has obtained the lock.
 const LOCK_OBTAINED_AFTER: Duration = Duration::from_secs(1);
-
-/// The jobs that may start steps.
-fn running<'a>(cx: &Context<'a>) -> impl Iterator<Item = &'a Job<Task>> + use<'a> {
-    let record = cx.record;
-    record
-        .active_jobs()
-        .filter(move |job| job.state == JobState::Running && record.paused.is_none())
-}
-
-fn drained_by(job: &Job<Task>) -> Option<String> {
-    match &job.task.goal {
-        Goal::Drain(server) => Some(server.clone()),
-        Goal::Repair | Goal::Scrub => None,
-    }
-}
-
-pub(super) fn restrictions(cx: &Context<'_>) -> Restrictions {
-    let draining = cx
-        .record
-        .active_jobs()
-        .filter(|job| job.state == JobState::Running)
-        .filter_map(drained_by);
-    Restrictions {
-        maintenance: cx.record.maintenance.keys().cloned().collect(),
-        draining: draining.chain(cx.record.state.drained.iter().cloned()).collect(),
-    }
-}
-
-/// The rate of copies: that of the newest job that has one, or else the cluster's.
-pub(super) fn rate_mib(cx: &Context<'_>) -> u32 {
-    let copying = running(cx).filter(|job| job.task.goal != Goal::Scrub);
-    copying
-        .filter_map(|job| job.task.rate_mib)
-        .last()
-        .unwrap_or(cx.record.spec.rate_mib)
-}
-
-/// Returns a predicate for whether a step of the view's plan may start.
-pub(super) fn permission(cx: &Context<'_>, view: &ClusterView) -> impl Fn(&Step) -> bool + use<> {
-    let all = if view.is_forced {
-        running(cx).any(|job| job.task.goal == Goal::Repair)
-    } else {
-        is_automatic(cx)
-    };
-    let (draining, topology) = (
-        running(cx).filter_map(drained_by).collect::<BTreeSet<_>>(),
-        view.usable.clone(),
-    );
-    move |step| all || topology.copies(step.volume()).any(|(at, _, _)| draining.contains(at))
-}
 
 /// This leader's progress with the active jobs.
 #[derive(Debug, Default)]

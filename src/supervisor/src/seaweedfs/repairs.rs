@@ -11,15 +11,15 @@ use std::time::Duration;
 
 use quorate_api::rest::RunningView;
 use quorate_model::cluster::Note;
-use quorate_model::seaweedfs::{Change, Removal, RepairSlots, Step, Topology, VolumeId};
+use quorate_model::seaweedfs::{Change, Goal, Removal, RepairSlots, Step, Topology, VolumeId};
 use quorate_model::{FindingCode, Moment};
 use quorate_planner::seaweedfs::{History, RETRY_AFTER};
 
-use super::effects::{Effects, Purpose, is_pending};
+use super::active_jobs::{drained_by, running};
+use super::effects::{Effects, Purpose, is_automatic, is_pending};
 use super::journal::{STEPS_MAX, summarize_steps};
-use super::status::millis;
 use super::survey::ClusterView;
-use super::{Action, Context, Outcome, RepairError, Report, jobs};
+use super::{Action, Context, Outcome, RepairError, Report};
 
 /// The time until the masters' topology shows the result of a repair.
 pub(super) const SETTLING: Duration = Duration::from_millis(300);
@@ -138,7 +138,7 @@ impl Repairs {
         if cx.now.since(self.busy_since).as_secs() % (BUSY_S + YIELDING_S) >= BUSY_S {
             return;
         }
-        let is_permitted = jobs::permission(cx, view);
+        let is_permitted = permission(cx, view);
         let due = view
             .plan
             .due
@@ -253,4 +253,22 @@ impl Repairs {
         });
         repaired.into_iter().chain(self.failure.take()).collect()
     }
+}
+
+/// Returns a predicate for whether a step of the view's plan may start.
+pub(super) fn permission(cx: &Context<'_>, view: &ClusterView) -> impl Fn(&Step) -> bool + use<> {
+    let all = if view.is_forced {
+        running(cx).any(|job| job.task.goal == Goal::Repair)
+    } else {
+        is_automatic(cx)
+    };
+    let (draining, topology) = (
+        running(cx).filter_map(drained_by).collect::<BTreeSet<_>>(),
+        view.usable.clone(),
+    );
+    move |step| all || topology.copies(step.volume()).any(|(at, _, _)| draining.contains(at))
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::journal::{STEPS_MAX, summarize_steps};
 use super::policies::PolicySync;
 use super::survey::ClusterView;
-use super::{Context, Request, jobs};
+use super::{Context, Request, active_jobs};
 use crate::runner::{Denied, Prepared};
 
 /// Requests are not planned on an older survey.
@@ -141,7 +141,7 @@ fn job(cx: &Context<'_>, task: Task, view: &ClusterView) -> Result<Prepared<Seaw
         Goal::Scrub => ("scrub", Vec::new()),
         Goal::Drain(server) => (
             "drain",
-            drain_steps(&view.usable, server, &jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
+            drain_steps(&view.usable, server, &active_jobs::restrictions(cx)).map_err(|it| unfit(it.why, it.hint))?,
         ),
         Goal::Repair => {
             let waiting = view

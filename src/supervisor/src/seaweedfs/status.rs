@@ -13,10 +13,11 @@ use quorate_planner::seaweedfs::{Wait, compliance, policy_gaps};
 use super::frontends::FrontendHealth;
 use super::journal::{Journal, summarize_steps};
 use super::policies::PolicySync;
-use super::repairs::Repairs;
+use super::repairs::{Repairs, millis, permission};
 use super::server_list::maintenance_key;
 use super::survey::ClusterView;
-use super::{Context, RepairError, jobs, policy_view, versions};
+use super::waits::{describe_lock_error, describe_wait};
+use super::{Context, policy_view, versions};
 
 /// Steps shown per finding.
 const STEPS_SHOWN: usize = 8;
@@ -167,7 +168,7 @@ impl StatusCache {
 
 /// Describes the steps that are due but not running.
 fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Iterator<Item = HeldBackView> {
-    let is_permitted = jobs::permission(cx, view);
+    let is_permitted = permission(cx, view);
     let (permitted, forbidden): (Vec<&Step>, Vec<&Step>) = view
         .plan
         .due
@@ -184,33 +185,6 @@ fn queued(cx: &Context<'_>, view: &ClusterView, repairs: &Repairs) -> impl Itera
     held(&forbidden, operator.to_owned(), None)
         .into_iter()
         .chain(obstacle.and_then(|it| held(&permitted, it, None)))
-}
-
-pub(super) fn describe_lock_error(error: &RepairError) -> String {
-    match error {
-        RepairError::LockHeld(why) => {
-            format!("SeaweedFS's lock ({why}); if a `weed shell` holds it, run `unlock` there")
-        }
-        RepairError::LockUnavailable(why) | RepairError::Failed(why) => {
-            format!("SeaweedFS's lock from the leading master ({why})")
-        }
-    }
-}
-
-pub(super) fn describe_wait(wait: &Wait) -> String {
-    match wait {
-        Wait::Grace => "the end of the grace period, in case the server is only restarting",
-        Wait::Stability => "ten seconds in which no volume server comes or goes, and readable policies",
-        Wait::Maintenance => "the end of a server's maintenance",
-        Wait::Space => "disk space above the target server's minimum",
-        Wait::Verification => "a scrub of the volume, which had a corrupt copy",
-        Wait::Failed { why, .. } => return format!("the next attempt; the last one failed ({why})"),
-    }
-    .to_owned()
-}
-
-pub(super) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn servers(view: &ClusterView) -> Vec<VolumeServerView> {

@@ -14,7 +14,7 @@ use quorate_planner::seaweedfs::{
     History, Plan, Restrictions, Scrub, Situation, audit, disks, hangs, plan, unregistered_finding,
 };
 
-use super::{Context, Survey, jobs};
+use super::{Context, Survey, active_jobs};
 
 /// Nothing is started on an older survey.
 const VALID_FOR: Duration = Duration::from_secs(5);
@@ -57,7 +57,7 @@ impl ClusterView {
             all: survey.topology.clone(),
             usable: Arc::new(usable),
             committed_policies: cx.record.state.policies.clone(),
-            restrictions: jobs::restrictions(cx),
+            restrictions: active_jobs::restrictions(cx),
             findings: hangs(hung).into_iter().chain(full).collect(),
             ..Self::default()
         }
@@ -65,7 +65,7 @@ impl ClusterView {
 
     /// Whether the restrictions or committed policies have changed since this view was planned.
     pub(super) fn is_superseded(&self, cx: &Context<'_>) -> bool {
-        self.restrictions != jobs::restrictions(cx) || self.committed_policies != cx.record.state.policies
+        self.restrictions != active_jobs::restrictions(cx) || self.committed_policies != cx.record.state.policies
     }
 
     /// Whether actions may be started from this view.
