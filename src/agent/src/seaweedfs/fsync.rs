@@ -29,7 +29,7 @@ pub(super) async fn keep_synced(folder: &Path, interval: Duration) {
     loop {
         sleep(interval).await;
         let path = PathBuf::from(folder);
-        let round = spawn_blocking(move || (sync_changed(&path, &mut synced), synced));
+        let round = spawn_blocking(move || (sync_changed(&path, &mut synced, sync_directory), synced));
         let result;
         (result, synced) = round.await.unwrap_or_else(|error| (Err(error.into()), Synced::new()));
         if let (Err(error), false) = (&result, has_failed) {
@@ -42,18 +42,30 @@ pub(super) async fn keep_synced(folder: &Path, interval: Duration) {
     }
 }
 
-/// Syncs the changed files once. A file that fails does not stop the others, and is retried in the next round.
-fn sync_changed(folder: &Path, synced: &mut Synced) -> io::Result<()> {
+fn sync_directory(folder: &Path) -> io::Result<()> {
+    File::open(folder)?.sync_all()
+}
+
+/// Syncs the changed files once, and the directory if any is new. A failure does not stop the other syncs, and is
+/// retried in the next round.
+fn sync_changed(
+    folder: &Path,
+    synced: &mut Synced,
+    sync_directory: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<()> {
     let (present, mut result) = (list(folder)?, Ok(()));
     synced.retain(|file, old| present.get(file).is_some_and(|new| new.inode == old.inode));
     if synced.len() < present.len() {
-        result = File::open(folder).and_then(|folder| folder.sync_all());
+        result = sync_directory(folder);
     }
+    let are_names_synced = result.is_ok();
     for (file, version) in present {
         if synced.get(&file) == Some(&version) {
             continue;
         }
         match File::open(&file).and_then(|file| file.sync_data()) {
+            // The file stays new until its name is on disk too.
+            Ok(()) if !are_names_synced && !synced.contains_key(&file) => {}
             Ok(()) => drop(synced.insert(file, version)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => result = Err(error),
@@ -80,4 +92,26 @@ fn list(folder: &Path) -> io::Result<Synced> {
         }
     }
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_directory_sync_is_retried_until_it_succeeds() {
+        let (folder, mut synced) = (tempfile::tempdir().unwrap(), Synced::new());
+        let mut round = |result: io::Result<()>| {
+            let mut is_attempted = false;
+            let outcome = sync_changed(folder.path(), &mut synced, |_| {
+                is_attempted = true;
+                result
+            });
+            (is_attempted, outcome.is_ok())
+        };
+        fs::write(folder.path().join("1.dat"), "an upload").unwrap();
+        assert_eq!(round(Err(io::Error::other("the disk failed"))), (true, false));
+        assert_eq!(round(Ok(())), (true, true), "the new file's name was never synced");
+        assert_eq!(round(Ok(())), (false, true));
+    }
 }
