@@ -95,6 +95,11 @@ impl CommandLine<'_> {
         [self.values("dir"), self.values("mdir")].concat()
     }
 
+    /// The directories that a volume server keeps its indexes in, if not beside the data.
+    pub(super) fn index_directories(self) -> Vec<String> {
+        [self.values("dir.idx"), self.values("volume.dir.idx")].concat()
+    }
+
     /// The free space below which the volumes in the `nth` directory turn read-only, on a file system of `total` bytes.
     pub(super) fn min_free_bytes(self, nth: usize, total: u64) -> u64 {
         if !self.roles().contains(&ServerRole::Volume) {

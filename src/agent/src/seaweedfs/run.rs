@@ -81,6 +81,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     };
     let mut folders = Vec::from_iter(named_folders(&options.command).into_iter().map(PathBuf::from));
     folders.retain(|_| command.runs(&["volume", "server"]));
+    let index_folders = Vec::from_iter(command.index_directories().into_iter().map(PathBuf::from));
     let durability = Durability::prepare(&folders, options.fsync_interval, node);
     let store = StoreProxy::bind(&options.command).await.map_err(ServeError::Proxy)?;
     let mut environment: Vec<_> = store.iter().flat_map(StoreProxy::environment).collect();
@@ -98,7 +99,7 @@ async fn run(client: Client, options: &Options, node: &Node<AgentReport>) -> Res
     let fronts = options.fronts.iter().map(|address| front(*address, limit, &blocklist));
     let shares_store = store.is_some();
     tokio::select! {
-        never = Box::pin(unmounted::run(&gateway.client, node, &folders)), if !folders.is_empty() => match never {},
+        never = Box::pin(unmounted::run(&gateway.client, node, &folders, &index_folders)), if !folders.is_empty() => match never {},
         never = Box::pin(leftovers::run(&gateway.client, node)), if shares_store => match never {},
         Err(error) = masters::monitor(&options.command, limit, Blocker::new(&block)) => Err(ServeError::Masters(Box::new(error))),
         never = Box::pin(members.run(&listed, Blocker::new(&block))) => match never {},

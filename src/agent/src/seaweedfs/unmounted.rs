@@ -23,11 +23,16 @@ const POLL_EVERY: Duration = Duration::from_secs(30);
 const KEEP: Duration = Duration::from_hours(24);
 /// The extension of a marker file whose modification time records since when a copy has been unmounted.
 const MARKER: &str = "quorate-unmounted";
-/// A server finds a volume by the first two, so an interrupted deletion leaves nothing that it would load.
-const EXTENSIONS: [&str; 5] = ["vif", "idx", "sdx", "dat", MARKER];
+/// The extensions of the files that `-dir.idx` moves to another directory.
+const INDEXES: [&str; 2] = ["idx", "sdx"];
 const BYTES_PER_SECOND: u64 = 16 << 20;
 
-pub(super) async fn run(client: &Client, node: &Node<AgentReport>, folders: &[PathBuf]) -> Infallible {
+pub(super) async fn run(
+    client: &Client,
+    node: &Node<AgentReport>,
+    folders: &[PathBuf],
+    index_folders: &[PathBuf],
+) -> Infallible {
     loop {
         sleep(POLL_EVERY).await;
         let Ok(topology) = client.poll_topology().await else {
@@ -51,7 +56,7 @@ pub(super) async fn run(client: &Client, node: &Node<AgentReport>, folders: &[Pa
             volume,
             file,
         };
-        let why = match Box::pin(copy.delete_if_redundant()).await {
+        let why = match Box::pin(copy.delete_if_redundant(index_folders)).await {
             Ok(true) => {
                 info!(volume, "deleted a redundant unmounted copy");
                 continue;
@@ -91,6 +96,20 @@ fn due(file: PathBuf, topology: &Topology, address: &str) -> Option<(VolumeId, P
     (since + KEEP < UNIX_EPOCH + Duration::from_millis(Clock.unix().0)).then_some((volume, file))
 }
 
+/// Deletes the copy whose data file is `data`. A server finds a volume by its settings file or its index, so those go
+/// first, and an interrupted deletion leaves nothing that it would load.
+fn delete_files(data: &Path, index_folders: &[PathBuf]) -> io::Result<()> {
+    let name = data.file_name().unwrap_or_default();
+    let homes = std::iter::once(data.to_owned()).chain(index_folders.iter().map(|folder| folder.join(name)));
+    let indexes = homes.flat_map(|home| INDEXES.map(|extension| home.with_extension(extension)));
+    let [settings, marker] = ["vif", MARKER].map(|extension| data.with_extension(extension));
+    let mut files = [settings].into_iter().chain(indexes).chain([data.to_owned(), marker]);
+    files.try_for_each(|file| match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    })
+}
+
 struct Unmounted<'a> {
     client: &'a Client,
     node: &'a Node<AgentReport>,
@@ -100,16 +119,12 @@ struct Unmounted<'a> {
 }
 
 impl Unmounted<'_> {
-    async fn delete_if_redundant(&self) -> io::Result<bool> {
+    async fn delete_if_redundant(&self, index_folders: &[PathBuf]) -> io::Result<bool> {
         let Some(lock) = self.verify().await.map_err(io::Error::other)? else {
             return Ok(false);
         };
-        let file = self.file.clone();
-        let remove = move |extension: &&str| match fs::remove_file(file.with_extension(extension)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result,
-        };
-        let removed = spawn_blocking(move || EXTENSIONS.iter().try_for_each(remove)).await;
+        let (file, index_folders) = (self.file.clone(), index_folders.to_vec());
+        let removed = spawn_blocking(move || delete_files(&file, &index_folders)).await;
         lock.release().await;
         removed?.map(|()| true)
     }
@@ -137,5 +152,22 @@ impl Unmounted<'_> {
         }
         lock.release().await;
         unchanged.map(|_| None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_in_a_separate_directory_is_deleted_with_its_copy() {
+        let [data, index] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let own = ["a.b_7.dat", "a.b_7.vif", "a.b_7.quorate-unmounted"].map(|name| data.path().join(name));
+        let indexes = ["a.b_7.idx", "a.b_7.sdx"].map(|name| index.path().join(name));
+        let others = [data.path().join("a.b_8.dat"), index.path().join("a.b_8.idx")];
+        let all = [&own[..], &indexes, &others].concat();
+        all.iter().for_each(|file| fs::write(file, "").unwrap());
+        delete_files(&own[0], &[index.path().to_owned()]).unwrap();
+        assert_eq!(Vec::from_iter(all.into_iter().filter(|file| file.exists())), others);
     }
 }
