@@ -4,11 +4,14 @@
 //! both.
 
 mod changes;
+mod defect;
 mod findings;
+mod invariant;
 mod orders;
 mod rebuilds;
 mod safety;
 mod seed;
+mod text;
 
 use quorate_model::Moment;
 use quorate_model::mariadb::{Observations, Plan, State};

@@ -6,16 +6,16 @@ use quorate_planner::audit;
 
 use super::scene::{Scene, following, gated, incarnation, node, ready, revoked, set};
 
-fn found(scene: &Scene, change: impl FnOnce(&mut Plan)) -> Vec<&'static str> {
+fn found(scene: &Scene, change: impl FnOnce(&mut Plan)) -> Vec<String> {
     let mut plan = scene.plan();
     change(&mut plan);
     audit(&plan, &scene.state, &scene.seen, scene.now)
         .into_iter()
-        .map(|violation| violation.invariant)
+        .map(|violation| violation.invariant.to_string())
         .collect()
 }
 
-fn with(scene: &Scene, change: Change) -> Vec<&'static str> {
+fn with(scene: &Scene, change: Change) -> Vec<String> {
     found(scene, |plan| plan.changes = vec![change])
 }
 
@@ -30,7 +30,7 @@ fn elect(scene: &Scene, candidate: &str, required: &str, ack_set: &[&str]) -> Ch
     }
 }
 
-fn ordered(scene: &Scene, name: &str, task: Task) -> Vec<&'static str> {
+fn ordered(scene: &Scene, name: &str, task: Task) -> Vec<String> {
     let order = Order {
         epoch: scene.state.epoch,
         index: scene.state.index,
@@ -47,7 +47,7 @@ fn ordered(scene: &Scene, name: &str, task: Task) -> Vec<&'static str> {
 fn an_election_without_all_of_the_ack_set() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4".into()));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn an_election_of_one_who_lacks_rows() {
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-101"));
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4".into()));
     assert!(with(&scene, elect(&scene, "m3", "0-1-101", &["m2"])).is_empty());
 }
 
@@ -65,12 +65,12 @@ fn an_election_on_a_member_that_does_not_vouch_or_was_wiped() {
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-100"));
     scene.again("m3", |report| report.vouch = false);
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4".into()));
     scene.again("m3", |report| {
         report.vouch = true;
         report.incarnation = incarnation("other");
     });
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I4".into()));
 }
 
 #[test]
@@ -79,24 +79,24 @@ fn an_election_below_what_was_agreed() {
     scene.crash("m2");
     scene.step();
     scene.receive(revoked("m3", 3, "0-1-99"));
-    assert!(with(&scene, elect(&scene, "m3", "0-1-99", &["m1"])).contains(&"I14"));
+    assert!(with(&scene, elect(&scene, "m3", "0-1-99", &["m1"])).contains(&"I14".into()));
 }
 
 #[test]
 fn an_election_in_the_wrong_phase_or_with_itself_as_witness() {
     let scene = Scene::open();
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I1"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m3"])).contains(&"I1".into()));
     let mut scene = Scene::failed_over();
     scene.receive(revoked("m2", 2, "0-1-100"));
     scene.receive(revoked("m3", 2, "0-1-100"));
-    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m2"])).contains(&"I3"));
+    assert!(with(&scene, elect(&scene, "m2", "0-1-100", &["m2"])).contains(&"I3".into()));
 }
 
 #[test]
 fn an_old_primary_opened_in_place_after_a_restart() {
     let mut scene = Scene::handing_over();
     scene.receive(revoked("m1", 2, "0-1-100"));
-    assert!(with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4"));
+    assert!(with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4".into()));
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn an_abort_that_forgets_who_could_acknowledge() {
     scene.pass(601);
     scene.refresh();
     assert!(
-        with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4"),
+        with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I4".into()),
         "not frozen"
     );
     scene.again("m1", |report| {
@@ -116,8 +116,8 @@ fn an_abort_that_forgets_who_could_acknowledge() {
         };
     });
     assert!(with(&scene, elect(&scene, "m1", "0-1-110", &["m2", "m3"])).is_empty());
-    assert!(with(&scene, elect(&scene, "m1", "0-1-110", &["m2"])).contains(&"I3"));
-    assert!(with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I14"));
+    assert!(with(&scene, elect(&scene, "m1", "0-1-110", &["m2"])).contains(&"I3".into()));
+    assert!(with(&scene, elect(&scene, "m1", "0-1-100", &["m2", "m3"])).contains(&"I14".into()));
 }
 
 #[test]
@@ -128,14 +128,14 @@ fn an_epoch_that_jumps_or_begins_in_a_pause() {
         cause: Cause::PrimaryDown,
         evidence: vec![quorate_model::mariadb::Evidence::new("m1", "dead")],
     };
-    assert!(with(&scene, begin(3)).contains(&"I1"));
-    assert!(with(&scene, begin(1)).contains(&"I1"));
+    assert!(with(&scene, begin(3)).contains(&"I1".into()));
+    assert!(with(&scene, begin(1)).contains(&"I1".into()));
     assert!(with(&scene, begin(2)).is_empty());
     scene.commit(Change::Paused {
         why: "test".to_owned(),
         until: None,
     });
-    assert!(with(&scene, begin(2)).contains(&"I19"));
+    assert!(with(&scene, begin(2)).contains(&"I19".into()));
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_bootstrap_over_data() {
         cause: Cause::Bootstrap,
         evidence: vec![quorate_model::mariadb::Evidence::new("m1", "untouched")],
     };
-    assert!(with(&scene, change).contains(&"I4"));
+    assert!(with(&scene, change).contains(&"I4".into()));
 }
 
 #[test]
@@ -160,11 +160,11 @@ fn an_opening_before_the_epoch_row_or_before_the_readers_are_gone() {
         barrier: "0-2-101".parse().unwrap(),
         evidence: vec![quorate_model::mariadb::Evidence::new("m2", "ready")],
     };
-    assert!(with(&scene, open.clone()).contains(&"I15"));
+    assert!(with(&scene, open.clone()).contains(&"I15".into()));
     scene.receive(ready("m2", 2, "0-2-101", &["m3"]));
     scene.again("m1", |report| report.fenced = Epoch(1));
     scene.seen.leader_since = scene.now;
-    assert!(with(&scene, open.clone()).contains(&"I9"));
+    assert!(with(&scene, open.clone()).contains(&"I9".into()));
     scene.router("r1", 2);
     assert!(with(&scene, open).is_empty());
 }
@@ -185,14 +185,14 @@ fn a_member_removed_while_it_can_acknowledge_or_without_a_barrier() {
             }
         })
     };
-    assert!(with_its_order(&scene).contains(&"I3"));
+    assert!(with_its_order(&scene).contains(&"I3".into()));
     scene.again("m1", |report| {
         report.ackable.remove(&node("m3"));
     });
     assert!(with_its_order(&scene).is_empty());
     assert_eq!(with(&scene, removal(&scene)), ["I3"], "the order lets it in again");
     scene.facts("m1", |facts| facts.binlog_pos = set("0-1-101"));
-    assert!(with_its_order(&scene).contains(&"I5"));
+    assert!(with_its_order(&scene).contains(&"I5".into()));
 }
 
 #[test]
@@ -202,12 +202,12 @@ fn acknowledgements_from_outside_the_agreed_set() {
         ack_set: [node("m2"), node("m9")].into(),
         routers: [RouterId::new("r1")].into(),
     };
-    assert!(ordered(&scene, "m1", task).contains(&"I3"));
+    assert!(ordered(&scene, "m1", task).contains(&"I3".into()));
     let task = Task::Serve {
         ack_set: [node("m2")].into(),
         routers: [RouterId::new("r9")].into(),
     };
-    assert!(ordered(&scene, "m1", task).contains(&"I9"));
+    assert!(ordered(&scene, "m1", task).contains(&"I9".into()));
 }
 
 #[test]
@@ -217,19 +217,19 @@ fn roles_that_nobody_was_elected_for() {
         ack_set: [node("m3")].into(),
         routers: [].into(),
     };
-    assert!(ordered(&scene, "m2", serve).contains(&"I8"));
-    assert!(ordered(&scene, "m1", Task::Revoke).contains(&"I8"));
+    assert!(ordered(&scene, "m2", serve).contains(&"I8".into()));
+    assert!(ordered(&scene, "m1", Task::Revoke).contains(&"I8".into()));
     let freeze = Task::Freeze {
         limit: std::time::Duration::from_millis(500),
     };
-    assert!(ordered(&scene, "m1", freeze).contains(&"I13"));
+    assert!(ordered(&scene, "m1", freeze).contains(&"I13".into()));
     let follow = Task::Follow {
         source: node("m3"),
         source_door: "m3:4000".to_owned(),
         source_local: GtidSet::new(),
         source_holds: GtidSet::new(),
     };
-    assert!(ordered(&scene, "m2", follow).contains(&"I8"));
+    assert!(ordered(&scene, "m2", follow).contains(&"I8".into()));
 }
 
 #[test]
@@ -242,9 +242,9 @@ fn a_diverged_or_unseen_node_told_to_follow() {
         source_local: GtidSet::new(),
         source_holds: GtidSet::new(),
     };
-    assert!(ordered(&scene, "m1", follow()).contains(&"I12"));
+    assert!(ordered(&scene, "m1", follow()).contains(&"I12".into()));
     scene.crash("m1");
-    assert!(ordered(&scene, "m1", follow()).contains(&"I12"));
+    assert!(ordered(&scene, "m1", follow()).contains(&"I12".into()));
     scene.receive(following("m1", 1, "m9", "0-1-90"));
     assert!(ordered(&scene, "m1", follow()).is_empty());
 }
@@ -257,18 +257,18 @@ fn orders_of_another_epoch_or_below_a_promise() {
             order.epoch = Epoch(0);
         }
     });
-    assert!(stale.contains(&"I16"));
+    assert!(stale.contains(&"I16".into()));
     let plan = scene.plan();
     scene.again("m2", |report| report.promised = Epoch(9));
     let found = audit(&plan, &scene.state, &scene.seen, scene.now);
-    assert!(found.iter().any(|violation| violation.invariant == "I2"));
+    assert!(found.iter().any(|violation| violation.invariant.to_string() == "I2"));
 }
 
 #[test]
 fn a_lease_or_a_route_for_an_epoch_that_is_not_open() {
     let scene = Scene::elected();
     let leased = found(&scene, |plan| plan.lease = Some((node("m2"), Epoch(2))));
-    assert!(leased.contains(&"I10"));
+    assert!(leased.contains(&"I10".into()));
     let routed = found(&scene, |plan| {
         plan.routes = Some(RouteTable {
             writable: Some(quorate_model::mariadb::Endpoint {
@@ -278,7 +278,7 @@ fn a_lease_or_a_route_for_an_epoch_that_is_not_open() {
             ..plan.routes.clone().unwrap()
         });
     });
-    assert!(routed.contains(&"I9"));
+    assert!(routed.contains(&"I9".into()));
 }
 
 #[test]
@@ -289,7 +289,7 @@ fn a_directory_replaced_under_a_proof() {
         incarnation: incarnation("new"),
         server_id: 9,
     };
-    assert!(with(&scene, change).contains(&"I4"));
+    assert!(with(&scene, change).contains(&"I4".into()));
 }
 
 #[test]
@@ -303,7 +303,7 @@ fn what_only_people_decide() {
                 why: "bored".to_owned()
             }
         )
-        .contains(&"I20")
+        .contains(&"I20".into())
     );
 }
 

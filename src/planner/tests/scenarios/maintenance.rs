@@ -76,7 +76,10 @@ fn assert_rejected(scene: &Scene, plan: &Plan) {
     let mut state = scene.state.clone();
     state.maintenance = in_maintenance("m2").state.maintenance;
     let violations = audit(plan, &state, &scene.seen, scene.now);
-    assert_eq!(violations.iter().map(|it| it.invariant).collect::<Vec<_>>(), ["I19"]);
+    assert_eq!(
+        violations.iter().map(|it| it.invariant.to_string()).collect::<Vec<_>>(),
+        ["I19"]
+    );
 }
 
 #[test]

@@ -576,7 +576,11 @@ fn the_second_reading_finds_a_directory_that_is_given_up_without_need() {
     let scene = Scene::open();
     let found = |plan: &quorate_model::mariadb::Plan| {
         let violations = quorate_planner::audit(plan, &scene.state, &scene.seen, scene.now);
-        violations.into_iter().map(|it| it.what).collect::<Vec<_>>().join("; ")
+        violations
+            .into_iter()
+            .map(|it| it.what.to_string())
+            .collect::<Vec<_>>()
+            .join("; ")
     };
     let mut plan = scene.plan();
     plan.changes.push(Change::RebuildBegan {

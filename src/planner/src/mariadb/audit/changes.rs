@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use quorate_model::mariadb::{Admission, HISTORY_DOMAIN, Order, Phase, Progress, ReadFence, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation, NodeId, RouterId};
 
+use super::defect::{Defect, EpochStep};
 use super::findings::{AuditInput, Violations, report};
+use super::invariant::Invariant;
 use super::{rebuilds, safety, seed};
 
 pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
@@ -19,41 +21,29 @@ pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
                 | Change::Protection { .. }
         )
     });
-    findings.require(moves.count() <= 1, "I1", || {
-        "more than one step of an epoch in one plan".to_owned()
-    });
+    findings.require(moves.count() <= 1, Invariant::I1, || Defect::SeveralEpochSteps);
     for change in &case.plan.changes {
         match change {
             Change::Begin { epoch, cause, evidence } => {
                 begin(case, *epoch, cause, findings);
-                require_evidence(evidence.len(), "Begin", findings);
+                require_evidence(evidence.len(), EpochStep::Begin, findings);
             }
             Change::Elect { epoch, evidence, .. } => {
                 findings.require(
                     *epoch == case.state.epoch && case.state.phase == Phase::Revoking,
-                    "I1",
-                    || {
-                        format!(
-                            "an election for epoch {epoch} while {} is {:?}",
-                            case.state.epoch, case.state.phase
-                        )
-                    },
+                    Invariant::I1,
+                    || Defect::ElectionOutOfTurn(*epoch, case.state.epoch, case.state.phase),
                 );
-                require_evidence(evidence.len(), "Elect", findings);
+                require_evidence(evidence.len(), EpochStep::Elect, findings);
                 safety::elect(case, change, findings);
             }
             Change::Open { epoch, evidence, .. } => {
                 findings.require(
                     *epoch == case.state.epoch && case.state.phase == Phase::Elected,
-                    "I1",
-                    || {
-                        format!(
-                            "epoch {epoch} would open while {} is {:?}",
-                            case.state.epoch, case.state.phase
-                        )
-                    },
+                    Invariant::I1,
+                    || Defect::OpeningOutOfTurn(*epoch, case.state.epoch, case.state.phase),
                 );
-                require_evidence(evidence.len(), "Open", findings);
+                require_evidence(evidence.len(), EpochStep::Open, findings);
                 open(case, findings);
             }
             Change::AckSetChanged { epoch, ack_set, .. } => ack_set_changed(case, *epoch, ack_set, findings),
@@ -82,25 +72,25 @@ pub(super) fn check(case: &AuditInput<'_>, findings: &mut Violations) {
 }
 
 fn reject_foreign_change(findings: &mut Violations) {
-    findings.require(false, "I20", || {
-        "the planner proposes a change outside its authority".to_owned()
-    });
+    findings.require(false, Invariant::I20, || Defect::ChangeOutsideAuthority);
 }
 
-fn require_evidence(evidence: usize, what: &str, findings: &mut Violations) {
-    findings.require(evidence > 0, "I17", || format!("{what} without evidence"));
+fn require_evidence(evidence: usize, step: EpochStep, findings: &mut Violations) {
+    findings.require(evidence > 0, Invariant::I17, || Defect::StepWithoutEvidence(step));
 }
 
 fn begin(case: &AuditInput<'_>, epoch: Epoch, cause: &Cause, findings: &mut Violations) {
     let state = case.state;
     findings.require(
         epoch.0 == state.epoch.0 + 1 && state.phase != Phase::Revoking,
-        "I1",
-        || format!("epoch {epoch} would begin while {} is {:?}", state.epoch, state.phase),
+        Invariant::I1,
+        || Defect::BeginOutOfTurn(epoch, state.epoch, state.phase),
     );
-    findings.require(state.paused.is_none() || primary_recovered(case, cause), "I19", || {
-        "an epoch would begin while paused".to_owned()
-    });
+    findings.require(
+        state.paused.is_none() || primary_recovered(case, cause),
+        Invariant::I19,
+        || Defect::BeginWhilePaused,
+    );
     let fits = match cause {
         Cause::Bootstrap => state.phase == Phase::Forming,
         Cause::CandidateLost => state.phase == Phase::Elected,
@@ -110,13 +100,15 @@ fn begin(case: &AuditInput<'_>, epoch: Epoch, cause: &Cause, findings: &mut Viol
         | Cause::DiskStalled
         | Cause::Switchover { .. } => state.phase == Phase::Open,
     };
-    findings.require(fits, "I1", || format!("`{cause}` in phase {:?}", state.phase));
+    findings.require(fits, Invariant::I1, || {
+        Defect::CauseInWrongPhase(cause.clone(), state.phase)
+    });
     if let Cause::Switchover {
         target: Some(target), ..
     } = cause
     {
-        findings.require(!state.maintenance.contains_key(target), "I19", || {
-            format!("switchover to {target}, which is in maintenance")
+        findings.require(!state.maintenance.contains_key(target), Invariant::I19, || {
+            Defect::SwitchoverIntoMaintenance(target.clone())
         });
     }
     if *cause == Cause::Bootstrap {
@@ -156,18 +148,14 @@ fn open(case: &AuditInput<'_>, findings: &mut Violations) {
         .as_ref()
         .and_then(|node| report(case, node))
         .is_some_and(|report| matches!(report.progress, Progress::Ready { epoch, .. } if epoch == state.epoch));
-    findings.require(ready, "I15", || {
-        "open before the epoch row of its primary is acknowledged".to_owned()
-    });
-    findings.require(row_is_held(case), "I6", || {
-        "open before any replica holds the epoch row".to_owned()
-    });
+    findings.require(ready, Invariant::I15, || Defect::OpensBeforeReady);
+    findings.require(row_is_held(case), Invariant::I6, || Defect::OpensBeforeRowIsReplicated);
     let strict = state
         .spec
         .as_ref()
         .is_some_and(|spec| spec.policy.read_fence == ReadFence::Strict);
-    findings.require(!strict || reads_are_fenced(case), "I9", || {
-        "open while readers of the old primary may be left".to_owned()
+    findings.require(!strict || reads_are_fenced(case), Invariant::I9, || {
+        Defect::OpensBeforeReadFence
     });
 }
 
@@ -230,30 +218,27 @@ fn ack_set_changed(
     let state = case.state;
     findings.require(
         epoch == state.epoch && matches!(state.phase, Phase::Elected | Phase::Open),
-        "I3",
-        || {
-            format!(
-                "the ack set of epoch {epoch} would change while {} is {:?}",
-                state.epoch, state.phase
-            )
-        },
+        Invariant::I3,
+        || Defect::AckSetChangeOutOfTurn(epoch, state.epoch, state.phase),
     );
-    findings.require(state.paused.is_none(), "I19", || {
-        "the ack set would change while paused".to_owned()
+    findings.require(state.paused.is_none(), Invariant::I19, || {
+        Defect::AckSetChangeWhilePaused
     });
     findings.require(
         !ack_set.is_empty() || state.allows_unprotected() || all_replaced(case),
-        "I3",
-        || "the last member would leave the ack set".to_owned(),
+        Invariant::I3,
+        || Defect::AckSetEmptied,
     );
     for (node, incarnation) in ack_set {
         let old = state.ack_set.get(node);
-        findings.require(old.is_none_or(|old| old == incarnation), "I3", || {
-            format!("the data directory of {node} would be swapped within the ack set")
+        findings.require(old.is_none_or(|old| old == incarnation), Invariant::I3, || {
+            Defect::MemberDirectorySwapped(node.clone())
         });
-        findings.require(old.is_some() || state.primary.as_ref() != Some(node), "I3", || {
-            format!("the primary {node} would acknowledge itself")
-        });
+        findings.require(
+            old.is_some() || state.primary.as_ref() != Some(node),
+            Invariant::I3,
+            || Defect::PrimaryJoinsAckSet(node.clone()),
+        );
     }
     if state.ack_set.is_empty() {
         ack_set.keys().for_each(|node| first_member(case, node, findings));
@@ -266,8 +251,8 @@ fn ack_set_changed(
 fn protection(case: &AuditInput<'_>, epoch: Epoch, on: bool, findings: &mut Violations) {
     let state = case.state;
     let fits = epoch == state.epoch && state.phase == Phase::Open && state.ack_set.is_empty() && state.paused.is_none();
-    findings.require(fits && state.unprotected == on, "I6", || {
-        "commit protection would change while a replica may acknowledge".to_owned()
+    findings.require(fits && state.unprotected == on, Invariant::I6, || {
+        Defect::ProtectionChangeOutOfTurn
     });
 }
 
@@ -285,8 +270,8 @@ fn first_member(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations)
     let holds = end
         .zip(running(node))
         .is_some_and(|(end, theirs)| theirs.received.covers(&end.binlog_pos));
-    findings.require(!case.state.unprotected && holds, "I5", || {
-        format!("{node} would join the empty ack set without everything that was committed before")
+    findings.require(!case.state.unprotected && holds, Invariant::I5, || {
+        Defect::FirstMemberLacksWrites(node.clone())
     });
 }
 
@@ -307,8 +292,8 @@ fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarna
         .as_ref()
         .and_then(|primary| case.plan.orders.get(primary));
     let admits = |order: &Order| matches!(&order.task, Task::Serve { ack_set, .. } | Task::Promote { ack_set, .. } if ack_set.contains(node));
-    findings.require(!order.is_some_and(admits), "I3", || {
-        format!("{node} would leave the ack set while the primary is ordered to count it")
+    findings.require(!order.is_some_and(admits), Invariant::I3, || {
+        Defect::LeavesWhileCounted(node.clone())
     });
     // No client has written in an epoch that never opened, and the position that its primary must hold is committed.
     if case.state.phase == Phase::Elected && rest.is_empty() && case.state.allows_unprotected() {
@@ -316,19 +301,17 @@ fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarna
     }
     let primary = case.state.primary.as_ref().and_then(|primary| report(case, primary));
     let Some(primary) = primary else {
-        findings.require(false, "I3", || {
-            format!("{node} would leave the ack set without a report from the primary")
+        findings.require(false, Invariant::I3, || {
+            Defect::LeavesWithoutPrimaryReport(node.clone())
         });
         return;
     };
     let serving = matches!(primary.progress, Progress::Serving { epoch } if epoch == case.state.epoch);
-    findings.require(serving && !primary.ackable.contains(node), "I3", || {
-        format!("{node} would leave the ack set while it may still acknowledge")
+    findings.require(serving && !primary.ackable.contains(node), Invariant::I3, || {
+        Defect::LeavesWhileAcknowledging(node.clone())
     });
     let ServerState::Running { facts: end, .. } = &primary.server else {
-        findings.require(false, "I5", || {
-            format!("{node} would leave the ack set without a barrier")
-        });
+        findings.require(false, Invariant::I5, || Defect::LeavesWithoutBarrier(node.clone()));
         return;
     };
     let held = rest.iter().any(|(member, incarnation)| {
@@ -338,8 +321,8 @@ fn removal(case: &AuditInput<'_>, node: &NodeId, rest: &BTreeMap<NodeId, Incarna
         })
     });
     let is_unprotected = rest.is_empty() && case.state.allows_unprotected();
-    findings.require(held || is_unprotected || all_replaced(case), "I5", || {
-        format!("{node} would leave the ack set though it may hold the only copy of an acknowledged write")
+    findings.require(held || is_unprotected || all_replaced(case), Invariant::I5, || {
+        Defect::LeavesWithOnlyCopy(node.clone())
     });
 }
 
@@ -352,8 +335,8 @@ fn registered(case: &AuditInput<'_>, node: &NodeId, incarnation: &Incarnation, f
     let counts = state.ack_set.contains_key(node)
         || state.primary.as_ref() == Some(node)
         || state.deposed.as_ref() == Some(node);
-    findings.require(!(replaced && counts), "I4", || {
-        format!("the directory of {node} would be replaced while safety proofs depend on it")
+    findings.require(!(replaced && counts), Invariant::I4, || {
+        Defect::NeededDirectoryReplaced(node.clone())
     });
 }
 
@@ -365,7 +348,9 @@ fn routers_admitted(case: &AuditInput<'_>, routers: &Admission, findings: &mut V
         .filter(|_| case.state.phase == Phase::Open)
         .and_then(|primary| report(case, primary))
         .is_some_and(|report| report.admitted.is_subset_of(routers));
-    findings.require(is_enforced || case.state.routers.is_subset_of(routers), "I9", || {
-        format!("only {routers} would be waited for while an agent may admit others")
-    });
+    findings.require(
+        is_enforced || case.state.routers.is_subset_of(routers),
+        Invariant::I9,
+        || Defect::RoutersNarrowedEarly(routers.clone()),
+    );
 }

@@ -3,13 +3,16 @@
 use quorate_model::mariadb::{AgentReport, Observations, Plan, State};
 use quorate_model::{Moment, NodeId};
 
+use super::defect::Defect;
+use super::invariant::Invariant;
+
 /// An invariant that a plan violates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which invariant, for example `I4`.
-    pub invariant: &'static str,
-    /// A description of the violation.
-    pub what: String,
+    /// The invariant.
+    pub invariant: Invariant,
+    /// How the plan violates it.
+    pub what: Defect,
 }
 
 /// The plan under audit with its inputs.
@@ -26,7 +29,7 @@ pub(super) struct AuditInput<'a> {
 pub(super) struct Violations(pub(super) Vec<Violation>);
 
 impl Violations {
-    pub(super) fn require(&mut self, holds: bool, invariant: &'static str, what: impl FnOnce() -> String) {
+    pub(super) fn require(&mut self, holds: bool, invariant: Invariant, what: impl FnOnce() -> Defect) {
         if !holds {
             self.0.push(Violation {
                 invariant,

@@ -6,7 +6,9 @@ use std::time::Duration;
 use quorate_model::mariadb::{AgentReport, IoThread, PLANNER, Phase, Progress, RebuildPolicy, ServerState};
 use quorate_model::{Incarnation, NodeId, OperationId};
 
+use super::defect::Defect;
 use super::findings::{AuditInput, Violations, report};
+use super::invariant::Invariant;
 use super::seed;
 
 /// Another rebuild counts as active if its node has reported within this time.
@@ -22,34 +24,34 @@ pub(super) fn begun(
 ) {
     let state = case.state;
     let registered = state.nodes.get(node).map(|record| &record.incarnation);
-    findings.require(registered == Some(incarnation), "I4", || {
-        format!("the directory of {node} that would be given up is not the registered one")
+    findings.require(registered == Some(incarnation), Invariant::I4, || {
+        Defect::RebuildOfUnregisteredDirectory(node.clone())
     });
     if state.primary.as_ref() != Some(node) && primary_has_local_change(case) {
         // Once this primary opens, its data is authoritative, so every other node differs, however healthy it appears.
         return;
     }
-    findings.require(state.paused.is_none(), "I19", || {
-        format!("the rebuild of {node} would begin while paused")
+    findings.require(state.paused.is_none(), Invariant::I19, || {
+        Defect::RebuildWhilePaused(node.clone())
     });
     if state.phase == Phase::Forming {
         seed::copy(case, node, findings);
         return;
     }
-    findings.require(!state.maintenance.contains_key(node), "I19", || {
-        format!("the rebuild of {node} would begin in maintenance")
+    findings.require(!state.maintenance.contains_key(node), Invariant::I19, || {
+        Defect::RebuildInMaintenance(node.clone())
     });
     findings.require(
         state.phase == Phase::Open && state.primary.as_ref() != Some(node),
-        "I8",
-        || format!("{node} would be rebuilt while it is the primary, or during an election"),
+        Invariant::I8,
+        || Defect::RebuildOfPrimaryOrInElection(node.clone()),
     );
     let manual = state
         .spec
         .as_ref()
         .is_none_or(|spec| spec.policy.rebuild == RebuildPolicy::Manual);
-    findings.require(!manual && !why.is_empty(), "I20", || {
-        format!("the rebuild of {node} needs an operator's request, or has no reason")
+    findings.require(!manual && !why.is_empty(), Invariant::I20, || {
+        Defect::RebuildUnauthorised(node.clone())
     });
     let is_reporting = |other: &NodeId| {
         let seen = case.seen.agents.get(other);
@@ -60,13 +62,11 @@ pub(super) fn begun(
         .rebuilds
         .keys()
         .find(|other| *other != node && is_reporting(other) && !deferred(other));
-    findings.require(other.is_none(), "I12", || {
-        format!("{node} would be rebuilt at the same time as another node")
+    findings.require(other.is_none(), Invariant::I12, || {
+        Defect::ConcurrentRebuild(node.clone())
     });
     let sound = report(case, node).is_some_and(|report| sound(case, report));
-    findings.require(!sound, "I12", || {
-        format!("{node} replicates without an error, and its directory would be discarded")
-    });
+    findings.require(!sound, Invariant::I12, || Defect::RebuildOfHealthyReplica(node.clone()));
 }
 
 fn is_automatic_in_maintenance(case: &AuditInput<'_>, node: &NodeId) -> bool {
@@ -96,9 +96,11 @@ fn sound(case: &AuditInput<'_>, report: &AgentReport) -> bool {
 /// The planner may cancel a rebuild only if the node has become the primary or is no longer declared.
 pub(super) fn cancelled(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
     let declared = case.state.spec.iter().any(|spec| spec.nodes.contains_key(node));
-    findings.require(case.state.primary.as_ref() == Some(node) || !declared, "I20", || {
-        format!("the rebuild of {node} would be cancelled without an operator's request")
-    });
+    findings.require(
+        case.state.primary.as_ref() == Some(node) || !declared,
+        Invariant::I20,
+        || Defect::RebuildCancelledUnasked(node.clone()),
+    );
 }
 
 /// A rebuild order needs a committed rebuild, a node on which no proof depends, and a source without errant
@@ -111,27 +113,29 @@ pub(super) fn ordered(
     findings: &mut Violations,
 ) {
     let state = case.state;
-    findings.require(state.primary.as_ref() != Some(node) && source != node, "I8", || {
-        format!("{node} is the primary, or its own source, and is ordered to rebuild")
-    });
+    findings.require(
+        state.primary.as_ref() != Some(node) && source != node,
+        Invariant::I8,
+        || Defect::CopyOntoPrimaryOrSource(node.clone()),
+    );
     findings.require(
         !state.ack_set.contains_key(node) && state.deposed.as_ref() != Some(node),
-        "I3",
-        || format!("{node} may hold the only copy of acknowledged writes and is ordered to rebuild"),
+        Invariant::I3,
+        || Defect::CopyOntoNeededNode(node.clone()),
     );
     let agreed = state.rebuilds.get(node);
     let directory = agreed.map(|rebuild| &rebuild.incarnation);
     findings.require(
         agreed.is_some_and(|rebuild| rebuild.operation == *operation)
             && directory == state.nodes.get(node).map(|record| &record.incarnation),
-        "I20",
-        || format!("{node} is ordered to rebuild, which was not agreed"),
+        Invariant::I20,
+        || Defect::CopyWithoutCommit(node.clone()),
     );
     let own = report(case, node);
     findings.require(
         own.is_some_and(|own| Some(&own.incarnation) == directory),
-        "I12",
-        || format!("{node} has another directory than the one that was given up, and is ordered to rebuild"),
+        Invariant::I12,
+        || Defect::CopyOntoOtherDirectory(node.clone()),
     );
     let is_continuing = own
         .and_then(|own| own.rebuild.as_ref())
@@ -139,26 +143,26 @@ pub(super) fn ordered(
     let copies_seed = state.phase == Phase::Forming && seed::held_by(case, source).is_some();
     findings.require(
         is_continuing || (state.paused.is_none() && (state.phase == Phase::Open || copies_seed)),
-        "I19",
-        || format!("a copy for {node} would begin while paused, or during an election"),
+        Invariant::I19,
+        || Defect::CopyWhilePausedOrInElection(node.clone()),
     );
     findings.require(
         is_continuing || copies_seed || !is_automatic_in_maintenance(case, node),
-        "I19",
-        || format!("an automatic copy for {node} would begin in maintenance"),
+        Invariant::I19,
+        || Defect::AutomaticCopyInMaintenance(node.clone()),
     );
     let series = |node: &NodeId| Some(report(case, node)?.version?.series());
     let versions_differ = series(node)
         .zip(series(source))
         .is_some_and(|(own, theirs)| own != theirs);
-    findings.require(is_continuing || !versions_differ, "I12", || {
-        format!("{node} would get a copy of {source}, whose server has another major version")
+    findings.require(is_continuing || !versions_differ, Invariant::I12, || {
+        Defect::CopyAcrossVersions(node.clone(), source.clone())
     });
     let source_is_errant = report(case, source).is_some_and(|source| match &source.server {
         ServerState::Running { facts, .. } => !state.timeline.errant(&facts.binlog_state).is_empty(),
         ServerState::Down { .. } | ServerState::Starting => false,
     });
-    findings.require(!source_is_errant, "I12", || {
-        format!("{node} would be rebuilt from {source}, which has diverged")
+    findings.require(!source_is_errant, Invariant::I12, || {
+        Defect::CopyFromDivergedSource(node.clone(), source.clone())
     });
 }

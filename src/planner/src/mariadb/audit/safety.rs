@@ -6,7 +6,9 @@
 use quorate_model::mariadb::{AgentReport, GtidSet, Progress, ProxyState, ServerFacts, ServerState};
 use quorate_model::{Cause, Change, NodeId};
 
+use super::defect::Defect;
 use super::findings::{AuditInput, Violations, report};
+use super::invariant::Invariant;
 use super::seed;
 
 pub(super) fn elect(case: &AuditInput<'_>, change: &Change, findings: &mut Violations) {
@@ -19,23 +21,21 @@ pub(super) fn elect(case: &AuditInput<'_>, change: &Change, findings: &mut Viola
     else {
         return;
     };
-    findings.require(!ack_set.contains_key(candidate), "I3", || {
-        format!("{candidate} would acknowledge itself")
+    findings.require(!ack_set.contains_key(candidate), Invariant::I3, || {
+        Defect::CandidateInOwnAckSet(candidate.clone())
     });
     let in_pause = case.state.paused.is_some() && case.state.operation.as_ref().is_some_and(|it| it.in_pause);
     let last = case.state.timeline.terms().last().map(|term| &term.node);
-    findings.require(!in_pause || last == Some(candidate), "I19", || {
-        format!("{candidate} would take over while paused")
+    findings.require(!in_pause || last == Some(candidate), Invariant::I19, || {
+        Defect::TakeoverWhilePaused(candidate.clone())
     });
     let Some((report, facts)) = report(case, candidate).and_then(|report| Some((report, running(report)?))) else {
-        findings.require(false, "I4", || {
-            format!("{candidate} is elected and is not known to run")
-        });
+        findings.require(false, Invariant::I4, || Defect::CandidateNotRunning(candidate.clone()));
         return;
     };
     let registered = case.state.nodes.get(candidate).map(|node| &node.incarnation);
-    findings.require(registered == Some(&report.incarnation), "I4", || {
-        format!("{candidate} is elected with a data directory that is not registered")
+    findings.require(registered == Some(&report.incarnation), Invariant::I4, || {
+        Defect::CandidateNotRegistered(candidate.clone())
     });
     if let Some(acknowledged) = aborted_switchover_bound(case, candidate, report, facts) {
         let kept = case
@@ -43,37 +43,37 @@ pub(super) fn elect(case: &AuditInput<'_>, change: &Change, findings: &mut Viola
             .ack_set
             .iter()
             .all(|(node, incarnation)| ack_set.get(node) == Some(incarnation));
-        findings.require(kept, "I3", || {
-            format!("{candidate} stays primary, but its previous ack set would be dropped")
+        findings.require(kept, Invariant::I3, || {
+            Defect::KeptPrimaryDropsAckSet(candidate.clone())
         });
         findings.require(
             required.covers(&case.state.required) && required.covers(acknowledged),
-            "I14",
-            || format!("{candidate} would be asked for {required}, less than it may have acknowledged"),
+            Invariant::I14,
+            || Defect::KeptPrimaryRequiresTooLittle(candidate.clone(), required.clone()),
         );
         return;
     }
     let loss_accepted = others_declared_lost(case, candidate, facts);
     findings.require(
         (loss_accepted || facts.received.covers(&case.state.required)) && facts.received.covers(required),
-        "I14",
-        || format!("{candidate} does not hold what is required of the epoch"),
+        Invariant::I14,
+        || Defect::CandidateLacksRequired(candidate.clone()),
     );
-    findings.require(required.covers(&facts.received), "I12", || {
-        format!("{candidate} holds more than its term would begin with: that would become errant")
+    findings.require(required.covers(&facts.received), Invariant::I12, || {
+        Defect::CandidateAheadOfTerm(candidate.clone())
     });
-    findings.require(case.state.timeline.errant(&facts.binlog_state).is_empty(), "I5", || {
-        format!("{candidate} has diverged")
-    });
+    findings.require(
+        case.state.timeline.errant(&facts.binlog_state).is_empty(),
+        Invariant::I5,
+        || Defect::CandidateDiverged(candidate.clone()),
+    );
     let safe = ack_set_revoked(case, candidate, report, facts)
         || old_primary_dead(case, report, facts)
         || old_primary_frozen(case, candidate, facts)
         || cluster_is_pristine(case, report)
         || seed::justifies_election(case, candidate)
         || loss_accepted;
-    findings.require(safe, "I4", || {
-        format!("nothing proves that {candidate} holds every acknowledged write")
-    });
+    findings.require(safe, Invariant::I4, || Defect::ElectionWithoutProof(candidate.clone()));
 }
 
 /// An operator declared lost every node without a final position, and no other node has more than the candidate.

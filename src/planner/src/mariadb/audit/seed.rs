@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use quorate_model::mariadb::{Gtid, ServerState};
 use quorate_model::{Epoch, NodeId};
 
+use super::defect::Defect;
 use super::findings::{AuditInput, Violations, report};
+use super::invariant::Invariant;
 
 pub(super) fn held_by(case: &AuditInput<'_>, node: &NodeId) -> Option<Gtid> {
     match &report(case, node)?.server {
@@ -34,8 +36,8 @@ pub(super) fn bootstrap(case: &AuditInput<'_>, findings: &mut Violations) {
             1 => held_by(case, node).is_some(),
             _ => false,
         });
-        findings.require(is_ready, "I4", || {
-            format!("first epoch, but {node} is not known to be empty or to hold the adopted data")
+        findings.require(is_ready, Invariant::I4, || {
+            Defect::BootstrapWithUnknownData(node.clone())
         });
     }
 }
@@ -43,8 +45,8 @@ pub(super) fn bootstrap(case: &AuditInput<'_>, findings: &mut Violations) {
 /// Before the first epoch, only an empty directory is replaced.
 pub(super) fn copy(case: &AuditInput<'_>, node: &NodeId, findings: &mut Violations) {
     let is_empty = report(case, node).is_some_and(|report| report.pristine);
-    findings.require(is_empty && count(case) == 1, "I12", || {
-        format!("{node} would be rebuilt before the first epoch, but it is not empty or there is no single seed")
+    findings.require(is_empty && count(case) == 1, Invariant::I12, || {
+        Defect::SeedCopyUnsafe(node.clone())
     });
 }
 

@@ -87,7 +87,7 @@ fn alarm(cluster: &str, violations: &[Violation]) {
         info!(cluster, "the audit passes again");
     }
     for violation in violations {
-        let (invariant, what) = (violation.invariant, &violation.what);
+        let (invariant, what) = (violation.invariant.to_string(), violation.what.to_string());
         error!(
             cluster,
             invariant, what, "the audit stopped a plan: a defect, please report it; nothing is done until it is gone"
