@@ -5,6 +5,7 @@
 //! everything that the ack set received, and no operator stopped it. That needs a new epoch, in which no other node may
 //! be elected while the pause lasts. See docs/protocol.md.
 
+use quorate_model::mariadb::PLANNER;
 use quorate_model::{Cause, Change, NodeId};
 
 use super::{Breach, Trace};
@@ -18,7 +19,7 @@ pub fn check(trace: &Trace) -> Result<(), Breach> {
     let mut last: Option<&NodeId> = None;
     let mut is_reopening = false;
     for decision in &trace.decisions {
-        let planned = decision.paused && decision.by == "planner";
+        let planned = decision.paused && decision.by == PLANNER;
         let allowed = match &decision.change {
             Change::Begin { cause, .. } => {
                 is_reopening = planned;
@@ -93,18 +94,18 @@ mod tests {
     #[test]
     fn an_epoch_begun_in_a_pause_is_caught() {
         let silent = || begin(Cause::PrimarySilent);
-        assert_eq!(checked(vec![decision("planner", false, silent())]), Ok(()));
+        assert_eq!(checked(vec![decision(PLANNER, false, silent())]), Ok(()));
         assert_eq!(checked(vec![decision("ann", true, silent())]), Ok(()), "a person asked");
-        assert!(checked(vec![decision("planner", true, silent())]).is_err());
+        assert!(checked(vec![decision(PLANNER, true, silent())]).is_err());
     }
 
     #[test]
     fn in_a_pause_the_primary_may_come_back_and_nobody_else() {
         let run = |next: &str, paused| {
             checked(vec![
-                decision("planner", false, elect("m1")),
-                decision("planner", true, begin(Cause::PrimaryDown)),
-                decision("planner", paused, elect(next)),
+                decision(PLANNER, false, elect("m1")),
+                decision(PLANNER, true, begin(Cause::PrimaryDown)),
+                decision(PLANNER, paused, elect(next)),
             ])
         };
         assert_eq!(run("m1", true), Ok(()));

@@ -1,11 +1,30 @@
 //! The events, messages and faults of the MariaDB simulation.
 
 use quorate_agent::machine as agent;
-use quorate_model::mariadb::{LeaseGrant, Order, RouteTable, RouterReport, State, VoterView};
+use quorate_model::mariadb::{ExitReason, LeaseGrant, Order, RouteTable, RouterReport, State, VoterView};
 use quorate_router::machine as router;
 use quorate_supervisor::mariadb::machine as supervisor;
 
 use crate::kernel::clock::Micros;
+
+/// How a simulated server process ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ServerExit {
+    /// It exits before it has answered.
+    FailedStart,
+    /// It receives SIGKILL.
+    Killed,
+}
+
+impl ServerExit {
+    /// The reason that the agent receives.
+    pub(crate) fn reason(self) -> ExitReason {
+        match self {
+            Self::FailedStart => "exit code 1".into(),
+            Self::Killed => "killed by signal 9".into(),
+        }
+    }
+}
 
 /// A scheduled event. `node`, `supervisor`, `router`, `client` and `link` are indices into the world's vectors.
 /// Counters such as `generation`, `boot`, `turn` and `nonce` identify a process, connection or timer, so that stale events
@@ -60,7 +79,7 @@ pub(crate) enum SimEvent {
     ServerDies {
         node: usize,
         boot: u64,
-        exit: &'static str,
+        exit: ServerExit,
     },
     FreezeEnds {
         node: usize,

@@ -157,7 +157,7 @@ impl World {
             Fault::KillServer => {
                 let node = self.victim();
                 if let Some(boot) = self.nodes[node].server.as_ref().map(|server| server.boot) {
-                    self.kill_server(node, boot, "killed by signal 9");
+                    self.kill_server(node, boot);
                 }
             }
             Fault::CrashAgent | Fault::PowerCut => {

@@ -95,7 +95,7 @@ impl World {
             Fault::KillServers => {
                 for node in 0..self.nodes.len() {
                     if let Some(boot) = self.nodes[node].server.as_ref().map(|server| server.boot) {
-                        self.kill_server(node, boot, "killed by signal 9");
+                        self.kill_server(node, boot);
                     }
                 }
             }

@@ -5,7 +5,7 @@ use quorate_agent::machine::{BinlogRecovery, Disk, Event, Probe, Step, StepResul
 use quorate_model::Epoch;
 use quorate_model::mariadb::IoThread;
 
-use crate::mariadb::event::SimEvent;
+use crate::mariadb::event::{ServerExit, SimEvent};
 use crate::mariadb::nodes::database::{Freeze, Server, Txn, Waiter};
 use crate::mariadb::sabotage::Sabotage;
 use crate::mariadb::world::World;
@@ -30,7 +30,7 @@ impl World {
                 SimEvent::ServerDies {
                     node: at,
                     boot,
-                    exit: "exit code 1",
+                    exit: ServerExit::FailedStart,
                 },
             );
         } else {
@@ -108,21 +108,28 @@ impl World {
     }
 
     /// Sends SIGKILL. The process exits within milliseconds, unless a stalled disk blocks it in the kernel.
-    pub(crate) fn kill_server(&mut self, at: usize, boot: u64, exit: &'static str) {
+    pub(crate) fn kill_server(&mut self, at: usize, boot: u64) {
         let Some(server) = self.nodes[at].server.as_mut().filter(|server| server.boot == boot) else {
             return;
         };
         server.killed = true;
         let stalled = self.nodes[at].stalled_until.saturating_sub(self.now);
         let wait = stalled + self.rng.range(500, 8_000);
-        self.after(wait, SimEvent::ServerDies { node: at, boot, exit });
+        self.after(
+            wait,
+            SimEvent::ServerDies {
+                node: at,
+                boot,
+                exit: ServerExit::Killed,
+            },
+        );
     }
 
-    pub(crate) fn server_dies(&mut self, at: usize, boot: u64, exit: &'static str) {
+    pub(crate) fn server_dies(&mut self, at: usize, boot: u64, exit: ServerExit) {
         if self.nodes[at].server.as_ref().is_none_or(|server| server.boot != boot) {
             return;
         }
-        if exit == "exit code 1" && self.nodes[at].server.as_ref().is_some_and(|server| server.answering) {
+        if exit == ServerExit::FailedStart && self.nodes[at].server.as_ref().is_some_and(|server| server.answering) {
             return;
         }
         self.remove_server(at, false);
@@ -132,7 +139,7 @@ impl World {
             generation,
             Event::ServerExited {
                 boot,
-                exit: exit.into(),
+                exit: exit.reason(),
             },
         );
         let position = Some(self.nodes[at].disk.position(self.nodes[at].disk.end()));

@@ -26,7 +26,7 @@ impl World {
                 );
             }
             Effect::Start { boot, binlog } => self.start_server(at, boot, binlog),
-            Effect::Kill { boot, .. } => self.kill_server(at, boot, "killed by signal 9"),
+            Effect::Kill { boot, .. } => self.kill_server(at, boot),
             Effect::Step { id, step } => {
                 self.check_step(at, &step);
                 self.trace.log(self.now, || format!("m{}: step {id} {step:?}", at + 1));
