@@ -64,6 +64,6 @@ pub use connect::Connector;
 pub use error::SqlError;
 pub use layout::Layout;
 pub use local::{LOCAL_LOG_FILE, LocalLog};
-pub use observe::{Facts, Replication, ReplicationError, SemiSync, observe};
+pub use observe::{Facts, Replication, SemiSync, ThreadError, observe};
 pub use relay_logs::RelayLogs;
 pub use session::Session;

@@ -10,8 +10,7 @@ use std::io;
 use std::time::Duration;
 
 use mysql_async::Row;
-use quorate_model::legacy;
-use quorate_model::mariadb::{GtidSet, IoThread};
+use quorate_model::mariadb::{GtidSet, IoThread, ReplicationError};
 use tokio::time::timeout;
 
 use crate::error::SqlError;
@@ -107,9 +106,9 @@ pub struct Replication {
     /// `Master_Server_Id`.
     pub source_server_id: u32,
     /// The IO thread's last error.
-    pub io_error: Option<ReplicationError>,
+    pub io_error: Option<ThreadError>,
     /// The applier's last error.
-    pub applier_error: Option<ReplicationError>,
+    pub applier_error: Option<ThreadError>,
     /// The first active replication filter, formatted like `replicate_ignore_db=app`.
     pub filter: Option<String>,
     /// `MASTER_DELAY`.
@@ -120,18 +119,18 @@ pub struct Replication {
 
 /// An error of a replication thread.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicationError {
+pub struct ThreadError {
     /// The MariaDB error number.
     pub code: u32,
     /// The server's message, with passwords masked.
     pub text: String,
 }
 
-impl ReplicationError {
-    /// Whether the source lacks the transactions that this node needs next (error 1236), so that it must be rebuilt.
+impl ThreadError {
+    /// The form in which agents report it.
     #[must_use]
-    pub const fn needs_rebuild(&self) -> bool {
-        self.code == 1236
+    pub fn report(&self) -> ReplicationError {
+        ReplicationError::new(self.code, &self.text)
     }
 
     /// Whether a retry would fail again, because the transaction conflicts with the server's data. Lock conflicts,
@@ -189,19 +188,17 @@ impl Facts {
                 && replication.is_some_and(|r| r.io == IoThread::Yes),
             replication_error: replication
                 .and_then(|r| r.applier_error.as_ref().or(r.io_error.as_ref()))
-                .map(|error| legacy::replication_error(&error.text, error.code)),
+                .map(ThreadError::report),
             lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
             local: self.local.clone(),
             local_change: self.strayed.clone(),
-            apply_failure: self
-                .unappliable()
-                .map(|error| legacy::replication_error(&error.text, error.code)),
+            apply_failure: self.unappliable().map(ThreadError::report),
         }
     }
 
     /// The permanent error that stopped the applier, if any.
     #[must_use]
-    pub fn unappliable(&self) -> Option<&ReplicationError> {
+    pub fn unappliable(&self) -> Option<&ThreadError> {
         let replication = self.replication.as_ref().filter(|replication| !replication.applier)?;
         replication.applier_error.as_ref().filter(|error| error.is_permanent())
     }
@@ -324,7 +321,7 @@ fn from_replication(row: &Row) -> Result<Replication, SqlError> {
     let text = |name: &str| column::<String>(row, name).unwrap_or_default();
     let error = |code: &str, message: &str| {
         let code = column::<u32>(row, code).filter(|code| *code != 0)?;
-        Some(ReplicationError {
+        Some(ThreadError {
             code,
             text: masked(&text(message), ERROR_TEXT_MAX),
         })

@@ -9,7 +9,7 @@ mod tests;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::NodeId;
-use crate::mariadb::{EvidenceCode, ExitKind, ExitReason, StuckCode, StuckReason};
+use crate::mariadb::{EvidenceCode, ExitKind, ExitReason, ReplicationError, StuckCode, StuckReason};
 
 const SHUTDOWN: &str = "left with code 0";
 const DATA_MISSING: &str = "its data files are gone";
@@ -94,7 +94,7 @@ pub(crate) fn serialize_stuck<S: Serializer>(reason: &StuckReason, serializer: S
         StuckCode::LogDamaged => Some(LOG_DAMAGED),
         StuckCode::NotPromoted => Some(NOT_PROMOTED),
         StuckCode::SourceUnreachable => Some(SOURCE_UNREACHABLE),
-        StuckCode::Other => None,
+        StuckCode::AccessDenied | StuckCode::Other => None,
     };
     let missing = marker.filter(|_| stuck_code(&reason.text) != reason.code);
     let fields = StuckFields {
@@ -194,15 +194,38 @@ pub(crate) fn event_is_warning(kind: &str, text: &str) -> bool {
     }
 }
 
-/// A replication error as agents report it: the server's message, then its error number.
+/// Reads a replication error from its wire form: the server's message, then `(error N)`.
 #[must_use]
-pub fn replication_error(message: &str, number: impl std::fmt::Display) -> String {
-    format!("{message} (error {number})")
+pub fn replication_error(text: &str) -> ReplicationError {
+    ReplicationError {
+        number: error_number(text),
+        text: text.to_owned(),
+    }
 }
 
-/// The error number of a [`replication_error`]. The last one counts, because the message may quote a statement.
+/// [`ReplicationError::brief`] for a stuck or exit reason, whose message may embed a replication error.
 #[must_use]
-pub fn error_number(error: &str) -> Option<u32> {
+pub fn brief_reason(text: &str) -> String {
+    replication_error(text).brief()
+}
+
+impl Serialize for ReplicationError {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.number.filter(|number| error_number(&self.text) != Some(*number)) {
+            Some(missing) => serializer.collect_str(&format_args!("{self} (error {missing})")),
+            None => serializer.serialize_str(&self.text),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for ReplicationError {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|text| replication_error(&text))
+    }
+}
+
+/// The last error number in a message. An earlier one may be part of a quoted statement.
+fn error_number(error: &str) -> Option<u32> {
     error.rmatch_indices("error ").find_map(|(at, word)| {
         let rest = &error[at + word.len()..];
         let end = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());

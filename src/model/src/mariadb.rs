@@ -12,6 +12,7 @@ pub(crate) mod persistent_fault;
 pub(crate) mod plan;
 pub(crate) mod reason;
 pub(crate) mod rebuild;
+pub(crate) mod replication_error;
 pub(crate) mod report;
 pub(crate) mod route;
 pub(crate) mod spec;
@@ -33,6 +34,7 @@ pub use rebuild::{
     Rebuild, RebuildProgress, RebuildStep, rebuilt_incarnation, recommended_free_space, space_for_binlogs,
     space_for_copy,
 };
+pub use replication_error::{ReplicationError, ReplicationErrorKind};
 pub use report::{AgentReport, IoThread, LeaseKind, ProbeFacts, Progress, ProxyState, ServerFacts, ServerState};
 pub use route::{Endpoint, RouteTable, RouterReport};
 pub use spec::{ClusterSpec, EmptyAckSet, NodeSpec, Policy, ReadFence, RebuildPolicy};

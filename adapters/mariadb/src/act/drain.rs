@@ -59,10 +59,12 @@ fn require_applier(facts: &Facts, until: &GtidSet) -> Result<(), ActError> {
     };
     match &facts.replication {
         Some(replication) if replication.applier => Ok(()),
-        Some(replication) => stopped(replication.applier_error.as_ref().map_or_else(
-            || "it was stopped manually".to_owned(),
-            |error| format!("{} (error {})", error.text, error.code),
-        )),
+        Some(replication) => stopped(
+            replication
+                .applier_error
+                .as_ref()
+                .map_or_else(|| "it was stopped manually".to_owned(), |error| error.report().text),
+        ),
         None => stopped("this server does not replicate".to_owned()),
     }
 }

@@ -2,10 +2,10 @@
 
 use serde_json::{from_value, json, to_value};
 
-use super::{DataMark, REPLICA_STALLED, error_number, is_redis_promotion, replication_error};
+use super::{DataMark, REPLICA_STALLED, error_number, is_redis_promotion};
 use crate::mariadb::{
-    ClusterSpec, Evidence, EvidenceCode, ExitKind, ExitReason, NodeSpec, Phase, Policy, Progress, ServerState, State,
-    StuckCode, StuckReason,
+    ClusterSpec, Evidence, EvidenceCode, ExitKind, ExitReason, NodeSpec, Phase, Policy, Progress, ReplicationError,
+    ServerState, State, StuckCode, StuckReason,
 };
 use crate::{Cause, Change, Command, Epoch, NodeId, Reply};
 
@@ -197,11 +197,27 @@ fn stored_marks_and_other_literals_are_unchanged() {
         REPLICA_STALLED,
         "this replica does not answer, or its disk takes no writes"
     );
-    assert_eq!(
-        replication_error("Duplicate entry", 1062),
-        "Duplicate entry (error 1062)"
-    );
     assert!(is_redis_promotion("c2 leads with epoch 7"));
+}
+
+#[test]
+fn replication_errors_are_exchanged_with_older_peers() {
+    let (error, old) = (
+        ReplicationError::new(1062, "Duplicate entry"),
+        json!("Duplicate entry (error 1062)"),
+    );
+    assert_eq!(to_value(&error).unwrap(), old);
+    assert_eq!(from_value::<ReplicationError>(old).unwrap(), error);
+
+    let reworded = ReplicationError {
+        text: "reworded".to_owned(),
+        ..error
+    };
+    assert_eq!(to_value(reworded).unwrap(), "reworded (error 1062)");
+
+    let without_number = from_value::<ReplicationError>(json!("lost")).unwrap();
+    assert_eq!(without_number.number, None);
+    assert_eq!(to_value(without_number).unwrap(), "lost");
 }
 
 #[test]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::mariadb::{
     AgentReport, ExitKind, GtidSet, LOCAL_DOMAIN, PersistentFault, Phase, Progress, RouterReport, ServerState,
+    StuckReason,
 };
 use crate::{ClusterId, DiskSpace, Epoch, FindingCode, Moment, NodeId, RouterId, SupervisorId};
 
@@ -181,6 +182,17 @@ pub struct PromotionFailure {
     pub missing_privileges: BTreeSet<FindingCode>,
 }
 
+impl PromotionFailure {
+    /// Whether a candidate that is stuck for `reason` fails in the same way.
+    ///
+    /// Most causes share [`crate::mariadb::StuckCode::Other`] and have no error number, so the message identifies them. It is
+    /// compared as a whole and never parsed. A node's message is stable while its agent runs, and a mismatch costs one more election.
+    #[must_use]
+    pub fn has_same_cause(&self, reason: &StuckReason) -> bool {
+        self.why == reason.text
+    }
+}
+
 /// A stream is idle after this long without data: two of the primary's heartbeats.
 const STREAM_IDLE_AFTER: Duration = Duration::from_millis(500);
 
@@ -314,11 +326,14 @@ impl Observations {
     }
 
     /// Records that the elected candidate of `epoch` reports that it cannot become ready.
-    pub fn record_promotion_failure(&mut self, report: &AgentReport, epoch: Epoch, why: &str) {
-        let known = self.failures.get(&report.node).filter(|failure| failure.why == why);
+    pub fn record_promotion_failure(&mut self, report: &AgentReport, epoch: Epoch, why: &StuckReason) {
+        let known = self
+            .failures
+            .get(&report.node)
+            .filter(|failure| failure.has_same_cause(why));
         let failure = PromotionFailure {
             epoch: known.map_or(epoch, |known| known.epoch),
-            why: why.to_owned(),
+            why: why.text.clone(),
             missing_privileges: missing_privileges(report),
         };
         self.failures.insert(report.node.clone(), failure);

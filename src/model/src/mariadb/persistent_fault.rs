@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::mariadb::{AgentReport, ExitReason, GtidSet, IoThread, Progress, ServerFacts, ServerState, StuckReason};
+use crate::mariadb::{
+    AgentReport, ExitReason, GtidSet, IoThread, Progress, ReplicationError, ServerFacts, ServerState, StuckReason,
+};
 use crate::{FindingCode, Moment};
 
 /// Agents restart stopped replication every few seconds, which briefly clears the error. A fault ends only after it has
@@ -31,7 +33,7 @@ pub enum FaultKind {
     /// A replication thread stopped with an error.
     Replication {
         /// The server's error message and number.
-        error: String,
+        error: ReplicationError,
     },
     /// The server exits during startup.
     Starting {

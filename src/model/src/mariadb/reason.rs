@@ -46,6 +46,8 @@ pub enum StuckCode {
     NotPromoted,
     /// The replica cannot connect to the primary.
     SourceUnreachable,
+    /// The primary refuses the replication account. The planner derives this from the replication error.
+    AccessDenied,
     /// Any other cause, or a code from a newer version.
     #[default]
     #[serde(other)]
@@ -61,6 +63,7 @@ impl StuckCode {
             Self::LogDamaged => "log_damaged",
             Self::NotPromoted => "not_promoted",
             Self::SourceUnreachable => "source_unreachable",
+            Self::AccessDenied => "access_denied",
             Self::Other => "other",
         }
     }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::legacy::{deserialize_exit, deserialize_stuck, serialize_exit, serialize_stuck};
-use crate::mariadb::{Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ServerVersion, StuckReason};
+use crate::mariadb::{
+    Admission, ExitReason, Gtid, GtidSet, RebuildProgress, ReplicationError, ServerVersion, StuckReason,
+};
 use crate::{DiskSpace, Epoch, Finding, FindingCode, Incarnation, NodeId};
 
 /// An agent's view of its node, sent periodically and on every change.
@@ -184,7 +186,7 @@ pub struct ServerFacts {
     #[serde(rename = "confirms_nothing")]
     pub semi_sync_replica_off: bool,
     /// Last replication error, if any.
-    pub replication_error: Option<String>,
+    pub replication_error: Option<ReplicationError>,
     /// Age of the newest heartbeat row applied; milliseconds.
     pub lag_ms: Option<u64>,
     /// Its position in [`crate::mariadb::LOCAL_DOMAIN`], which the positions above exclude.
@@ -198,7 +200,7 @@ pub struct ServerFacts {
     /// The statement and error on which the applier fails permanently. Only a rebuild corrects it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "unappliable")]
-    pub apply_failure: Option<String>,
+    pub apply_failure: Option<ReplicationError>,
 }
 
 /// The state of the replication I/O thread. Only `No` is stopped: `Connecting` may still connect.

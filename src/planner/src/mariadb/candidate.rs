@@ -177,7 +177,7 @@ fn promotion_failing(
     }
     let failed = |node: &NodeId| {
         let failure = view.seen.failures.get(node);
-        failure.is_some_and(|failure| failure.why == why.text && failure.epoch < view.epoch())
+        failure.is_some_and(|failure| failure.has_same_cause(why) && failure.epoch < view.epoch())
     };
     let others = alternatives(view);
     let soon = |node: &NodeId, facts| matches!(readiness(view, node, facts), Readiness::Soon | Readiness::FailedBefore);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ServerFacts};
+use quorate_model::mariadb::{Forecast, IoThread, Phase, Progress, ReplicationError, ServerFacts};
 use quorate_model::{FindingCode, NodeId};
 
 use super::elect::rank;
@@ -66,7 +66,7 @@ fn failed_with_same_error(view: &View<'_>, node: &NodeId) -> Option<String> {
         .as_ref()
         .filter(|_| view.state.phase == Phase::Elected)?;
     let failure = view.seen.failures.get(node)?;
-    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if why.text == failure.why)
+    matches!(&view.fresh(elected)?.progress, Progress::Stuck { why, .. } if failure.has_same_cause(why))
         .then(|| format!("{node} has failed to open for the same reason: {}", failure.why))
 }
 
@@ -164,11 +164,11 @@ pub(crate) fn base_forecast(view: &View<'_>) -> Forecast {
 
 /// A replica and its error, if every replica that could acknowledge for `successor` has stopped receiving. The
 /// successor's binlog may also lack the transactions that they need.
-fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a str)> {
+fn stopped_witness<'a>(view: &View<'a>, successor: &NodeId) -> Option<(&'a NodeId, &'a ReplicationError)> {
     let others = view.others().filter(|other| *other != successor);
     let witnesses = others.filter_map(|other| Some((other, available_facts(view, other)?)));
     let errors = witnesses.map(|(other, facts)| {
-        let error = facts.replication_error.as_deref()?;
+        let error = facts.replication_error.as_ref()?;
         (facts.io == IoThread::No).then_some((other, error))
     });
     errors

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use quorate_model::legacy::error_number;
+use quorate_model::legacy::brief_reason;
 use quorate_model::mariadb::{
     AgentReport, ExitKind, FaultKind, IoThread, PersistentFault, Phase, ServerFacts, ServerState, StuckCode,
 };
@@ -33,9 +33,6 @@ const DIVERGENCE_BACKOFF_STEP: Duration = Duration::from_secs(60);
 const DIVERGENCE_BACKOFF_MAX: Duration = Duration::from_secs(480);
 /// A fault that starts this long after a rebuild is treated as a new one.
 const NEW_FAULT_AFTER: Duration = Duration::from_secs(60);
-
-/// The most characters of an error message that a reason includes.
-const MESSAGE_CHARS_MAX: usize = 300;
 
 /// Errors that mean different data or history: the source has purged a needed binlog (1236), or the replica cannot
 /// apply the primary's change.
@@ -117,13 +114,13 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault
             if (facts.applier && facts.io == IoThread::Yes) || !is_behind_primary(view, facts) {
                 return None;
             }
-            let wait = match error_number(error) {
+            let wait = match error.number {
                 Some(number) if TRANSIENT_ERRORS.contains(&number) => return None,
                 Some(number) if PERMANENT_ERRORS.contains(&number) => PERMANENT_ERROR_WAIT,
                 _ => UNKNOWN_ERROR_WAIT,
             };
             Some((
-                format!("replication has been stopped for {lasted}: {}", brief(error)),
+                format!("replication has been stopped for {lasted}: {}", error.brief()),
                 wait,
             ))
         }
@@ -135,19 +132,19 @@ fn classify_fault(view: &View<'_>, report: &AgentReport, fault: &PersistentFault
             } else {
                 UNKNOWN_ERROR_WAIT
             };
-            Some((format!("stuck for {lasted}: {}", brief(why)), wait))
+            Some((format!("stuck for {lasted}: {}", brief_reason(why)), wait))
         }
         (FaultKind::Starting { exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if exit.code == ExitKind::DataMissing =>
         {
-            Some((brief(exit), PERMANENT_ERROR_WAIT))
+            Some((brief_reason(exit), PERMANENT_ERROR_WAIT))
         }
         (FaultKind::Starting { failures, exit, .. }, ServerState::Down { .. } | ServerState::Starting)
             if *failures >= FAILED_STARTS =>
         {
             let why = format!(
                 "its server exited {failures} times in a row during startup, for {lasted} ({})",
-                brief(exit)
+                brief_reason(exit)
             );
             Some((why, FAILING_FOR))
         }
@@ -163,32 +160,9 @@ fn is_behind_primary(view: &View<'_>, theirs: &ServerFacts) -> bool {
         .is_some_and(|ours| !theirs.applied.covers(&ours.binlog_pos))
 }
 
-/// Shortens an error for the audit trail. The statement that the server quotes may contain a password, so it is
-/// omitted.
-fn brief(text: &str) -> String {
-    let line = text.lines().next().unwrap_or_default();
-    let (message, query) = line.split_once(" Query: ").unwrap_or((line, ""));
-    let mut brief: String = message.chars().take(MESSAGE_CHARS_MAX).collect();
-    if !query.is_empty()
-        && let Some(number) = error_number(query)
-    {
-        brief.push_str(&format!(" (error {number})"));
-    }
-    brief
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_password_in_a_failed_statement_does_not_get_into_the_audit_trail() {
-        let error = "Error 'Operation CREATE USER failed for 'u'@'%'' on query. Default database: ''. \
-            Query: 'CREATE USER u IDENTIFIED BY 'secret'' (error 1396)";
-        let brief = brief(error);
-        assert!(brief.ends_with("Default database: ''. (error 1396)"), "{brief}");
-        assert!(!brief.contains("secret"), "{brief}");
-    }
 
     #[test]
     fn no_error_both_passes_and_lasts() {

@@ -153,7 +153,7 @@ pub(crate) fn obstacle(view: &View<'_>, node: &NodeId, facts: &ServerFacts) -> O
         )),
         Readiness::ApplierFailed => Some(format!(
             "{node}, whose applier cannot reach the end of its relay log: {}",
-            facts.apply_failure.as_deref().unwrap_or_default()
+            facts.apply_failure.as_ref().map_or("", |error| &error.text)
         )),
     }
 }

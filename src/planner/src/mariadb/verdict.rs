@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_model::mariadb::{
     AgentReport, FaultKind, GtidSet, IoThread, NodeRole, NodeState, NodeVerdict, Phase, Progress, RebuildProgress,
-    RebuildStep, ServerFacts, ServerState, StuckCode,
+    RebuildStep, ReplicationError, ReplicationErrorKind, ServerFacts, ServerState, StuckCode,
 };
 use quorate_model::{Bytes, CodeGroup, Finding, FindingCode, NodeId};
 
@@ -68,9 +68,15 @@ fn stuck_code(view: &View<'_>, node: &NodeId, report: &AgentReport) -> Option<St
     if unreachable_source(view, report).is_some() {
         return Some(StuckCode::SourceUnreachable);
     }
-    match &report.progress {
+    let reported = match &report.progress {
         Progress::Stuck { why, .. } => Some(why.code),
         _ => None,
+    };
+    let error = facts(report).and_then(|facts| facts.replication_error.as_ref());
+    let error = error.or_else(|| persistent_replication_error(view, node));
+    match (reported, error.map(ReplicationError::kind)) {
+        (None | Some(StuckCode::Other), Some(ReplicationErrorKind::AccessDenied)) => Some(StuckCode::AccessDenied),
+        _ => reported,
     }
 }
 
@@ -153,7 +159,7 @@ fn replica_condition(view: &View<'_>, node: &NodeId, report: &AgentReport, facts
         return (NodeState::Stuck, why.text.clone());
     }
     if let Some(error) = persistent_replication_error(view, node).filter(|_| !streams || !facts.applier) {
-        return (NodeState::Stuck, error);
+        return (NodeState::Stuck, error.to_string());
     }
     if !streams {
         return (NodeState::Joining, joining(view, report, facts.io));
@@ -161,8 +167,8 @@ fn replica_condition(view: &View<'_>, node: &NodeId, report: &AgentReport, facts
     if !facts.applier {
         let why = facts
             .replication_error
-            .clone()
-            .unwrap_or_else(|| "applier stopped".to_owned());
+            .as_ref()
+            .map_or_else(|| "applier stopped".to_owned(), ToString::to_string);
         return (NodeState::Lagging, why);
     }
     match facts.lag_ms {
@@ -207,10 +213,10 @@ fn behind(report: &AgentReport, lag_ms: u64) -> String {
 }
 
 /// The replication error that has stopped the replica for at least `STUCK_AFTER`.
-pub(crate) fn persistent_replication_error(view: &View<'_>, node: &NodeId) -> Option<String> {
+pub(crate) fn persistent_replication_error<'a>(view: &View<'a>, node: &NodeId) -> Option<&'a ReplicationError> {
     let fault = view.seen.faults.get(node)?;
     match &fault.kind {
-        FaultKind::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error.clone()),
+        FaultKind::Replication { error } if view.now.since(fault.since) >= STUCK_AFTER => Some(error),
         FaultKind::Replication { .. } | FaultKind::Starting { .. } | FaultKind::Stuck { .. } => None,
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use quorate_model::Change;
+use quorate_model::legacy::replication_error;
 use quorate_model::mariadb::{IoThread, NodeState, ServerState, Task};
 
 use super::scene::{Ask, Scene, following, incarnation, node, serving};
@@ -102,7 +103,7 @@ fn a_replica_that_stopped_with_an_error_is_stuck_and_names_it() {
     let stop = |scene: &mut Scene| {
         scene.facts("m3", |facts| {
             facts.io = IoThread::No;
-            facts.replication_error = Some(error.to_owned());
+            facts.replication_error = Some(replication_error(error));
         });
     };
     stop(&mut scene);

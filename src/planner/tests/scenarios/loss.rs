@@ -1,5 +1,6 @@
 //! Nodes that are permanently lost while there is no primary.
 
+use quorate_model::legacy::replication_error;
 use quorate_model::mariadb::{Phase, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch, Incarnation};
 use quorate_planner::{Loss, loss_precheck};
@@ -108,7 +109,7 @@ fn a_member_with_a_new_disk_is_not_waited_for_while_the_primary_is_silent() {
 fn a_replica_that_the_candidate_has_no_binlog_for_does_not_hide_the_way_to_go_on_alone() {
     let mut scene = Scene::elected();
     scene.facts("m3", |facts| {
-        facts.replication_error = Some("1236: Got fatal error 1236".to_owned());
+        facts.replication_error = Some(replication_error("1236: Got fatal error 1236"));
     });
     for _ in 0..30 {
         scene.pass(500);

@@ -1,6 +1,6 @@
 //! Maintenance mode for one node.
 
-use quorate_model::mariadb::{EmptyAckSet, PLANNER, Plan, Progress};
+use quorate_model::mariadb::{EmptyAckSet, PLANNER, Plan, Progress, ReplicationError};
 use quorate_model::{Cause, Change, Epoch};
 use quorate_planner::{audit, maintenance_precheck, rebuild_precheck, switchover_precheck};
 
@@ -64,7 +64,7 @@ fn reopen(scene: &mut Scene, primary: &str, barrier: &str, replicas: [&str; 2]) 
 fn break_replication(scene: &mut Scene) {
     scene.facts("m2", |facts| {
         facts.applier = false;
-        facts.replication_error = Some("Table 'app.t' doesn't exist (error 1146)".to_owned());
+        facts.replication_error = Some(ReplicationError::new(1146, "Table 'app.t' doesn't exist"));
         facts.applied = set("0-1-90");
     });
     scene.pass(11_000);

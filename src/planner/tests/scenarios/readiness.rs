@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{NodeState, Phase, Progress, ServerState};
+use quorate_model::mariadb::{NodeState, Phase, Progress, ReplicationError, ServerState};
 use quorate_model::{Cause, Epoch, Finding, Severity};
 use quorate_planner::switchover_precheck;
 
@@ -44,7 +44,7 @@ fn stuck(scene: &mut Scene, name: &str, why: &str) {
     });
     // As the supervisor does with each report of the elected.
     let report = scene.seen.report(&node(name)).unwrap().clone();
-    scene.seen.record_promotion_failure(&report, epoch, why);
+    scene.seen.record_promotion_failure(&report, epoch, &why.into());
 }
 
 fn lacks(scene: &mut Scene, names: &[&str]) {
@@ -148,7 +148,7 @@ fn an_applier_that_stopped_by_an_error_never_gets_ready() {
         scene.facts(name, |facts| {
             facts.applied = set("0-1-99");
             facts.applier = false;
-            facts.apply_failure = Some("Table 'a.b' doesn't exist (error 1146)".to_owned());
+            facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
         });
     }
     let plan = scene.plan();
@@ -304,7 +304,7 @@ fn the_forecast_names_nobody_whose_applier_cannot_go_on() {
         scene.facts(name, |facts| {
             facts.applied = set("0-1-99");
             facts.applier = false;
-            facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
+            facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
         });
     }
     let forecast = scene.plan().forecast;

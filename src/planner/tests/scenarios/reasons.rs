@@ -1,7 +1,9 @@
 //! Decisions follow the code of a reason, regardless of its message.
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{ExitKind, ExitReason, Progress, ServerState, StuckCode, StuckReason};
+use quorate_model::mariadb::{
+    ExitKind, ExitReason, IoThread, Progress, ReplicationError, ServerState, StuckCode, StuckReason,
+};
 
 use super::scene::{Ask, Scene, node, set};
 
@@ -41,5 +43,26 @@ fn the_code_decides_whether_the_data_is_missing() {
         let exit = Some(ExitReason::new(code, text));
         scene.again("m2", |report| report.server = ServerState::Down { exit });
         assert_eq!(is_rebuilt_after(&mut scene, 11_000), rebuilt, "{code:?}");
+    }
+}
+
+#[test]
+fn the_error_number_decides_whether_the_replication_account_is_refused() {
+    for (number, text, code) in [
+        (1045, "reworded", Some(StuckCode::AccessDenied)),
+        (2003, "Access denied", None),
+    ] {
+        let mut scene = Scene::open();
+        let refuse = |scene: &mut Scene| {
+            scene.facts("m2", |facts| {
+                (facts.io, facts.applier) = (IoThread::Connecting, false);
+                facts.replication_error = Some(ReplicationError::new(number, text));
+            });
+        };
+        refuse(&mut scene);
+        scene.pass(2_500);
+        scene.refresh();
+        refuse(&mut scene);
+        assert_eq!(scene.plan().nodes[&node("m2")].stuck, code, "{number}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_model::legacy::replication_error;
 use quorate_model::mariadb::{
     EmptyAckSet, NodeState, Phase, Progress, RebuildPolicy, RebuildProgress, RebuildStep, ServerState, Task,
 };
@@ -17,7 +18,7 @@ const PURGED: &str = "Got fatal error 1236 from master: the binlog was purged (e
 fn stops(scene: &mut Scene, name: &str, error: &str) {
     scene.facts(name, |facts| {
         facts.applier = false;
-        facts.replication_error = Some(error.to_owned());
+        facts.replication_error = Some(replication_error(error));
         facts.applied = "0-1-90".parse().unwrap();
     });
 }
@@ -158,7 +159,7 @@ fn a_retry_under_way_does_not_begin_the_wait_anew_and_progress_ends_it() {
         facts.applied = "0-1-95".parse().unwrap();
     });
     scene.facts("m2", |facts| {
-        (facts.applier, facts.replication_error) = (false, Some(MISSING_TABLE.to_owned()));
+        (facts.applier, facts.replication_error) = (false, Some(replication_error(MISSING_TABLE)));
     });
     assert_eq!(scene.plan().rebuilds(), None, "it moved on: another trouble");
 }
@@ -395,7 +396,7 @@ fn an_empty_directory_is_filled_from_a_copy_when_the_history_is_purged_a_fourth_
             why: PURGED.into(),
         };
     });
-    scene.facts("m4", |facts| facts.replication_error = Some(PURGED.to_owned()));
+    scene.facts("m4", |facts| facts.replication_error = Some(replication_error(PURGED)));
     scene.pass(11_000);
     scene.refresh();
     assert_eq!(scene.step().rebuilds(), Some("m4"));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_model::mariadb::{
-    AgentReport, EmptyAckSet, Link, NodeRole, NodeState, Phase, Progress, ServerState, State,
+    AgentReport, EmptyAckSet, Link, NodeRole, NodeState, Phase, Progress, ReplicationError, ServerState, State,
 };
 use quorate_model::{Change, Incarnation};
 use quorate_planner::mariadb::{plan_if_log_behind, unknown_without_quorum};
@@ -168,7 +168,7 @@ fn replicas_that_stop_at_a_transaction_may_pass_over_it_once_the_primary_is_lost
             facts.received = set("0-1-120");
             facts.applied = set("0-1-110");
             facts.applier = false;
-            facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
+            facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
         });
     };
     stop(&mut scene, "m2");

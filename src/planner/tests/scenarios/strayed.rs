@@ -1,6 +1,7 @@
 //! Nodes whose positions are in order and whose data are not.
 
-use quorate_model::mariadb::{NodeState, Phase, ServerState, Task};
+use quorate_model::legacy::replication_error;
+use quorate_model::mariadb::{NodeState, Phase, ReplicationError, ServerState, Task};
 use quorate_model::{Cause, Change, Epoch};
 use quorate_planner::rebuild_precheck;
 
@@ -95,7 +96,7 @@ fn a_replica_that_can_never_go_on_is_judged_so_and_not_elected() {
             facts.applied = set("0-1-100");
             facts.received = set("0-1-101");
             facts.applier = false;
-            facts.apply_failure = Some(error.to_owned());
+            facts.apply_failure = Some(replication_error(error));
         });
     };
     stop(&mut scene, "m2");
@@ -187,7 +188,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
         facts.applier = false;
-        facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
+        facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
     });
     scene.streams_end(&["m2", "m3"]);
     scene.pass(12_000);
@@ -200,7 +201,7 @@ fn one_with_a_difference_takes_over_if_the_others_can_never_go_on() {
     scene.facts("m3", |facts| {
         facts.applied = set("0-1-90");
         facts.applier = false;
-        facts.apply_failure = Some("Can't find record in 't' (error 1032)".to_owned());
+        facts.apply_failure = Some(ReplicationError::new(1032, "Can't find record in 't'"));
     });
     scene.pass(30_000);
     scene.refresh_except(&["m1"]);

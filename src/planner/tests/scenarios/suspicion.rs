@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::mariadb::{Progress, ProxyState, ServerState};
+use quorate_model::legacy::replication_error;
+use quorate_model::mariadb::{Progress, ProxyState, ReplicationError, ServerState};
 use quorate_model::{Cause, Change, Incarnation};
 
 use super::scene::{Ask, Scene, node, set};
@@ -104,7 +105,7 @@ fn appliers_that_somebody_stopped_do_not_keep_a_silent_primary() {
             scene.facts(name, |facts| {
                 facts.applied = set("0-1-99");
                 facts.applier = false;
-                facts.apply_failure = why.map(str::to_owned);
+                facts.apply_failure = why.map(replication_error);
             });
         }
         stale_streams(&mut scene);
@@ -207,7 +208,7 @@ fn a_replica_that_is_damaged_itself_is_no_witness_against_its_primary() {
     for name in ["m2", "m3"] {
         scene.facts(name, |facts| {
             facts.applier = false;
-            facts.apply_failure = Some("Relay log read failure (error 1594)".to_owned());
+            facts.apply_failure = Some(ReplicationError::new(1594, "Relay log read failure"));
         });
     }
     scene.pass(5_000);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_agent::machine::Probe;
-use quorate_model::mariadb::{Gtid, GtidSet, IoThread, ServerFacts};
+use quorate_model::mariadb::{Gtid, GtidSet, IoThread, ReplicationError, ServerFacts};
 
 use crate::kernel::Rng;
 use crate::kernel::clock::Micros;
@@ -218,7 +218,7 @@ pub(crate) struct Server {
     pub(crate) applier: bool,
     /// `Gtid_IO_Pos`: none until a stream ran in this boot.
     pub(crate) io_pos: Option<u64>,
-    pub(crate) error: Option<String>,
+    pub(crate) error: Option<ReplicationError>,
     pub(crate) freeze: Freeze,
     /// Commits held up by a freeze.
     pub(crate) queued: VecDeque<Waiter>,

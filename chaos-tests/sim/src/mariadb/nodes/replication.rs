@@ -2,7 +2,7 @@
 //! that return.
 
 use quorate_agent::machine::{Event, Target};
-use quorate_model::mariadb::IoThread;
+use quorate_model::mariadb::{IoThread, ReplicationError};
 
 use crate::kernel::clock::Micros;
 use crate::mariadb::event::SimEvent;
@@ -62,7 +62,10 @@ impl World {
         };
         if !known {
             server.io = IoThread::No;
-            server.error = Some("Got fatal error 1236: the requested GTID is not in the master's binlog".to_owned());
+            server.error = Some(ReplicationError {
+                number: Some(1236),
+                text: "Got fatal error 1236: the requested GTID is not in the master's binlog".to_owned(),
+            });
             return;
         }
         server.io = IoThread::Yes;

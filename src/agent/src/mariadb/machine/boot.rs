@@ -9,8 +9,7 @@
 use std::time::Duration;
 
 use quorate_model::Moment;
-use quorate_model::legacy::error_number;
-use quorate_model::mariadb::{ExitReason, GtidSet, IoThread, Order, ServerFacts, Task};
+use quorate_model::mariadb::{ExitReason, GtidSet, IoThread, Order, ReplicationErrorKind, ServerFacts, Task};
 
 use super::server::{Down, PendingStep, Role, Server, Up};
 use super::{BinlogRecovery, Effect, Machine, Step, StepResult};
@@ -25,8 +24,6 @@ const KEPT_POSITION_WAIT: Duration = Duration::from_secs(1);
 /// are then unreachable, and this binlog may be the only copy.
 const UNDECIDED_EXTRA_WAIT: Duration = Duration::from_secs(4);
 
-/// The applier's error when it cannot read the next event.
-const RELAY_LOG_UNREADABLE: u32 = 1594;
 /// An observation that was read during a step can arrive this long after the step ended.
 const OBSERVATION_DELAY_MAX: Duration = Duration::from_secs(1);
 
@@ -230,7 +227,7 @@ impl Machine {
             if (is_salvaging || now < self.salvaged_by) && up.facts.apply_failure.is_none() {
                 facts
                     .apply_failure
-                    .take_if(|error| error_number(error) == Some(RELAY_LOG_UNREADABLE));
+                    .take_if(|error| error.kind() == ReplicationErrorKind::RelayLogUnreadable);
             }
             if up.facts.received != facts.received {
                 self.last_received_at = up.at;

@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use quorate_model::legacy::error_number;
-use quorate_model::mariadb::{GtidSet, IoThread, StuckCode, StuckReason, Task};
+use quorate_model::mariadb::{GtidSet, IoThread, ReplicationError, ReplicationErrorKind, StuckCode, StuckReason, Task};
 use quorate_model::{Epoch, Moment, NodeId};
 
 use super::server::{Role, Server, Up};
@@ -23,10 +22,6 @@ const REPLAY_PAUSE: Duration = Duration::from_secs(5);
 /// How long an applier that an operator or a backup tool stopped is left alone. It is then restarted, or the
 /// supervisors would rebuild a healthy node.
 const HALTED_MAX: Duration = Duration::from_secs(600);
-/// The applier's error for a transaction that is already in this server's binlog. It occurs when the server was killed
-/// between logging a DDL statement and recording its position. A salvage starts after the binlog's end, which clears
-/// it.
-const LOGGED_ALREADY: u32 = 1950;
 
 /// Why a former primary is killed.
 const DEPOSED: &str = "its epoch as the primary was over";
@@ -165,15 +160,18 @@ impl Machine {
             }
             return;
         }
-        let error = facts.replication_error.clone();
+        let error = facts.replication_error.as_ref();
         if error.is_none() && !facts.applier && !facts.applied.covers(&facts.received) {
             self.wait_for_the_applier();
             return;
         }
-        let why = error.unwrap_or_else(|| "replication is stopped".to_owned());
+        let why = error.map_or_else(|| "replication is stopped".to_owned(), ToString::to_string);
         if !facts.applied.covers(&facts.received) {
             let applied = facts.applied.clone();
-            if error_number(&why) == Some(LOGGED_ALREADY) && self.salvaged_again.as_ref() != Some(&applied) {
+            // The server was killed between logging a DDL statement and recording its position. A salvage starts after
+            // the binlog's end, which clears the error.
+            let is_logged = error.map(ReplicationError::kind) == Some(ReplicationErrorKind::AlreadyLogged);
+            if is_logged && self.salvaged_again.as_ref() != Some(&applied) {
                 self.salvaged_again = Some(applied);
                 self.kill("its applier needs a restart to skip a transaction that is already applied");
                 return;

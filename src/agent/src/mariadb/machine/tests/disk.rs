@@ -1,4 +1,4 @@
-use quorate_model::mariadb::{ServerFacts, ServerState, Task};
+use quorate_model::mariadb::{ReplicationError, ServerFacts, ServerState, Task};
 
 use super::rig::Rig;
 use crate::mariadb::machine::{Disk, Event, Probe};
@@ -144,7 +144,7 @@ fn the_torn_end_of_a_relay_log_is_no_lasting_error_unless_it_outlasts_the_salvag
     for (ms, is_told) in [(300, false), (1_000, true)] {
         rig.tick(ms);
         let facts = ServerFacts {
-            apply_failure: Some("Relay log read failure (error 1594)".to_owned()),
+            apply_failure: Some(ReplicationError::new(1594, "Relay log read failure")),
             ..rig.facts.clone()
         };
         let boot = rig.report.boot_nonce;

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
 use quorate_model::Epoch;
-use quorate_model::mariadb::{IoThread, Progress, ProxyState, ServerState, StuckCode, Task};
+use quorate_model::legacy::replication_error;
+use quorate_model::mariadb::{IoThread, Progress, ProxyState, ReplicationError, ServerState, StuckCode, Task};
 
 use super::rig::{Rig, set};
 use crate::mariadb::machine::{Effect, Event, StepResult};
@@ -128,7 +129,7 @@ fn stopped_replication_is_taken_up_again_but_never_over_a_backlog() {
     rig.log.clear();
     rig.tick(1000);
     rig.facts.io = IoThread::No;
-    rig.facts.replication_error = Some("lost".to_owned());
+    rig.facts.replication_error = Some(replication_error("lost"));
     rig.facts.received = set("0-2-9");
     rig.event(Event::Facts {
         boot: 1,
@@ -155,7 +156,7 @@ fn a_replica_that_gets_a_transaction_twice_is_salvaged_once() {
     for (boot, restarts) in [(1, true), (2, false)] {
         rig.tick(1000);
         rig.facts.applier = false;
-        rig.facts.replication_error = Some("An attempt was made to binlog GTID 0-2-4 (error 1950)".to_owned());
+        rig.facts.replication_error = Some(ReplicationError::new(1950, "An attempt was made to binlog GTID 0-2-4"));
         (rig.facts.applied, rig.facts.received) = (set("0-2-4"), set("0-2-9"));
         let facts = rig.facts.clone();
         rig.event(Event::Facts { boot, facts });
@@ -173,7 +174,7 @@ fn a_replica_that_can_never_apply_what_the_primary_holds_receives_it_again() {
         rig.facts.received = set(received);
         rig.facts.applied = set("0-1-40");
         rig.facts.applier = false;
-        rig.facts.apply_failure = Some("Table 'a.b' doesn't exist (error 1146)".to_owned());
+        rig.facts.apply_failure = Some(ReplicationError::new(1146, "Table 'a.b' doesn't exist"));
         rig.hold_steps = vec!["Salvage", "Drain"];
         rig.event(Event::Facts {
             boot: 1,

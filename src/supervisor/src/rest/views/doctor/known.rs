@@ -111,7 +111,7 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
     } = node;
     let waiting = rebuild.as_ref().filter(|it| it.step == RebuildStepView::Waiting);
     let last_error = waiting.and_then(|rebuild| rebuild.trouble.as_deref());
-    let (code, remedy) = condition(*state, stuck, note, last_error.is_some())?;
+    let (code, remedy) = condition(*state, stuck, last_error.is_some())?;
     let word = code.as_str().trim_start_matches("node.");
     let is_expected = maintenance.is_some() && *role != NodeRoleView::Primary;
     let last_error = last_error
@@ -134,7 +134,6 @@ pub(super) fn of_node(node: &NodeStatus, stuck: Option<StuckCode>) -> Option<Fin
 fn condition(
     state: NodeStateView,
     stuck: Option<StuckCode>,
-    note: &str,
     rebuild_failed: bool,
 ) -> Option<(FindingCode, &'static str)> {
     Some(match state {
@@ -144,8 +143,7 @@ fn condition(
             FindingCode::NodeDown,
             "its agent restarts it; if it does not come up, see the server's log",
         ),
-        // MariaDB's own error text.
-        NodeStateView::Stuck if note.contains("Access denied") => (
+        NodeStateView::Stuck if stuck == Some(StuckCode::AccessDenied) => (
             FindingCode::NodeStuck,
             "the primary refuses the replicas' account: `quorate doctor` lists the missing privileges for that node, and the statement that fixes it",
         ),

@@ -129,8 +129,9 @@ fn what_is_lost_depends_on_the_role_and_the_phase() {
 
 #[test]
 fn the_remedy_for_a_stuck_node_follows_its_code_and_not_its_text() {
-    let remedy = |code, note| condition(NodeStateView::Stuck, Some(code), note, false).unwrap().1;
-    assert!(remedy(StuckCode::SourceUnreachable, "reworded").contains("network"));
-    assert!(remedy(StuckCode::NotPromoted, "reworded").contains("next epoch"));
-    assert_eq!(remedy(StuckCode::Other, "cannot connect"), remedy(StuckCode::Other, ""));
+    let remedy = |code| condition(NodeStateView::Stuck, Some(code), false).unwrap().1;
+    assert!(remedy(StuckCode::SourceUnreachable).contains("network"));
+    assert!(remedy(StuckCode::NotPromoted).contains("next epoch"));
+    assert!(remedy(StuckCode::AccessDenied).contains("refuses the replicas' account"));
+    assert!(remedy(StuckCode::Other).contains("see the server's log"));
 }
