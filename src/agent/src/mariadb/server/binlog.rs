@@ -3,14 +3,15 @@
 //! A server that cannot open its next binlog file continues without one, and confirms commits that no replica receives.
 //! It logs an error before the first of them. Rule: the proxy checks the log before it forwards any data of a primary,
 //! which is usually just an `fstat`. Once the error appears, nothing is forwarded, the data is marked as diverged, and
-//! the server is killed. Invariant: no client sees OK for such a commit (I6 in docs/protocol.md).
+//! the server is killed. Nothing is forwarded while the log is unreadable either, and if that lasts, it is treated like
+//! the error. Invariant: no client sees OK for such a commit (I6 in docs/protocol.md).
 
-use std::fs::File;
+use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use quorate_model::legacy::DataMark;
@@ -32,6 +33,10 @@ const SKIPPED: &str = "[Note] 'SQL_SLAVE_SKIP_COUNTER=";
 const SKIPPED_REASON: &str = "skipped transactions: an administrator set sql_slave_skip_counter";
 /// Interval of the background check, which covers the times when no client traffic triggers one.
 const POLL_EVERY: Duration = Duration::from_millis(200);
+/// The consecutive failed polls after which the error log counts as lost: two seconds.
+const UNREADABLE_POLLS_MAX: u32 = 10;
+/// The reason recorded for rebuilding such a server.
+const UNREADABLE_REASON: &str = "may have commits that its binlog lacks: its error log could not be read";
 /// Each read overlaps the previous one by this much, so that a line split between reads is found.
 const LINE_MAX: u64 = 4096;
 
@@ -47,20 +52,20 @@ pub(crate) struct BinlogWatch {
 #[derive(Debug)]
 struct Log {
     file: File,
-    /// The offset at which this boot's messages start.
-    from: u64,
+    /// The offset at which this boot's messages start. Its lock serialises the reads.
+    from: Mutex<u64>,
     /// The prefix of the binlog file names. The server uses the same message for its other logs.
     binlog: String,
-    /// The file's length at the last read.
+    /// The file's length at the last successful read.
     seen: AtomicU64,
 }
 
 impl BinlogWatch {
-    /// Starts following the log of a new boot at offset `from`.
+    /// Starts following the log of the next boot at offset `from`. Creates the file if no server has yet.
     pub(super) fn follow(&self, path: &Path, from: u64, index: &Path) -> io::Result<()> {
         let log = Log {
-            file: File::open(path)?,
-            from,
+            file: OpenOptions::new().read(true).append(true).create(true).open(path)?,
+            from: Mutex::new(from),
             binlog: format!("{}.", index.file_stem().unwrap_or_default().to_string_lossy()),
             seen: AtomicU64::new(from),
         };
@@ -70,22 +75,38 @@ impl BinlogWatch {
         Ok(())
     }
 
-    /// Whether the server still writes its binlog, according to its error log.
+    /// Whether the server still writes its binlog, according to its error log. False while the log is unreadable.
     pub(crate) fn is_enabled(&self) -> bool {
-        if self.is_disabled.load(Ordering::Acquire) {
-            return false;
-        }
+        self.check().unwrap_or(false)
+    }
+
+    /// Reads any new messages, and returns whether the server still writes its binlog.
+    fn check(&self) -> io::Result<bool> {
+        let is_enabled = || !self.is_disabled.load(Ordering::Acquire);
         let log = self.log.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(log) = &*log else { return true };
-        let len = fstat(&log.file).map_or(0, |found| u64::try_from(found.st_size).unwrap_or_default());
-        let seen = log.seen.load(Ordering::Acquire);
-        if len == seen {
-            return true;
+        if let Some(log) = &*log
+            && is_enabled()
+            && log.length()? != log.seen.load(Ordering::Acquire)
+        {
+            self.read_new_messages(log)?;
         }
-        // Concurrent callers may read the same range, which is harmless.
-        let from = seen.saturating_sub(LINE_MAX).max(log.from);
-        let read_range = log.read_range(from, len);
-        let is_disabled = String::from_utf8_lossy(&read_range)
+        // Load the flag after `seen`, which a concurrent caller advances only once it has set the flag.
+        Ok(is_enabled())
+    }
+
+    /// Scans the log up to its end. After an error, the next call reads the same range again.
+    fn read_new_messages(&self, log: &Log) -> io::Result<()> {
+        let mut boot_from = log.from.lock().unwrap_or_else(PoisonError::into_inner);
+        let len = log.length()?;
+        if len < log.seen.load(Ordering::Acquire) {
+            // The file was truncated, as by logrotate's `copytruncate`, so all of it is new.
+            *boot_from = 0;
+            log.seen.store(0, Ordering::Release);
+        }
+        let seen = log.seen.load(Ordering::Acquire);
+        let from = seen.saturating_sub(LINE_MAX).max(*boot_from);
+        let bytes = log.read_range(from, len)?;
+        let is_disabled = String::from_utf8_lossy(&bytes)
             .lines()
             .any(|line| log.is_disable_message(line));
         if is_disabled {
@@ -93,7 +114,7 @@ impl BinlogWatch {
         }
         // Count only new skip messages: a term as primary may have cleared the mark for an earlier one.
         let known = usize::try_from(seen.saturating_sub(from)).unwrap_or_default();
-        let mut places = read_range.windows(SKIPPED.len());
+        let mut places = bytes.windows(SKIPPED.len());
         let last = places.rposition(|place| place == SKIPPED.as_bytes());
         let has_skipped = last.is_some_and(|at| at + SKIPPED.len() > known);
         if has_skipped {
@@ -103,18 +124,19 @@ impl BinlogWatch {
             self.found.notify_one();
         }
         log.seen.store(len, Ordering::Release);
-        !is_disabled
+        Ok(())
     }
 }
 
 impl Log {
-    /// Reads a range of the log. Returns no bytes if it is unreadable or was truncated.
-    fn read_range(&self, from: u64, to: u64) -> Vec<u8> {
-        let mut bytes = vec![0; usize::try_from(to.saturating_sub(from)).unwrap_or_default()];
-        match self.file.read_exact_at(&mut bytes, from) {
-            Ok(()) => bytes,
-            Err(_) => Vec::new(),
-        }
+    fn length(&self) -> io::Result<u64> {
+        u64::try_from(fstat(&self.file)?.st_size).map_err(io::Error::other)
+    }
+
+    fn read_range(&self, from: u64, to: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; usize::try_from(to.saturating_sub(from)).map_err(io::Error::other)?];
+        self.file.read_exact_at(&mut bytes, from)?;
+        Ok(bytes)
     }
 
     fn is_disable_message(&self, line: &str) -> bool {
@@ -128,28 +150,29 @@ impl Log {
     }
 }
 
-/// Kills a server that has disabled its binlog, or whose data files were deleted while it has them open. Marks the data
-/// as diverged if the applier skipped transactions.
+/// Kills a server that has disabled its binlog, whose error log stays unreadable, or whose data files were deleted while
+/// it has them open. Marks the data as diverged if the applier skipped transactions.
 pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
-    let mut missing = 0;
+    let (mut missing, mut unreadable) = (0, 0);
     let why = loop {
         let _early = timeout(POLL_EVERY, context.binlog.found.notified()).await;
-        if !context.binlog.is_enabled() {
-            tracing::error!("the server disabled its binlog; killing it");
-            let marked = context
-                .connector
-                .local_log()
-                .mark_diverged(DataMark::UnloggedCommits.encode())
-                .await;
-            if let Err(error) = marked {
-                tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
+        match context.binlog.check() {
+            Ok(true) => unreadable = 0,
+            Ok(false) => {
+                tracing::error!("the server disabled its binlog; killing it");
+                mark_diverged(&context, DataMark::UnloggedCommits.encode()).await;
+                break "it had given up its binlog";
             }
-            break "it had given up its binlog";
+            Err(_) if unreadable < UNREADABLE_POLLS_MAX => unreadable += 1,
+            Err(error) => {
+                tracing::error!(%error, "cannot read the server's error log; killing the server");
+                mark_diverged(&context, UNREADABLE_REASON).await;
+                break "its error log could not be read";
+            }
         }
         if context.binlog.has_skipped.swap(false, Ordering::AcqRel) {
             tracing::error!("the applier skipped transactions: the data has diverged");
-            if let Err(error) = context.connector.local_log().mark_diverged(SKIPPED_REASON).await {
-                tracing::error!(error = %chain(&error), "cannot mark the data as diverged");
+            if !mark_diverged(&context, SKIPPED_REASON).await {
                 context.binlog.has_skipped.store(true, Ordering::Release);
             }
         }
@@ -165,6 +188,15 @@ pub(super) async fn work(context: Arc<ServerContext>, kill: Kill) {
     sleep(Duration::MAX).await;
 }
 
+/// Returns whether the data is now marked.
+async fn mark_diverged(context: &ServerContext, why: &str) -> bool {
+    let marked = context.connector.local_log().mark_diverged(why).await;
+    if let Err(error) = &marked {
+        tracing::error!(error = %chain(error), "cannot mark the data as diverged");
+    }
+    marked.is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
@@ -175,6 +207,37 @@ mod tests {
     const WORDS: &str = "2026-12-23 14:05:37 12 [ERROR] Could not use ./binlog.000003 for logging (error 13). Turning logging off for the whole \
                          duration of the MariaDB server process. To turn it on again: fix the cause, shutdown the MariaDB server and restart it.\n";
 
+    /// Follows a log that has `content` from an earlier boot.
+    fn following(content: &str) -> (BinlogWatch, tempfile::NamedTempFile) {
+        let (watch, log) = (BinlogWatch::default(), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(log.path(), content).unwrap();
+        let from = u64::try_from(content.len()).unwrap();
+        watch.follow(log.path(), from, Path::new("/data/binlog.index")).unwrap();
+        (watch, log)
+    }
+
+    #[test]
+    fn a_failed_read_forwards_nothing_and_skips_no_message() {
+        let (watch, mut log) = following("");
+        let use_file = |file| watch.log.write().unwrap().as_mut().unwrap().file = file;
+        for (line, is_enabled) in [("[Note] harmless\n", true), (WORDS, false)] {
+            log.write_all(line.as_bytes()).unwrap();
+            use_file(OpenOptions::new().write(true).open(log.path()).unwrap());
+            assert!(!watch.is_enabled(), "{line}");
+            use_file(File::open(log.path()).unwrap());
+            assert_eq!(watch.check().unwrap(), is_enabled, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_truncated_log_is_read_from_its_start() {
+        let (watch, log) = following(&WORDS.repeat(3));
+        std::fs::write(log.path(), "").unwrap();
+        assert!(watch.is_enabled());
+        std::fs::write(log.path(), WORDS).unwrap();
+        assert!(!watch.is_enabled());
+    }
+
     #[test]
     fn a_server_that_gives_up_its_binlog_is_heard_at_once_and_nobody_else() {
         let folder = tempfile::TempDir::new().unwrap();
@@ -184,7 +247,7 @@ mod tests {
         assert!(watch.is_enabled(), "no server runs");
         let index = Path::new("/data/binlog.index");
         watch.follow(&path, u64::try_from(WORDS.len()).unwrap(), index).unwrap();
-        let mut log = std::fs::OpenOptions::new().append(true).open(&path).unwrap();
+        let mut log = OpenOptions::new().append(true).open(&path).unwrap();
         log.write_all(b"12 [Warning] Unsafe statement: INSERT INTO t VALUES ('Could not use x for logging')\n")
             .unwrap();
         log.write_all(WORDS.replace("binlog.000003", "slow.log").as_bytes())

@@ -62,16 +62,14 @@ pub(super) async fn start(
     let context = context.clone();
     let started = tokio::task::spawn_blocking(move || {
         let log_from = prepare(&context, keeps)?;
+        // No server may run unwatched, so a log that cannot be opened fails the start.
+        let layout = &context.config.layout;
+        context
+            .binlog
+            .follow(&layout.error_log(), log_from, &layout.binlog_index())?;
         let server = Server::start(&context.launch).map_err(io::Error::other);
         server.map(|server| {
             context.own.started(server.pid());
-            let log = context.config.layout.error_log();
-            if let Err(error) = context
-                .binlog
-                .follow(&log, log_from, &context.config.layout.binlog_index())
-            {
-                tracing::error!(%error, log = %log.display(), "the server's error log cannot be followed");
-            }
             (server, cut.map(|cut| UnverifiedCut { cut, log_from }))
         })
     });
