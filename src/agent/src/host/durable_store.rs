@@ -1,10 +1,10 @@
 //! The MariaDB agent's state file, which holds its promise. It has two fixed-size copies, so an update is durable after
 //! one overwrite and one sync.
 //!
-//! Rule: an update counts as persisted once the first copy is synced; the second copy is written afterwards. A torn
-//! write of the first copy leaves the previous state in the second, and later corruption affects one of two equal
-//! copies. The file is created under a temporary name and renamed. Invariant: a persisted promise survives a crash (I2
-//! in docs/protocol.md).
+//! Rule: an update counts as persisted once the first copy is synced. The second copy is written afterwards, and the
+//! next update waits until that has succeeded. A torn write of the first copy therefore leaves the previous state in the
+//! second, and later corruption affects one of two equal copies. The file is created under a temporary name and renamed.
+//! Invariant: a persisted promise survives a crash (I2 in docs/protocol.md).
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -111,9 +111,13 @@ impl DurableStore {
         self.overwrite(0, memory)
     }
 
-    /// Makes the second copy equal to the first. Must come after each [`DurableStore::store`], before the next.
-    pub(crate) fn mirror(&self, memory: &Durable) -> Result<(), DurableStoreError> {
-        self.overwrite(1, memory)
+    /// Makes the second copy equal to the first, unless the first is damaged. Must succeed between two updates.
+    fn mirror(&self) -> Result<(), DurableStoreError> {
+        let text = fs::read(&self.path).map_err(|source| self.access(source))?;
+        match parse(&text[..text.len().min(COPY_BYTES)]) {
+            Ok(first) => self.overwrite(1, &first.memory),
+            Err(_) => Ok(()),
+        }
     }
 
     fn overwrite(&self, which: u64, memory: &Durable) -> Result<(), DurableStoreError> {
@@ -171,6 +175,8 @@ pub(crate) async fn run_writer(
     events: mpsc::Sender<Event>,
     stop: CancellationToken,
 ) {
+    // The previous process may have ended between the two copies.
+    let mut is_mirrored = false;
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
@@ -180,14 +186,9 @@ pub(crate) async fn run_writer(
             continue;
         };
         loop {
-            let writer = memory.clone();
-            let written = tokio::task::spawn_blocking(move || writer.store(&durable)).await;
-            match written {
-                Ok(Ok(())) => break,
-                Ok(Err(error)) => {
-                    tracing::error!(error = %chain(&error), "cannot persist the promised epoch; retrying");
-                }
-                Err(error) => tracing::error!(%error, "the state file writer failed; retrying"),
+            is_mirrored = is_mirrored || write_second_copy(&memory).await;
+            if is_mirrored && write_first_copy(&memory, durable).await {
+                break;
             }
             tokio::select! {
                 () = stop.cancelled() => return,
@@ -197,12 +198,34 @@ pub(crate) async fn run_writer(
         if events.send(Event::Persisted(durable)).await.is_err() {
             return;
         }
-        let writer = memory.clone();
-        let mirrored = tokio::task::spawn_blocking(move || writer.mirror(&durable)).await;
-        if let Ok(Err(error)) = mirrored {
-            tracing::error!(error = %chain(&error), "cannot write the second copy of the state file");
-        }
+        is_mirrored = write_second_copy(&memory).await;
     }
+}
+
+/// Returns whether the write succeeded.
+async fn write_first_copy(memory: &DurableStore, durable: Durable) -> bool {
+    let writer = memory.clone();
+    let failure = "cannot persist the promised epoch; retrying";
+    attempt(move || writer.store(&durable), failure).await
+}
+
+/// Returns whether the write succeeded.
+async fn write_second_copy(memory: &DurableStore) -> bool {
+    let writer = memory.clone();
+    attempt(
+        move || writer.mirror(),
+        "cannot write the second copy of the state file",
+    )
+    .await
+}
+
+async fn attempt(write: impl FnOnce() -> Result<(), DurableStoreError> + Send + 'static, failure: &str) -> bool {
+    match tokio::task::spawn_blocking(write).await {
+        Ok(Ok(())) => return true,
+        Ok(Err(error)) => tracing::error!(error = %chain(&error), "{failure}"),
+        Err(error) => tracing::error!(%error, "the state file writer failed; retrying"),
+    }
+    false
 }
 
 #[cfg(test)]
@@ -265,7 +288,7 @@ mod tests {
             kept(7),
             "kept before the second copy is written"
         );
-        memory.mirror(&kept(7)).unwrap();
+        memory.mirror().unwrap();
         let path = home.path().join(STATE_FILE);
         let mut torn = fs::read(&path).unwrap();
         torn[50..COPY_BYTES].fill(0);
@@ -298,6 +321,31 @@ mod tests {
             stop.cancel();
         };
         tokio::join!(keeper, witness);
+    }
+
+    #[tokio::test]
+    async fn a_torn_write_never_falls_back_to_a_stale_second_copy() {
+        let home = tempfile::tempdir().unwrap();
+        let memory = DurableStore::new(home.path(), "c".into(), "m1".into());
+        memory.load_or_create(false).unwrap();
+        let promise = |epoch| Durable {
+            promised: Epoch(epoch),
+            ..Durable::default()
+        };
+        // Epoch 7 was promised, and its second copy never written.
+        memory.store(&promise(7)).unwrap();
+        let (want, wanted) = watch::channel(None);
+        want.send(Some(promise(8))).unwrap();
+        // Without a receiver of events, the writer ends right after the first copy.
+        let (events, _) = mpsc::channel(1);
+        run_writer(memory.clone(), wanted, events, CancellationToken::new()).await;
+        assert_eq!(memory.load_or_create(true).unwrap(), promise(8));
+
+        let path = home.path().join(STATE_FILE);
+        let mut torn = fs::read(&path).unwrap();
+        torn[50..COPY_BYTES].fill(0);
+        fs::write(&path, torn).unwrap();
+        assert_eq!(memory.load_or_create(true).unwrap(), promise(7));
     }
 
     /// The fixture is from the primary that a failover elected.
