@@ -7,6 +7,8 @@
 
 mod harmless;
 mod reading;
+#[cfg(test)]
+mod tests;
 
 use std::fs;
 use std::io;
@@ -72,7 +74,7 @@ impl LocalLog {
     /// `carried out 1000000000-12-7: …`.
     ///
     /// # Errors
-    /// If the binlog or the stored verdict cannot be read.
+    /// If the binlog or the stored verdict cannot be read, or the binlog does not have those transactions yet.
     pub(crate) async fn check(&self, server: u32, end: &GtidSet) -> Result<Option<String>, LogError> {
         let mut state = self.state.clone().lock_owned().await;
         if let Some(verdict) = &state.verdict
@@ -154,6 +156,14 @@ impl State {
             let found = read(&self.index, server, &verdict.seen, end, self.bookmark.as_ref())?;
             if verdict.strayed.is_none() {
                 verdict.strayed = found.strayed;
+            }
+            // An unread transaction may have changed data. That is irrelevant only if the data has diverged anyway.
+            if let (Some(gtid), None) = (found.missing, &verdict.strayed) {
+                let why = format!("the server reports {gtid}, which is not in its binlog yet");
+                return Err(LogError::Read {
+                    path: self.index.clone(),
+                    source: io::Error::new(io::ErrorKind::UnexpectedEof, why),
+                });
             }
             if let Some(strayed) = &verdict.strayed {
                 tracing::error!(

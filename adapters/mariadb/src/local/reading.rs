@@ -33,6 +33,8 @@ pub(super) struct Found {
     pub(super) bookmark: Option<Bookmark>,
     /// The last local transaction that was read to its end.
     pub(super) reached: GtidSet,
+    /// A transaction that the server has reported, and that did not appear in the binlog in time.
+    pub(super) missing: Option<Gtid>,
 }
 
 /// Reads the local-domain transactions of `server` after `seen` and up to `end`.
@@ -59,10 +61,10 @@ pub(super) fn read(
         for file in files.get(first..).unwrap_or_default() {
             scan(file, seen, &mut found)?;
         }
-        let outstanding = end
+        found.missing = end
             .iter()
-            .any(|gtid| gtid.server == server && !found.reached.covers(&[gtid].into_iter().collect()));
-        if !outstanding || !purged.is_empty() {
+            .find(|gtid| gtid.server == server && !found.reached.covers(&[*gtid].into_iter().collect()));
+        if found.missing.is_none() || found.strayed.is_some() {
             break;
         }
         sleep(RETRY_INTERVAL);
