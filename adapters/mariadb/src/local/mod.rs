@@ -12,7 +12,7 @@ mod tests;
 
 use std::fs;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_model::mariadb::GtidSet;
@@ -38,6 +38,8 @@ struct State {
     datadir: PathBuf,
     index: PathBuf,
     verdict: Option<Verdict>,
+    /// The last write of the verdict failed, so that only this process knows it.
+    is_unsaved: bool,
     bookmark: Option<Bookmark>,
 }
 
@@ -50,6 +52,16 @@ struct Verdict {
     strayed: Option<String>,
 }
 
+impl Verdict {
+    fn write(&self, path: &Path) -> io::Result<()> {
+        quorate_fs::replace(
+            path,
+            &serde_json::to_vec_pretty(self)?,
+            quorate_fs::Options::mode(0o640),
+        )
+    }
+}
+
 impl LocalLog {
     /// Creates the tracker. The data directory need not exist yet.
     #[must_use]
@@ -59,6 +71,7 @@ impl LocalLog {
                 datadir: layout.datadir(),
                 index: layout.binlog_index(),
                 verdict: None,
+                is_unsaved: false,
                 bookmark: None,
             })),
         })
@@ -67,7 +80,7 @@ impl LocalLog {
     /// Clears the cached state after the data directory was replaced.
     pub(crate) async fn forget(&self) {
         let mut state = self.state.lock().await;
-        (state.verdict, state.bookmark) = (None, None);
+        (state.verdict, state.is_unsaved, state.bookmark) = (None, false, None);
     }
 
     /// Checks the local transactions of `server` up to `end`. Returns the cause of divergence, if any, such as
@@ -79,6 +92,7 @@ impl LocalLog {
         let mut state = self.state.clone().lock_owned().await;
         if let Some(verdict) = &state.verdict
             && verdict.seen.covers(end)
+            && !state.is_unsaved
         {
             return Ok(verdict.strayed.clone());
         }
@@ -96,7 +110,7 @@ impl LocalLog {
     }
 
     /// Marks the data as diverged. `why` gives the cause as a phrase that begins with a verb. Returns false if the data
-    /// was already marked.
+    /// was already marked. A mark that cannot be written applies nevertheless, and each check retries the write.
     ///
     /// # Errors
     /// If the stored verdict cannot be read.
@@ -113,6 +127,30 @@ impl LocalLog {
                 });
             }
             Ok(fresh)
+        })
+        .await
+    }
+
+    /// Like [`Self::mark_diverged`], for a mark that must be on disk before the caller changes the data.
+    ///
+    /// # Errors
+    /// If the verdict cannot be read or written. The data is then not marked.
+    pub async fn mark_diverged_durably(&self, why: &str) -> Result<bool, LogError> {
+        let mut state = self.state.clone().lock_owned().await;
+        let why = why.to_owned();
+        run_blocking(move || {
+            let mut verdict = state.load_verdict()?;
+            if verdict.strayed.is_some() {
+                return Ok(false);
+            }
+            verdict.strayed = Some(why);
+            let path = state.datadir.join(LOCAL_LOG_FILE);
+            let written = verdict.write(&path);
+            // A failed write may still have replaced the file, so the next check rewrites it.
+            state.is_unsaved = written.is_err();
+            written.map_err(|source| LogError::Write { path, source })?;
+            state.verdict = Some(verdict);
+            Ok(true)
         })
         .await
     }
@@ -175,6 +213,8 @@ impl State {
             verdict.seen = end.iter().chain(found.reached.iter()).collect();
             self.bookmark = found.bookmark;
             self.store_verdict(verdict.clone());
+        } else if self.is_unsaved {
+            self.store_verdict(verdict.clone());
         }
         Ok(verdict.strayed)
     }
@@ -194,15 +234,14 @@ impl State {
         Ok(self.verdict.clone().unwrap_or_default())
     }
 
-    /// Stores the verdict. If the write fails, the binlogs are read again after the next start.
+    /// Adopts the verdict and writes it. A failed write is retried by each check: a mark has no trace in the binlogs, so
+    /// a restart could not derive it again.
     fn store_verdict(&mut self, verdict: Verdict) {
         let path = self.datadir.join(LOCAL_LOG_FILE);
-        let written = serde_json::to_vec_pretty(&verdict)
-            .map_err(io::Error::from)
-            .and_then(|text| quorate_fs::replace(&path, &text, quorate_fs::Options::mode(0o640)));
-        if let Err(error) = written {
+        let written = verdict.write(&path);
+        if let (Err(error), false) = (&written, self.is_unsaved) {
             tracing::warn!(%error, path = %path.display(), "the verdict on local statements cannot be kept");
         }
-        self.verdict = Some(verdict);
+        (self.verdict, self.is_unsaved) = (Some(verdict), written.is_err());
     }
 }

@@ -21,3 +21,30 @@ async fn a_transaction_that_is_not_in_the_binlog_does_not_count_as_checked() {
     log.mark_diverged("skipped transactions").await.unwrap();
     assert_eq!(log.check(12, &end).await.unwrap().unwrap(), "skipped transactions");
 }
+
+#[tokio::test]
+async fn a_mark_that_could_not_be_written_is_written_by_a_later_check() {
+    let (_home, layout) = layout();
+    let (log, nothing) = (LocalLog::of(&layout), GtidSet::new());
+    // Writes fail while the data directory is missing.
+    assert!(log.mark_diverged("skipped transactions").await.unwrap());
+    assert!(log.check(12, &nothing).await.unwrap().is_some());
+    fs::create_dir(layout.datadir()).unwrap();
+    log.check(12, &nothing).await.unwrap();
+    let after_restart = LocalLog::of(&layout).strayed().await.unwrap();
+    assert_eq!(after_restart.as_deref(), Some("skipped transactions"));
+}
+
+#[tokio::test]
+async fn a_durable_mark_is_either_on_disk_or_refused() {
+    let (_home, layout) = layout();
+    let log = LocalLog::of(&layout);
+    let refused = log.mark_diverged_durably("was truncated").await;
+    assert!(matches!(refused, Err(LogError::Write { .. })), "{refused:?}");
+    assert_eq!(log.strayed().await.unwrap(), None);
+    fs::create_dir(layout.datadir()).unwrap();
+    assert!(log.mark_diverged_durably("was truncated").await.unwrap());
+    assert!(!log.mark_diverged_durably("another cause").await.unwrap());
+    let after_restart = LocalLog::of(&layout).strayed().await.unwrap();
+    assert_eq!(after_restart.as_deref(), Some("was truncated"));
+}

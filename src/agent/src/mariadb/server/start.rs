@@ -94,7 +94,7 @@ async fn truncate_tail(context: &ServerContext, binlog: BinlogRecovery) -> (bool
     // Mark the data first, so that a crash of the agent before the verification leaves it suspect.
     let log = context.connector.local_log();
     if !matches!(
-        log.mark_diverged(DataMark::UnverifiedTruncation.encode()).await,
+        log.mark_diverged_durably(DataMark::UnverifiedTruncation.encode()).await,
         Ok(true)
     ) {
         return (false, None);
