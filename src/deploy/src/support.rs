@@ -8,6 +8,7 @@
 
 mod archive;
 mod hosts;
+mod known_text;
 mod kubernetes;
 mod redact;
 #[cfg(test)]
@@ -116,7 +117,7 @@ pub async fn write(site: &Site, output: &Path, limit: usize) -> anyhow::Result<S
     for (index, source) in plan.sources.iter().enumerate() {
         let Some(content) = contents.next().await else { break };
         let stored = match content.and_then(|text| redactor.file(source.format, &text)) {
-            Ok(text) if source.format == Format::Log => {
+            Ok(text) if matches!(source.format, Format::Log | Format::ServerLog) => {
                 archive.add_tail(&source.name, &text, plan.sources.len() - index)?
             }
             Ok(text) => archive.add(&source.name, &text)?,

@@ -59,7 +59,10 @@ pub(super) fn plan(host: &Host) -> Result<Plan, Problem> {
             .into_iter()
             .filter(|it| extension(it) == "log")
         {
-            plan.add(format!("logs/{}.log", stem(&path)), Format::Log, Origin::File(path));
+            let data = lab.join("data").join(stem(&path));
+            let has_server = ["redis.conf", "security.toml"].iter().any(|it| data.join(it).exists());
+            let format = if has_server { Format::ServerLog } else { Format::Log };
+            plan.add(format!("logs/{}.log", stem(&path)), format, Origin::File(path));
         }
     } else {
         add_units(&mut plan);
@@ -90,7 +93,7 @@ fn add_role(plan: &mut Plan, dir: &Path, path: &Path) {
     if let Some(home) = config["server"]["home"].as_str() {
         plan.add(
             format!("logs/{role}.mariadbd.log"),
-            Format::Log,
+            Format::ServerLog,
             Origin::File(dir.join(home).join("mariadbd.log")),
         );
     }
@@ -129,7 +132,8 @@ fn add_units(plan: &mut Plan) {
             "--unit",
             &unit,
         ]);
-        plan.add(format!("logs/{unit}.log"), Format::Log, journal);
+        let format = Format::of_output(&Vec::from_iter(content.split_whitespace()));
+        plan.add(format!("logs/{unit}.log"), format, journal);
         plan.add(format!("config/{unit}.service"), Format::Text, Origin::File(path));
     }
     plan.add(

@@ -82,7 +82,11 @@ async fn add_cluster(plan: &mut Plan, values: &Values) -> anyhow::Result<()> {
         if namespace(pod) == values.namespace && values.clusters.contains_key(set) {
             let (within, pod) = (namespace(pod), name(pod));
             let tail = format!("exec -n {within} {pod} -- tail -c {LOG_BYTES} /var/lib/quorate/mariadb/mariadbd.log");
-            plan.add(format!("logs/{within}/{pod}.mariadbd.log"), Format::Log, kubectl(&tail));
+            plan.add(
+                format!("logs/{within}/{pod}.mariadbd.log"),
+                Format::ServerLog,
+                kubectl(&tail),
+            );
         }
     }
     Ok(())
@@ -166,11 +170,13 @@ fn add_pod(plan: &mut Plan, pod: &Value, is_own: bool) {
             }
             if own_name != triton::NAME {
                 let logs = format!("logs -n {within} {pod_name} -c {own_name} --tail={LOG_LINES}");
-                plan.add(format!("logs/{file}.log"), Format::Log, kubectl(&logs));
+                let command = items(&container["command"]).iter().chain(items(&container["args"]));
+                let format = Format::of_output(&Vec::from_iter(command.map(text)));
+                plan.add(format!("logs/{file}.log"), format, kubectl(&logs));
                 if status["restartCount"].as_u64() > Some(0) {
                     plan.add(
                         format!("logs/{file}.previous.log"),
-                        Format::Log,
+                        format,
                         kubectl(&format!("{logs} --previous")),
                     );
                 }

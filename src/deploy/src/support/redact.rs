@@ -1,7 +1,8 @@
 //! Removes secrets and row data from everything that enters a support bundle.
 //!
 //! Servers quote statements and values without escaping them, so the end of a quotation cannot be found. A message is therefore cut
-//! where the first one begins, and log lines that begin no record are dropped.
+//! where the first one begins, and log lines that begin no record are dropped. That suffices for Quorate's own log, which escapes line
+//! breaks. Of a log that a server writes to, only [`KnownText`] remains.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,9 +11,9 @@ use anyhow::Context as _;
 use regex::Regex;
 use serde_json::Value;
 
+use super::known_text::{KnownText, REMOVED};
 use super::source::Format;
 
-const REMOVED: &str = "[removed]";
 /// The text that leads to a value. A message is kept up to the end of the first match.
 const LEAD: &str = r#"(?x-u)
       \n | " | /\* | \x60
@@ -22,7 +23,7 @@ const LEAD: &str = r#"(?x-u)
          | \b(?: statement | query | path | value ) [=:] | requirepass | (?:master|primary)auth | -pass(?:word)?\s | bearer\s
          | ^\s*(?: user\s | rename-command | environment= | init[-_]connect ) )
     # Statements, and the paths of objects.
-    | Event\ Scheduler: | carried\ out\ [\d-]+: | /buckets/[\w.-]+/
+    | Event\ Scheduler: | \(45\d{3}\): | carried\ out\ [\d-]+: | /buckets/[\w.-]+/
     | (?i: \b(?: (?:insert|replace)\s+(?:\w+\s+)?into | update\s+[\w.]+\s+set | delete\s+from | identified\s+(?:by|via|with) )\b )
     | \b(?: SELECT | VALUES | WHERE | CALL )\b
     # InnoDB's records, and memory in crash reports.
@@ -33,23 +34,15 @@ const MARKUP: [&str; 2] = [
     r#"(\w=|Id\(|(?:doing|detail|text|why|door): )"((?:\\.|[^"\\])*)""#,
     r"(?-u:\B)`((?:quorate|kubectl) [^`]*|[\w./:=-]+)`(?-u:\B)",
 ];
-/// The start of a record of Quorate, MariaDB, Redis, SeaweedFS or systemd, or of a fatal error.
+/// The start of a record of Quorate or systemd, or of a fatal error.
 const RECORD: &str = r"(?x) ^(?:
       [\d-]{10}T[\d:.]+Z \s+ (?:INFO|WARN|ERROR) \s (?:quorate|openraft|\w+[{:])
-    | [\d-]{6,10} \s+ [\d:]{7,8} \s (?:\d+\s)? \[(?:Note|Warning|ERROR)\]
-    # A Lua script can log anything, so only Redis's own messages pass.
-    | \d+:[MSCX] \s \d\d \s \w{3} \s \d{4} \s \S+ \s . \s (?:
-          MASTER\ (?:<->|timeout) | (?:Partial|Full|Successful\ partial)\ resync | Synchronization\ with\ replica | Replica\ \S+\ asks
-        | Connection\ with\ (?:master|replica) | (?:Rec|C)onnecting\ to\ MASTER | Disconnecting\ timedout | Error\ condition\ on\ socket
-        | Cluster\ state\ changed | Configuration\ change\ detected | FAIL\ message | Clear\ FAIL | Marking\ node | Taking\ over\ the
-        | Failover\ (?:auth|election) | Manual\ failover | Currently\ unable\ to\ failover | New\ configEpoch | DB\ loaded\ from
-        | Background\ (?:AOF|RDB|append|saving) | Asynchronous\ AOF | (?:Error\ writing|Short\ write\ while\ writing)\ to\ the\ AOF
-        | Bad\ file\ format | Out\ Of\ Memory | Client\ id=\d+\ addr= | WARNING\ Memory\ overcommit | Ready\ to\ accept
-        | User\ requested\ shutdown | (?:Redis|Valkey)\ (?:version=|is\ now\ ready|[\d.]+\ crashed) )
-    # A frame of a crash's backtrace.
-    | \S*(?:mariadbd|(?:redis|valkey)-server\ \S+(?:\ \[cluster\])?) \(\w*\+0x[0-9a-f]+\) \[0x[0-9a-f]+\]$
-    | [IWEF]\d{4} \s [\d:.]+ \s
     | quorate-[\w-]+\.service: | error:\s | \ \ (?:because|hint):\s | ERROR\s\d+\s\( | thread\s.*\spanicked\sat )";
+/// A line that may begin a value with line breaks: an error of MariaDB or its client, a record of Redis or SeaweedFS, or a fatal error
+/// that quotes a server.
+const UNESCAPED: &str = r"(?x) ^(?:
+      [\d-]{6,10} \s+ [\d:]{7,8} \s (?:\d+\s)? \[ERROR\] | ERROR\s\d+\s\( | \d+:[MSCX]\s | [IWEF]\d{4}\s
+    | (?: error | \ \ because ): .* (?: \s' | \(45\d{3}\) ) )";
 /// The fields that hold a secret, data, or anything that the user chooses.
 const FIELD: &str = r"(?xi-u) (?: pass(?:word|wd|phrase)? | pwd | secret | token | key | auth(?:orization)? | credentials? )$
     | ^(?: statement | path | value | result | task | env | args | annotations | output | user\s[[:ascii:]]* | rename-command | init[-_]connect )$";
@@ -60,6 +53,8 @@ pub(super) struct Redactor {
     lead: Regex,
     markup: [Regex; 2],
     record: Regex,
+    unescaped: Regex,
+    known_text: KnownText,
     field: Regex,
     userinfo: Regex,
 }
@@ -73,6 +68,8 @@ impl Redactor {
             lead: Regex::new(LEAD)?,
             markup: [Regex::new(MARKUP[0])?, Regex::new(MARKUP[1])?],
             record: Regex::new(RECORD)?,
+            unescaped: Regex::new(UNESCAPED)?,
+            known_text: KnownText::new()?,
             field: Regex::new(FIELD)?,
             userinfo: Regex::new(r"(://)\S+@|\S+@(tcp\()")?,
         })
@@ -107,7 +104,8 @@ impl Redactor {
                 .filter(|it| it.starts_with("quorate_") || it.starts_with("nv_"))
                 .map(|it| self.without_secrets(it))
                 .collect(),
-            Format::Log => text.lines().filter_map(|it| self.log_record(it)).collect(),
+            Format::Log => self.log(text),
+            Format::ServerLog => text.lines().filter_map(|it| self.untrusted_record(it)).collect(),
         };
         Ok(lines.iter().flat_map(|it| [it, "\n"]).collect())
     }
@@ -127,8 +125,28 @@ impl Redactor {
         kept.replace(char::is_control, " ")
     }
 
+    /// Trusts the lines up to the first one whose value may continue on later lines.
+    fn log(&self, text: &str) -> Vec<String> {
+        let (mut kept, mut is_trusted) = (Vec::new(), true);
+        for line in text.lines() {
+            let own = is_trusted.then(|| self.own_record(line)).flatten();
+            kept.extend(own.or_else(|| self.untrusted_record(line)));
+            is_trusted &= !self.unescaped.is_match(line);
+        }
+        kept
+    }
+
+    fn untrusted_record(&self, line: &str) -> Option<String> {
+        if !line.starts_with('{') {
+            return self.known_text.reduce(&self.line(line));
+        }
+        let record: Value = serde_json::from_str(line).ok()?;
+        let fields = ["timestamp", "level", "message", "error"].map(|it| record[it].as_str().unwrap_or_default());
+        self.known_text.reduce(&self.line(&fields.join(" ")))
+    }
+
     /// Debug records are dropped too: libraries write whole requests at that level.
-    fn log_record(&self, line: &str) -> Option<String> {
+    fn own_record(&self, line: &str) -> Option<String> {
         if !line.starts_with('{') {
             return self.record.is_match(line).then(|| self.line(line));
         }

@@ -67,10 +67,9 @@ fn a_message_keeps_its_cause_and_loses_its_values_in_every_format() {
         "7:M 02 Jan 2027 10:00:00.123 # MASTER <->",
         "E0102 10:00:00.123456 a.go:7",
     ] {
-        assert_redacted(
-            Format::Log,
-            &messages.map(|(text, kept)| (format!("{prefix} {text}"), kept)),
-        );
+        let records = messages.map(|(text, _)| (format!("{prefix} Disk full: {text}"), "Disk full"));
+        assert_redacted(Format::Log, &records);
+        assert_redacted(Format::ServerLog, &records);
     }
 }
 
@@ -114,4 +113,87 @@ fn a_scripts_log_line_is_dropped_and_a_backtrace_is_kept() {
         Format::Log,
         &[(format!("7:M 02 Jan 2027 10:00:00.123 # value 4711\n{frame}"), frame)],
     );
+}
+
+/// Lines of a value that look like every kind of record.
+const IMITATIONS: [&str; 16] = [
+    "2027-01-03 01:00:00 5 [ERROR] ZQX4711' for key 'PRIMARY'",
+    "2027-01-03 01:00:00 4711 [Note] InnoDB: 4711 Disk full errno: 4711",
+    "2027-01-03T01:00:00.000000Z  INFO app: 4711",
+    "2027-01-03T01:00:00.000000Z  WARN quorate_4711: linked a=4711",
+    r#"{"timestamp": "2027-01-03T01:00:00Z", "level": "INFO", "target": "quorate", "message": "linked 4711", "4711": 4711}"#,
+    r#"{"timestamp": "4711", "level": "INFO", "target": "quorate", "message": "linked"}"#,
+    "4711:M 02 Jan 2027 10:00:00.123 # MASTER <-> REPLICA sync 4711",
+    "7:M 02 Jan 2027 4711 # Ready to accept connections",
+    "E0102 10:00:00.123456 a4711.go:7 rpc error 4711",
+    "E0102 10:00:00.123456 master.go:7 4711",
+    "/4711/mariadbd(a4711+0x1)[0x2]",
+    "redis-server 4711(+0x1)[0x2]",
+    "quorate-4711.service: Main process exited 4711",
+    "error: 4711\n  because: Disk full 4711\n  hint: 4711",
+    "ERROR 4711 (23000): 4711",
+    "thread 4711 panicked at 4711",
+];
+
+#[test]
+fn a_value_whose_lines_imitate_records_does_not_leak() {
+    for (start, kept) in [
+        (
+            "2027-01-03  1:00:00 5 [ERROR] Slave SQL: Duplicate entry 'a",
+            "Duplicate entry",
+        ),
+        (
+            "2027-01-03  1:00:00 5 [ERROR] Event Scheduler: [app@localhost][app.e] a",
+            "Event Scheduler",
+        ),
+        (
+            "7:M 02 Jan 2027 10:00:00.123 # Ready to accept connections",
+            "Ready to accept",
+        ),
+        ("E0102 10:00:00.123456 filer_server.go:7 a", "filer_server.go:7"),
+        ("error: Duplicate entry 'a", "Duplicate entry"),
+        ("error: Disk full: ERROR 1644 (45000): 4711", "Disk full"),
+    ] {
+        let logs = IMITATIONS.map(|it| (format!("{start}\n{it}"), kept));
+        assert_redacted(Format::ServerLog, &logs);
+        assert_redacted(Format::Log, &logs);
+    }
+}
+
+#[test]
+fn a_servers_log_may_begin_inside_a_value() {
+    let record = "2027-01-03  1:00:00 0 [Note] Starting MariaDB";
+    assert_redacted(
+        Format::ServerLog,
+        &IMITATIONS.map(|it| (format!("{it}\n{record}"), "Starting MariaDB")),
+    );
+}
+
+#[test]
+fn a_servers_record_keeps_its_time_level_known_phrases_and_error_number() {
+    let log = "2027-01-03  1:00:00 9 [ERROR] Error reading packet from server: a b (server_errno=2013)\n\
+               2027-01-03  1:00:01 9 [ERROR] an unknown message\n\
+               7:S 02 Jan 2027 10:00:00.123 * Cluster state changed: ok\n\
+               2027-01-03T01:00:02.000001Z  WARN quorate_agent::redis: the server is loading its AOF node=c1\n";
+    let kept = "2027-01-03 1:00:00 [ERROR] Error reading packet from server [removed] server_errno=2013\n\
+                S 02 Jan 2027 10:00:00.123 * Cluster state changed: ok\n\
+                2027-01-03T01:00:02.000001Z WARN [removed] the server is loading its AOF [removed]\n";
+    let redactor = Redactor::new([].into()).unwrap();
+    assert_eq!(redactor.file(Format::ServerLog, log).unwrap(), kept);
+}
+
+#[test]
+fn the_output_of_a_redis_or_seaweedfs_agent_is_a_servers_log() {
+    for (command, format) in [
+        ("/usr/bin/quorate redis serve -- redis-server", Format::ServerLog),
+        ("quorate storage serve -- weed", Format::ServerLog),
+        ("quorate backup serve", Format::Log),
+        ("quorate redis create", Format::Log),
+    ] {
+        assert_eq!(
+            Format::of_output(&Vec::from_iter(command.split(' '))),
+            format,
+            "{command}"
+        );
+    }
 }

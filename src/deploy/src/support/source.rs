@@ -33,7 +33,24 @@ pub(super) enum Format {
     /// One document or several.
     Json,
     Metrics,
+    /// A log that only Quorate writes to.
     Log,
+    /// A log that MariaDB, Redis or SeaweedFS writes to, possibly along with its agent.
+    ServerLog,
+}
+
+impl Format {
+    /// The format of a command's output. The agents of Redis and SeaweedFS share theirs with the server.
+    pub(super) fn of_output(command: &[&str]) -> Self {
+        if command
+            .windows(2)
+            .any(|it| matches!(it, ["redis" | "storage", "serve"]))
+        {
+            Self::ServerLog
+        } else {
+            Self::Log
+        }
+    }
 }
 
 pub(super) enum Origin {
