@@ -15,6 +15,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Value, json};
 
+use crate::redis_conf;
+
 /// Characters of a generated secret: about 190 bits.
 const SECRET_CHARS: usize = 32;
 
@@ -75,16 +77,7 @@ pub(crate) fn s3_credentials(key: &str) -> String {
 
 /// The lines of redis.conf that set the password.
 pub(crate) fn redis_login(password: &str) -> String {
-    format!("requirepass {0}\nmasterauth {0}\n", redis_argument(password))
-}
-
-/// One argument in redis.conf. It is quoted only if necessary, so that existing Secrets stay unchanged.
-fn redis_argument(text: &str) -> String {
-    if text.contains(|c: char| c.is_ascii_whitespace() || matches!(c, '"' | '\'')) {
-        format!("\"{}\"", text.as_bytes().escape_ascii())
-    } else {
-        text.to_owned()
-    }
+    format!("requirepass {0}\nmasterauth {0}\n", redis_conf::argument(password))
 }
 
 /// Generates a password file if it is missing.

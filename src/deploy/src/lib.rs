@@ -6,6 +6,7 @@
 //! ```
 //!
 //! [`config`] reads these files and those of the roles. [`redis_cluster`] and [`restore`] give a new tier its first state.
+//! [`redis_conf`] and [`weed`] describe the servers for hosts, Kubernetes and the lab.
 
 pub mod config;
 pub mod credentials;
@@ -14,6 +15,8 @@ pub mod kubernetes;
 pub mod manifests;
 mod platform;
 pub mod redis_cluster;
+pub mod redis_conf;
 pub mod restore;
 mod server_settings;
 pub mod support;
+pub mod weed;

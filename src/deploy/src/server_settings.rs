@@ -88,30 +88,6 @@ pub(crate) fn check_appendfsync(file: &str, path: &str, settings: &BTreeMap<Stri
     Ok(())
 }
 
-/// A line of `redis.conf`.
-pub(crate) fn redis_directive(name: &str, value: &str) -> String {
-    let value = match value.to_ascii_lowercase().as_str() {
-        "" => "\"\"",
-        "true" => "yes",
-        "false" => "no",
-        _ => value,
-    };
-    format!("{name} {value}\n")
-}
-
-/// The lines of `redis.conf` that depend on the memory for keys.
-pub(crate) fn redis_sizes(maxmemory_mib: u32) -> String {
-    // With the default backlog of 1 MiB, every short disconnection costs a full synchronization.
-    let backlog = (maxmemory_mib / 20).max(1);
-    // The replica's output buffer holds all writes during a full synchronization. The default limit also disconnects a
-    // replica after 60 s above 64 MiB.
-    let buffer = (maxmemory_mib / 3).max(256);
-    // A server with an AOF never loads its snapshots, which would take twice the data on disk and delay each stop.
-    format!(
-        "repl-backlog-size {backlog}mb\nclient-output-buffer-limit replica {buffer}mb 0 0\nsave \"\"\nmaxmemory {maxmemory_mib}mb\n"
-    )
-}
-
 /// Seconds before a service manager kills a stopping Redis agent, which waits for as long as its replica's synchronization advances.
 pub(crate) const fn redis_stop_timeout_s(maxmemory_mib: u32) -> u32 {
     maxmemory_mib.saturating_add(600)

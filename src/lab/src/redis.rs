@@ -9,6 +9,7 @@ use quorate_api::pki::CA_CERT;
 use quorate_api::redis::RedisTls;
 use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
+use quorate_deploy::redis_conf::{CACHE_AGENT_FLAGS, RedisConf, Site, Tls};
 use quorate_output::Problem;
 use quorate_supervisor::config::RedisPolicy;
 use tokio::process::Command;
@@ -17,8 +18,8 @@ use super::agents;
 use super::dir::LabDir;
 use super::spec::LabSpec;
 
-/// For a cluster with the policy `cache`.
-const EVICTION: &str = "maxmemory 64mb\nmaxmemory-policy allkeys-lru\n";
+/// The memory for keys in a cluster with the policy `cache`.
+const CACHE_MIB: u32 = 64;
 /// The default number of masters; the other servers are replicas.
 pub(super) const MASTERS: u16 = 3;
 /// Most servers in one cluster.
@@ -61,27 +62,24 @@ pub(super) fn configure(dir: &LabDir, spec: &LabSpec) -> anyhow::Result<()> {
     for server in spec.redis_ports() {
         let data = dir.data(&server.id);
         fs::create_dir_all(&data).with_context(|| format!("creating `{}`", data.display()))?;
-        let (port, bus, data) = (server.port, server.bus, data.display());
-        let listen = if spec.redis_tls {
-            let RedisTls { ca, cert, key, .. } = tls(dir, &server.id);
-            let [ca, cert, key] = [Some(ca), cert, key].map(|path| path.unwrap_or_default().display().to_string());
-            format!(
-                "port 0\ntls-port {port}\ntls-cluster yes\ntls-replication yes\ntls-ca-cert-file \"{ca}\"\n\
-                 tls-cert-file \"{cert}\"\ntls-key-file \"{key}\""
-            )
-        } else {
-            format!("port {port}")
-        };
-        let eviction = if is_cache(spec, &server.cluster) { EVICTION } else { "" };
+        let (files, is_cache) = (tls(dir, &server.id), is_cache(spec, &server.cluster));
+        let identity = files.cert.as_deref().zip(files.key.as_deref());
         let fsync = spec.engines.redis_fsync.as_deref().unwrap_or("everysec");
-        // Without full coverage, the other shards keep serving while one is down.
-        let text = format!(
-            "{listen}\ncluster-port {bus}\nbind 127.0.0.1\ndir \"{data}\"\nsave \"\"\nappendonly yes\nappendfsync {fsync}\n\
-             cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\nrepl-diskless-sync-delay 0\n\
-             enable-debug-command local\n{eviction}\
-             proc-title-template \"{{title}} {{config-file}} {{listen-addr}} {{server-mode}}\"\n"
-        );
-        replace_private(&file(dir, &server.id), text.as_bytes())?;
+        let conf = RedisConf {
+            port: server.port,
+            tls: spec.redis_tls.then_some(Tls {
+                ca: &files.ca,
+                identity,
+            }),
+            dir: &data,
+            site: Site::Lab {
+                bus: server.bus,
+                maxmemory_mib: is_cache.then_some(CACHE_MIB),
+            },
+            eviction: if is_cache { "allkeys-lru" } else { "noeviction" },
+            settings: &[("appendfsync".to_owned(), fsync.to_owned())].into(),
+        };
+        replace_private(&file(dir, &server.id), conf.to_string().as_bytes())?;
     }
     Ok(())
 }
@@ -118,7 +116,7 @@ pub(super) fn command(dir: &LabDir, id: &str) -> anyhow::Result<Command> {
     let mut command = agents::command(dir, &spec, id, &own.cluster, &own.metrics)?;
     command.args(["redis", "serve", "--fence-writes"]);
     if is_cache(&spec, &own.cluster) {
-        command.args(["--restart-timeout=0", "--quarantine-mib=0"]);
+        command.args(CACHE_AGENT_FLAGS);
     }
     if spec.redis_tls {
         let RedisTls { ca, cert, key, name } = tls(dir, id);

@@ -15,6 +15,7 @@ use mysql_async::prelude::Queryable as _;
 use quorate_api::pki::CA_CERT;
 use quorate_api::tls::Role;
 use quorate_deploy::credentials::replace_private;
+use quorate_deploy::weed;
 use quorate_output::Problem;
 use quorate_seaweedfs::{ONE_MACHINE_ENV, Tls, security, store};
 use quorate_supervisor::config::{SeaweedfsConfig, SeaweedfsTls};
@@ -35,8 +36,6 @@ pub(super) const VOLUMES_MIN: u16 = 3;
 pub(super) const VOLUMES_MAX: u16 = 9;
 /// The bucket that the routers cache.
 pub(super) const CACHED_BUCKET: &str = "models";
-/// The default: one copy on another rack.
-const REPLICATION: &str = "010";
 /// Size of a volume, in MiB. Small ones leave room for many buckets.
 const VOLUME_MB: u32 = 64;
 /// Volumes of one server. A bucket takes a dozen copies, and three of four servers must hold them all.
@@ -227,39 +226,7 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
             .map(WeedPorts::address_with_grpc),
     )
     .join(",");
-    let replication = spec.engines.seaweedfs_replication.as_deref().unwrap_or(REPLICATION);
-    // 001 and 002 place all copies in one rack.
-    let rack = if replication.ends_with('0') { id } else { "lab" };
     let data = dir.data(id).display().to_string();
-    let further = match role {
-        WeedRole::Master => vec![
-            "-ip=127.0.0.1".to_owned(),
-            format!("-mdir={data}"),
-            format!("-peers={masters}"),
-            format!("-defaultReplication={replication}"),
-            format!("-volumeSizeLimitMB={VOLUME_MB}"),
-            // Elects a new leader after 4 s instead of 17 s. Shorter timeouts cause elections on a busy machine, each
-            // of which blocks writes for 15 s.
-            "-electionTimeout=3s".to_owned(),
-            "-heartbeatInterval=300ms".to_owned(),
-            // Otherwise, after all masters restart, they reuse the volume ids of servers that register later.
-            "-resumeState=true".to_owned(),
-            "-telemetry=false".to_owned(),
-        ],
-        WeedRole::Volume => vec![
-            "-ip=127.0.0.1".to_owned(),
-            format!("-dir={data}"),
-            format!("-mserver={masters}"),
-            format!("-rack={rack}"),
-            format!("-max={VOLUMES_EACH}"),
-        ],
-        WeedRole::Filer => vec!["-ip=127.0.0.1".to_owned(), format!("-master={masters}")],
-        WeedRole::Gateway => vec![
-            format!("-filer={}", filers_of(&all, own)),
-            format!("-config={}", identities(dir).display()),
-            "-port.iceberg=0".to_owned(),
-        ],
-    };
     let own_files = spec.seaweedfs_tls.then(|| Tls::from(tls(dir, id)));
     let tls = own_files
         .clone()
@@ -275,15 +242,55 @@ pub(super) fn command(dir: &LabDir, role: WeedRole, id: &str) -> anyhow::Result<
         .arg(program()?)
         .arg(format!("-logdir={data}"))
         .arg(role.verb())
-        .arg(format!("-port={}", own.port))
         .arg(format!("-port.grpc={}", own.grpc))
-        .args(further)
+        .args(flags(dir, &spec, own, &masters))
         .args(gateway.flat_map(|tls| tls.gateway_flags("-")))
         .envs(ONE_MACHINE_ENV)
-        .args((spec.seaweedfs_tls && role == WeedRole::Master).then_some("-disableHttp"))
         // `weed` reads its TOML files from the working directory.
         .current_dir(&data);
     Ok(command)
+}
+
+/// The flags that depend on the server's role.
+fn flags(dir: &LabDir, spec: &LabSpec, own: &WeedPorts, masters: &str) -> Vec<String> {
+    let (port, data) = (own.port, dir.data(&own.id).display().to_string());
+    let replication = spec
+        .engines
+        .seaweedfs_replication
+        .as_deref()
+        .unwrap_or(weed::REPLICATION);
+    let mut flags = match own.role {
+        WeedRole::Master => weed::Master {
+            port,
+            dir: &data,
+            masters,
+            volume_mib: VOLUME_MB,
+            replication,
+            has_http_api: !spec.seaweedfs_tls,
+        }
+        .flags(),
+        WeedRole::Volume => weed::Volume {
+            port,
+            dir: &data,
+            masters,
+            volumes_max: Some(VOLUMES_EACH),
+            // 001 and 002 place all copies in one rack.
+            rack: if replication.ends_with('0') { &own.id } else { "lab" },
+            min_free_percent: None,
+        }
+        .flags(),
+        WeedRole::Filer => weed::Filer { port, masters }.flags(),
+        WeedRole::Gateway => {
+            let identities = &identities(dir).display().to_string();
+            weed::Gateway { port, identities }.flags("-")
+        }
+    };
+    flags.push(if own.role == WeedRole::Gateway {
+        format!("-filer={}", filers_of(&spec.weed_ports(), own))
+    } else {
+        "-ip=127.0.0.1".to_owned()
+    });
+    flags
 }
 
 /// The filer list for a gateway, rotated so that each gateway has a different first filer. A gateway sends every lock

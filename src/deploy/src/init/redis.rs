@@ -1,5 +1,7 @@
 //! The Redis servers of a host, and the task that creates the cluster.
 
+use std::path::Path;
+
 use quorate_api::tls::Role;
 use quorate_supervisor::config::RedisPolicy;
 
@@ -8,6 +10,7 @@ use super::roles::{Host, SECOND_PORT, tls_flags};
 use super::secrets::REDIS;
 use super::settings::{Redis, Settings};
 use crate::credentials::redis_login;
+use crate::redis_conf::{CACHE_AGENT_FLAGS, RedisConf, Site, Tls};
 use crate::server_settings;
 
 /// The cluster's name at the supervisors.
@@ -38,14 +41,14 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
             .extend([port, port + SECOND_PORT].map(|port| host.settings.any(port)));
         let login = format!("--password-file={}", own.file("password", password.as_str()));
         let config =
-            config(host, redis, &own.dir(), &state_dir(name), host.settings.port(port)) + &redis_login(password.trim());
+            config(host, redis, &own, &state_dir(name), host.settings.port(port)) + &redis_login(password.trim());
         let mut arguments = vec![
             format!("redis serve --fence-writes {login}"),
             format!("--nodes={}", nodes.join(",")),
         ];
         arguments.extend(host.agent_flags(&mut own, Role::Redis, CLUSTER, metrics));
         if redis.policy == RedisPolicy::Cache {
-            arguments.push("--restart-timeout=0 --quarantine-mib=0".to_owned());
+            arguments.push(CACHE_AGENT_FLAGS.join(" "));
         }
         arguments.push(format!("-- redis-server {}", own.file("redis.conf", config)));
         own.server(
@@ -69,23 +72,24 @@ pub(super) fn servers(host: &Host<'_>, redis: &Redis) -> anyhow::Result<Vec<Comp
     Ok(components)
 }
 
-fn config(host: &Host<'_>, redis: &Redis, etc: &str, data: &str, port: u16) -> String {
-    let (name, sizes) = (host.name, server_settings::redis_sizes(redis.maxmemory_mib));
-    let eviction = match redis.policy {
-        RedisPolicy::Store => "noeviction",
-        RedisPolicy::Cache => "allkeys-lru",
+fn config(host: &Host<'_>, redis: &Redis, own: &Component, data: &str, port: u16) -> String {
+    let files = own.tls();
+    let conf = RedisConf {
+        port,
+        tls: Some(Tls {
+            ca: &files.ca,
+            identity: Some((&files.cert, &files.key)),
+        }),
+        dir: Path::new(data),
+        site: Site::Host {
+            name: host.name,
+            maxmemory_mib: redis.maxmemory_mib,
+        },
+        eviction: match redis.policy {
+            RedisPolicy::Store => "noeviction",
+            RedisPolicy::Cache => "allkeys-lru",
+        },
+        settings: &redis.settings,
     };
-    let further = String::from_iter(
-        redis
-            .settings
-            .iter()
-            .map(|(name, value)| server_settings::redis_directive(name, value)),
-    );
-    format!(
-        "{NOTE}port 0\ntls-port {port}\ntls-cluster yes\ntls-replication yes\n\
-         tls-ca-cert-file {etc}/ca.crt\ntls-cert-file {etc}/tls.crt\ntls-key-file {etc}/tls.key\n\
-         dir {data}\nappendonly yes\ntcp-backlog 4096\n\
-         cluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\ncluster-announce-hostname {name}\n\
-         repl-diskless-sync-delay 0\n{sizes}maxmemory-policy {eviction}\n{further}"
-    )
+    format!("{NOTE}{conf}")
 }

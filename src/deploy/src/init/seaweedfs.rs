@@ -9,6 +9,7 @@ use super::router;
 use super::secrets::{FILER, S3};
 use super::settings::Seaweedfs;
 use crate::credentials::s3_identities;
+use crate::weed;
 
 /// The cluster's name at the supervisors.
 pub(super) const CLUSTER: &str = "seaweedfs";
@@ -25,8 +26,7 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
     host.certify(&mut own, Role::Seaweedfs, "seaweedfs")?;
     let security = security_toml(host, cluster, &own);
     own.file("security.toml", security);
-    let masters = host.settings.endpoints(cluster.masters(), MASTER).join(",");
-    let [master, volume, filer, gateway] = [MASTER, VOLUME, FILER_HTTP, GATEWAY].map(|port| host.settings.port(port));
+    let [master, volume, filer] = flags(host, cluster);
     let mut add = |kind: &str, ports: &[u16], metrics: u16, before: Option<String>, flags: String| {
         let ports = ports.iter().flat_map(|&port| [port, port + SECOND_PORT]);
         own.listeners.extend(ports.map(|port| host.settings.any(port)));
@@ -49,43 +49,56 @@ pub(super) fn servers(host: &Host<'_>, cluster: &Seaweedfs) -> anyhow::Result<Co
         own.server(&format!("seaweedfs-{kind}"), before, &arguments, STOP_TIMEOUT_S);
     };
     if host.is_in(cluster.masters()) {
-        // docs/seaweedfs.md gives the reasons for these flags.
-        let flags = format!(
-            "-port={master} -mdir={} -peers={masters} -volumeSizeLimitMB={} -defaultReplication=010 \
-             -electionTimeout=3s -heartbeatInterval=300ms -resumeState=true -disableHttp -telemetry=false",
-            data("master"),
-            cluster.volume_mib
-        );
-        add("master", &[MASTER], 9108, None, flags);
+        add("master", &[MASTER], 9108, None, master);
     }
-    let mut flags = format!(
-        "-port={volume} -dir={} -mserver={masters} -max=0 -rack={}",
-        data("volume"),
-        host.name
-    );
-    flags.extend(
-        cluster
-            .min_free_percent
-            .map(|percent| format!(" -minFreeSpace={percent}")),
-    );
-    add("volume", &[VOLUME], 9109, None, flags);
+    add("volume", &[VOLUME], 9109, None, volume);
     if host.is_in(cluster.filers()) {
         let first = cluster.filers().first().filter(|first| *first != host.name);
-        let flags =
-            format!("-port={filer} -master={masters} -s3 -s3.port={gateway} -s3.config=s3.json -s3.port.iceberg=0");
         add(
             "filer",
             &[FILER_HTTP, GATEWAY],
             9110,
             first.map(|_| "/bin/bash await-first-filer.sh".to_owned()),
-            flags,
+            filer,
         );
         if let Some(first) = first {
-            own.file("await-first-filer.sh", await_filer(host.settings.address(first), filer));
+            let script = await_filer(host.settings.address(first), host.settings.port(FILER_HTTP));
+            own.file("await-first-filer.sh", script);
         }
         add_filer_files(host, &mut own)?;
     }
     Ok(own)
+}
+
+/// The flags of the master, the volume server and the filer, which contains the S3 gateway.
+fn flags(host: &Host<'_>, cluster: &Seaweedfs) -> [String; 3] {
+    let masters = &host.settings.endpoints(cluster.masters(), MASTER).join(",");
+    let master = weed::Master {
+        port: host.settings.port(MASTER),
+        dir: &data("master"),
+        masters,
+        volume_mib: cluster.volume_mib,
+        replication: weed::REPLICATION,
+        has_http_api: false,
+    };
+    let volume = weed::Volume {
+        port: host.settings.port(VOLUME),
+        dir: &data("volume"),
+        masters,
+        volumes_max: None,
+        rack: host.name,
+        min_free_percent: cluster.min_free_percent,
+    };
+    let filer = weed::Filer {
+        port: host.settings.port(FILER_HTTP),
+        masters,
+    };
+    let gateway = weed::Gateway {
+        port: host.settings.port(GATEWAY),
+        identities: "s3.json",
+    };
+    let filer = [filer.flags(), vec!["-s3".to_owned()], gateway.flags("-s3.")].concat();
+    [master.flags(), volume.flags(), filer].map(|flags| flags.join(" "))
 }
 
 fn add_filer_files(host: &Host<'_>, own: &mut Component) -> anyhow::Result<()> {

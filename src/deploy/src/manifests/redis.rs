@@ -15,6 +15,7 @@ use super::objects::{
 };
 use super::placement::{on_nodes_of, place};
 use super::values::{Redis, Values};
+use crate::redis_conf::{CACHE_AGENT_FLAGS, RedisConf, Site, Tls};
 use crate::server_settings;
 
 /// The port for clients and replication.
@@ -69,18 +70,22 @@ pub(super) fn tls(ca: PathBuf, cert: &Path, key: &Path) -> RedisTls {
 
 /// The `redis.conf` that all servers share. Per-server settings are on their command lines.
 pub(super) fn settings(redis: &Redis) -> String {
-    let sizes = server_settings::redis_sizes(redis.maxmemory_mib());
-    let mut text = format!(
-        "port 0\ntls-port {PORT}\ntls-cluster yes\ntls-replication yes\n\
-         tls-ca-cert-file /etc/quorate/secrets/ca.crt\ncluster-port {BUS}\nbind * -::*\nprotected-mode no\ndir /data\n\
-         appendonly yes\ncluster-enabled yes\ncluster-require-full-coverage no\ncluster-node-timeout 5000\n\
-         tcp-backlog 4096\nrepl-diskless-sync-delay 0\n{sizes}maxmemory-policy {}\ninclude /etc/quorate/secrets/{LOGIN}\n",
-        redis.maxmemory_policy
-    );
-    for (name, value) in &redis.settings {
-        text += &server_settings::redis_directive(name, value);
-    }
-    text
+    let conf = RedisConf {
+        port: PORT,
+        tls: Some(Tls {
+            ca: Path::new("/etc/quorate/secrets/ca.crt"),
+            identity: None,
+        }),
+        dir: Path::new("/data"),
+        site: Site::Pod {
+            bus: BUS,
+            maxmemory_mib: redis.maxmemory_mib(),
+            login: &format!("/etc/quorate/secrets/{LOGIN}"),
+        },
+        eviction: &redis.maxmemory_policy,
+        settings: &redis.settings,
+    };
+    conf.to_string()
 }
 
 /// The cluster's Service, disruption budget, network policy, StatefulSet and creation Job.
@@ -162,7 +167,7 @@ fn pod(values: &Values, redis: &Redis) -> Value {
         ),
     ];
     if matches!(redis.policy, RedisPolicy::Cache) {
-        command.extend(["--restart-timeout=0", "--quarantine-mib=0"].map(str::to_owned));
+        command.extend(CACHE_AGENT_FLAGS.map(str::to_owned));
     }
     command.extend(redis.modules.then(|| MODULES.to_owned()));
     command.extend(certificates("$(POD_NAME)"));

@@ -14,6 +14,7 @@ use quorate_supervisor::config::SeaweedfsTls;
 use serde_json::{Value, json};
 
 use crate::platform::placement::Placement;
+use crate::weed;
 
 pub(super) use self::store::schema;
 use super::agents::{self, Link};
@@ -47,6 +48,10 @@ const FILERS: u16 = 2;
 const USER: u32 = 1000;
 /// The gateways' port. The router sidecar in the filers' pods uses 8333.
 const S3: u16 = 8334;
+
+/// The order of the flags in a pod's command. Changing it would restart the pods of every installed tier.
+const FLAG_ORDER: &str = "-port -mdir -defaultReplication -telemetry -electionTimeout -heartbeatInterval -resumeState -disableHttp \
+                          -peers -volumeSizeLimitMB -dir -max -rack -mserver -s3.config -s3.port.iceberg -s3.port -master";
 
 /// One kind of server, with its HTTP port. Its gRPC port is 10,000 higher.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -169,28 +174,11 @@ pub(super) fn environment(values: &Values) -> Vec<Value> {
 
 /// All Kubernetes objects of the cluster.
 pub(super) fn objects(values: &Values, config: &Seaweedfs) -> Vec<Value> {
-    let peers = masters(values, config).join(",");
+    let [master, volume, filer] = flags(values, config);
     let small = Disk {
         size: "1Gi".to_owned(),
         ..config.disk.clone()
     };
-    let words = |words: &[&str]| -> Vec<String> { words.iter().map(|word| (*word).to_owned()).collect() };
-    let mut master = words(&["-mdir=/data", "-defaultReplication=010", "-telemetry=false"]);
-    // Shorter timeouts cause elections on a busy machine, and each election blocks writes for 15 s.
-    master.extend(words(&["-electionTimeout=3s", "-heartbeatInterval=300ms"]));
-    // Otherwise, after all masters restart, they reassign the ids of volumes whose servers have not yet reconnected.
-    master.push("-resumeState=true".to_owned());
-    // Otherwise any client that reaches the HTTP port can delete a bucket's volumes with one request.
-    master.push("-disableHttp".to_owned());
-    master.extend([
-        format!("-peers={peers}"),
-        format!("-volumeSizeLimitMB={}", config.volume_mib),
-    ]);
-    let mut volume = words(&["-dir=/data", "-max=0", "-rack=$(NODE_NAME)"]);
-    volume.push(format!("-mserver={peers}"));
-    let mut filer = words(&["-s3.config=/etc/seaweedfs/s3.json", "-s3.port.iceberg=0"]);
-    filer.push(format!("-s3.port={S3}"));
-    filer.push(format!("-master={peers}"));
     let set = |kind: Kind, count, disk, extra_flags| {
         let name = kind.set(config);
         stateful_set(&name, &name, count, disk, pod(values, config, kind, extra_flags))
@@ -222,6 +210,44 @@ pub(super) fn objects(values: &Values, config: &Seaweedfs) -> Vec<Value> {
         ]);
     }
     objects
+}
+
+/// The flags of the masters, the volume servers, and the filers with their gateways.
+fn flags(values: &Values, config: &Seaweedfs) -> [Vec<String>; 3] {
+    let masters = &masters(values, config).join(",");
+    let master = weed::Master {
+        port: MASTER.port,
+        dir: "/data",
+        masters,
+        volume_mib: config.volume_mib,
+        replication: weed::REPLICATION,
+        has_http_api: false,
+    };
+    let volume = weed::Volume {
+        port: VOLUME.port,
+        dir: "/data",
+        masters,
+        volumes_max: None,
+        rack: "$(NODE_NAME)",
+        min_free_percent: None,
+    };
+    let filer = weed::Filer {
+        port: FILER.port,
+        masters,
+    };
+    let gateway = weed::Gateway {
+        port: S3,
+        identities: "/etc/seaweedfs/s3.json",
+    };
+    let filer = [filer.flags(), gateway.flags("-s3.")].concat();
+    [master.flags(), volume.flags(), filer].map(|mut flags| {
+        flags.sort_by_key(|flag| {
+            FLAG_ORDER
+                .split(' ')
+                .position(|name| flag.split('=').next() == Some(name))
+        });
+        flags
+    })
 }
 
 /// The network policy of one kind of server. The gateways, the filers' HTTP port and the agents' metrics are open,
@@ -288,7 +314,7 @@ fn command(values: &Values, config: &Seaweedfs, kind: Kind, extra_flags: Vec<Str
     command.extend(tls.iter().flat_map(Tls::restart_flags));
     command.extend(["--", "weed", "-logtostderr=true", kind.subcommand].map(str::to_owned));
     command.push(format!("-ip={}", pod_host(values, "$(POD_NAME)", &kind.set(config))));
-    command.extend([format!("-ip.bind={bind}"), format!("-port={}", kind.port)]);
+    command.push(format!("-ip.bind={bind}"));
     command.extend(extra_flags);
     if kind == FILER {
         command.extend(tls.iter().flat_map(|tls| tls.gateway_flags("-s3.")));
