@@ -1,6 +1,7 @@
 //! The options of `lab up`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use quorate_model::UnixMillis;
@@ -58,9 +59,9 @@ pub struct UpOptions {
     #[arg(long, value_name = "PROFILE", default_value = "balanced", value_parser = raft_profile())]
     #[arg(env = "QUORATE_LAB_RAFT_PROFILE", hide_env_values = true)]
     pub(crate) raft_profile: RaftProfile,
-    /// How long to wait for the tier to open, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
-    pub timeout: u64,
+    /// How long to wait for the tier to open, such as 90s or 5m; a bare number is seconds
+    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = quorate_output::timeout::seconds)]
+    pub timeout: Duration,
 }
 
 /// The lab's backups, and the data that it starts with.

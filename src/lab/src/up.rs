@@ -101,7 +101,7 @@ pub(crate) async fn start(console: Console, dir: &LabDir, options: &UpOptions, u
     let spec = Box::pin(create::create(dir, options, restore.as_ref(), &mut progress)).await?;
     progress.stage("starting the processes");
     let mut runner = spawn_runner(dir, until)?;
-    let limit = Duration::from_secs(options.timeout);
+    let limit = options.timeout;
     let opening = Box::pin(async {
         open(dir, &spec, &mut runner, limit, &mut progress).await?;
         backup::start_worker(dir, &spec)?;

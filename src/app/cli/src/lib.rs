@@ -36,6 +36,8 @@ mod route;
 mod secrets;
 mod serve;
 mod sidecar;
+#[cfg(test)]
+mod spelling_test;
 mod status;
 mod storage;
 mod support;

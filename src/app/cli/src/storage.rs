@@ -26,6 +26,7 @@ enum StorageVerb {
     /// Check that every volume has its copies and that any one server can fail; changes nothing
     Check(survey::CheckOptions),
     /// Replace missing and damaged copies, rarest first, and unmount surplus ones
+    #[command(visible_alias = "fix")]
     Repair(repair::RepairOptions),
     /// Verify the checksums of all objects
     Scrub(repair::JobOptions),

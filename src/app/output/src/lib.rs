@@ -11,6 +11,7 @@ mod progress;
 pub mod status;
 mod table;
 pub mod time;
+pub mod timeout;
 
 pub use console::{ColorChoice, Console};
 pub use escape::{escape, escape_json};

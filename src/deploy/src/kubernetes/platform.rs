@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use quorate_output::{Console, Exit};
+use quorate_output::{Console, Exit, timeout};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -59,15 +59,16 @@ struct Target {
 
 #[derive(Debug, Clone, Copy, clap::Args)]
 struct Timeout {
-    /// How long one step may make no progress
-    #[arg(long = "timeout", value_name = "MINUTES", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=1440))]
-    minutes: u64,
+    /// How long one step may make no progress, such as 90s or 2h; a bare number is minutes
+    #[arg(long = "timeout", value_name = "TIME", default_value = "30m", value_parser = step_timeout)]
+    duration: Duration,
 }
 
-impl Timeout {
-    const fn duration(self) -> Duration {
-        Duration::from_secs(self.minutes * 60)
-    }
+fn step_timeout(text: &str) -> Result<Duration, String> {
+    let range = Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
+    Some(timeout::minutes(text)?)
+        .filter(|it| range.contains(it))
+        .ok_or_else(|| "use 1s to 24h".to_owned())
 }
 
 /// One entry of a command's plan.

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use quorate_output::{Console, Exit, Problem, Progress};
+use quorate_output::{Console, Exit, Problem, Progress, timeout};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -340,7 +340,7 @@ async fn wait_for_rollout(
                  cause and delete that pod. Then repeat the command",
                 kubectl.namespace()
             );
-            return Err(Problem::new(format!("{stage} after {} minutes", stall_timeout.as_secs() / 60), hint).into());
+            return Err(Problem::new(format!("{stage} after {}", timeout::describe(stall_timeout)), hint).into());
         }
         progress.stage(stage);
         sleep(POLL_INTERVAL).await;

@@ -150,7 +150,7 @@ fn lab_options() -> UpOptions {
         routers: 1,
         restart_delay: RestartDelay::After(Duration::from_secs(1)),
         raft_profile: quorate_supervisor::config::RaftProfile::default(),
-        timeout: 180,
+        timeout: Duration::from_secs(180),
     }
 }
 

@@ -22,9 +22,9 @@ pub(super) struct DeployOptions {
     /// Return once the registry has accepted the change
     #[arg(long)]
     no_wait: bool,
-    /// Stop waiting after this long; the rollout continues
-    #[arg(long, default_value_t = 900, value_name = "SECONDS")]
-    timeout: u32,
+    /// Stop waiting after this long, such as 90s or 5m; a bare number is seconds. The rollout continues
+    #[arg(long, default_value = "15m", value_name = "TIME", value_parser = quorate_output::timeout::seconds)]
+    timeout: Duration,
 }
 
 #[derive(Debug, clap::Args)]
@@ -96,7 +96,7 @@ pub(super) async fn run(
         ));
     }
     let others = accepted.with.iter().map(|(name, version)| (name, Some(*version)));
-    let deadline = Instant::now() + Duration::from_secs(options.timeout.into());
+    let deadline = Instant::now() + options.timeout;
     for (name, target) in [(name, accepted.target)]
         .into_iter()
         .chain(others)
@@ -171,16 +171,13 @@ fn verdict(view: &DeploymentView, target: Option<u64>) -> Verdict {
 
 fn check(options: &DeployOptions, target: Option<u64>, last: Option<&DeploymentView>) -> Result<(), Problem> {
     let DeployOptions {
-        name,
-        pool,
-        timeout: seconds,
-        ..
+        name, pool, timeout, ..
     } = options;
     let subject = format!("model `{name}` in pool `{pool}`");
     let Some(view) = last.filter(|view| verdict(view, target) != Verdict::Pending) else {
         let detail = last.map_or("the registry did not respond", |view| view.detail.as_str());
         return Err(Problem::new(
-            format!("{subject}: not finished after {seconds} s ({detail})"),
+            format!("{subject}: not finished after {} s ({detail})", timeout.as_secs_f64()),
             format!("the change continues; follow it with `quorate model status {name}`"),
         ));
     };

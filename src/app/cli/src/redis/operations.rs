@@ -26,6 +26,7 @@ pub(super) struct Common {
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
     /// Make all repairs that lose no data, and list what needs a decision
+    #[command(visible_alias = "repair")]
     Fix {
         #[command(flatten)]
         common: Common,

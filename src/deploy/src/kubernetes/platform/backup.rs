@@ -93,7 +93,7 @@ async fn back_up_data(console: Console, kubectl: &Kubectl, timeout: Timeout) -> 
     progress.stage("backing up the data");
     let why = format!("--why={}", default_reason());
     let output = kubectl
-        .in_supervisor(&["backup", "create", &why], timeout.duration())
+        .in_supervisor(&["backup", "create", &why], timeout.duration)
         .await?;
     anyhow::ensure!(
         output.status.success(),

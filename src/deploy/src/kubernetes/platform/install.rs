@@ -205,7 +205,7 @@ impl Plan {
         waiter.kubectl.apply(&Vec::from_iter(harmless.cloned())).await?;
         let serving = Vec::from_iter(workloads.iter().filter_map(|it| self.part(it)).cloned());
         if serving.iter().any(|it| !it.changes.is_empty()) {
-            upgrade::roll(waiter.console, waiter.kubectl, &serving, waiter.timeout.duration()).await?;
+            upgrade::roll(waiter.console, waiter.kubectl, &serving, waiter.timeout.duration).await?;
         }
         for (deployment, repository) in self.pools_without_models(&installation.values, stage) {
             workloads.retain(|it| name(it) != deployment);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_output::{Console, Problem, Progress};
+use quorate_output::{Console, Problem, Progress, timeout};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -40,7 +40,7 @@ impl Waiter<'_> {
         if objects.is_empty() {
             return Ok(());
         }
-        let (mut deadline, mut seen) = (Instant::now() + self.timeout.duration(), BTreeSet::new());
+        let (mut deadline, mut seen) = (Instant::now() + self.timeout.duration, BTreeSet::new());
         let mut progress = Progress::new(self.console);
         let (mut explain_at, mut cause) = (Instant::now(), None);
         loop {
@@ -49,7 +49,7 @@ impl Waiter<'_> {
             for it in live.iter().flatten() {
                 let counts = ["updatedReplicas", "readyReplicas"].map(|field| it["status"][field].as_u64());
                 if seen.insert((reference(it), counts)) {
-                    deadline = Instant::now() + self.timeout.duration();
+                    deadline = Instant::now() + self.timeout.duration;
                     (explain_at, cause) = (Instant::now() + EXPLAIN_AFTER, None);
                 }
             }
@@ -85,7 +85,10 @@ impl Waiter<'_> {
 
     async fn timed_out(self, title: &str, state: &str, pending: &[Value]) -> Problem {
         let pods = pods(pending).await.unwrap_or_default();
-        let mut lines = vec![format!("{title}: not {state} after {} minutes", self.timeout.minutes)];
+        let mut lines = vec![format!(
+            "{title}: not {state} after {}",
+            timeout::describe(self.timeout.duration)
+        )];
         lines.extend(pending.iter().map(|it| {
             let cause = pod_problem(it, &pods).map(|cause| format!(": {cause}"));
             format!("{} in {}{}", reference(it), namespace(it), cause.unwrap_or_default())
